@@ -32,17 +32,16 @@ _LYING: Mapping[str, str] = {
 }
 
 
-# Lives that all agents of a host may lead as one party, because what an agent says in a round is known to be
-# short (``longest``). Where one program can play many agents as arrays, its module: with ``fits(part)``,
-# whether it can by these public rules, and ``block(parts)``.
-_TOGETHER: Mapping[str, str | None] = {
+# Lives that all agents of a host may lead as one party, and the module of their program for many agents: with
+# ``fits(part)``, whether it plays by these public rules, ``block(parts)`` and ``longest(part, agents)``.
+_TOGETHER: Mapping[str, str] = {
     "summary.protocol:scalable": "summary.block",
     "goods.protocol:allocate": "goods.block",
-    "consensus.protocol:consensus": None,
-    "trading.agent:trading": None,
+    "consensus.protocol:consensus": "consensus.block",
+    "trading.agent:trading": "trading.arrays.block",
 }
-# In these what an agent says is of its neighbours, in the others of everybody.
-_OF_NEIGHBOURS = ("summary.protocol:scalable",)
+# These begin with a census, in which a block says everybody's id.
+_COUNTED = ("consensus.protocol:consensus", "trading.agent:trading")
 
 
 def life_of(contract: Mapping[str, Any], *, free: bool = False) -> str:
@@ -105,19 +104,19 @@ def block_of(parts: Mapping[AgentId, Part], protocol: Callable[[Part, Any], Prot
 
 
 def longest(part: Part, agents: int) -> int | None:
-    """How many bytes an agent says in a round at most, by twice what was seen; None: that is not known.
+    """How many bytes a member of a block says in a round at most; None: that is not known.
 
     Args:
         part: of the agent.
         agents: how many there are; their ids are about as long as its own.
     """
-    life = _life(part)
-    if life not in _TOGETHER:
-        return None
-    rules = part.contract
-    numbers = len(rules.get("capacities", ())) or int(rules.get("features", 1))
-    others = len(part.hears) if life in _OF_NEIGHBOURS else agents
-    return 600 + others * (len(part.agent) + 16 + 16 * numbers)
+    module = _TOGETHER.get(_life(part))
+    return None if module is None else int(resolve(f"vicinal.mechanisms.{module}:longest")(part, agents))
+
+
+def longest_shared(parts: Mapping[AgentId, Part]) -> int:
+    """How many bytes a block of some of these agents says for all its members in a round at most."""
+    return sum(len(i) + 2 for i in parts) if _life(next(iter(parts.values()))) in _COUNTED else 0
 
 
 def _life(part: Part) -> str:

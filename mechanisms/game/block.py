@@ -7,9 +7,8 @@ last (Cournot) can be played so.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator, Iterator, Mapping
 from dataclasses import dataclass, field
-from functools import cached_property
+from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 from typing import Protocol as Interface
 
@@ -19,13 +18,16 @@ from vicinal.mechanisms.game.contract import Outcome
 from vicinal.mechanisms.game.play import DIVERGED, ROUNDING, Diverged, Played, measurements
 from vicinal.node.consensus.counters import counter
 from vicinal.node.protocol import Say
-from vicinal.node.protocol.block import Spoken
+from vicinal.node.protocol.block import Says, Spoken
+from vicinal.node.protocol.protocol import paired
 
 if TYPE_CHECKING:
+    from collections.abc import Generator, Mapping
+
     from numpy.typing import NDArray
 
     from vicinal.mechanisms.game.play import Rest
-    from vicinal.node.protocol import Accepts, AgentId
+    from vicinal.node.protocol import Accepts, AgentId, Part
     from vicinal.node.protocol.block import Outside
     from vicinal.node.protocol.numbers import Matrix, Vector
 
@@ -124,7 +126,8 @@ def play_together(
     measured: _Measured[Any] | None = None
     round_ = 0
     while True:
-        outside = yield Spoken(setting.kind, _Says(setting, crowd, said, counters, measured))
+        says = Says(setting.index, partial(_say, setting, crowd, said, counters, measured))
+        outside = yield Spoken(setting.kind, says)
         heard = {j: say.body for j, say in outside.items()}
         over = counters.hear(quiet, {j: counted for j, (_, counted) in heard.items()}, round_)
         view = crowd.view(said, {j: message for j, (message, _) in heard.items()})
@@ -168,44 +171,26 @@ class _Measured(Generic[View]):
         return self._crowd.outcomes(self._said, self._view)
 
 
-class _Says(Mapping[str, Say]):
-    """What every member says in one round; made when somebody asks, for most are heard by members alone."""
-
-    def __init__(
-        self,
-        setting: Setting,
-        crowd: Crowd[Any],
-        said: Matrix,
-        counters: Counters,
-        measured: _Measured[Any] | None,
-    ) -> None:
-        self._setting, self._crowd, self._said = setting, crowd, said
-        self._counters, self._measured = counters, measured
-
-    def __getitem__(self, member: AgentId) -> Say:
-        setting, crowd, measured = self._setting, self._crowd, self._measured
-        k = setting.index[member]
-        if measured is None:
-            record = setting.facts
-        elif member in setting.measured:
-            record = measurements(measured.outcome(k), float(measured.residual[k]))
-        else:
-            record = {"residual": float(measured.residual[k])}
-        body = (crowd.of(self._said, k), self._counters.word(k))
-        return Say(body, kind=setting.kind, accepts=_accepts(crowd.accepts(k)), record=record)
-
-    def __contains__(self, member: object) -> bool:
-        return member in self._setting.index
-
-    def __iter__(self) -> Iterator[AgentId]:
-        return iter(self._setting.members)
-
-    def __len__(self) -> int:
-        return len(self._setting.members)
+def _say(
+    setting: Setting,
+    crowd: Crowd[Any],
+    said: Matrix,
+    counters: Counters,
+    measured: _Measured[Any] | None,
+    k: int,
+) -> Say:
+    """What member k says in a round."""
+    if measured is None:
+        record = setting.facts
+    elif setting.members[k] in setting.measured:
+        record = measurements(measured.outcome(k), float(measured.residual[k]))
+    else:
+        record = {"residual": float(measured.residual[k])}
+    body = (crowd.of(said, k), counters.word(k))
+    return Say(body, kind=setting.kind, accepts=paired(crowd.accepts(k), counter), record=record)
 
 
-def _accepts(message: Accepts) -> Callable[[Any, AgentId], bool]:
-    def accepts(body: Any, src: AgentId) -> bool:
-        return type(body) is tuple and len(body) == 2 and message(body[0], src) and counter(body[1], src)
-
-    return accepts
+def bytes_of(part: Part, others: int) -> int:
+    """How long a message that tells of so many agents is at most, by twice what was seen."""
+    numbers = len(part.contract.get("capacities", ())) or int(part.contract.get("features", 1))
+    return 600 + others * (len(part.agent) + 16 + 16 * numbers)

@@ -11,11 +11,12 @@ from typing import TYPE_CHECKING, cast
 
 import numpy as np
 
-from vicinal.mechanisms.game.block import Setting, play_together
+from vicinal.mechanisms.game.block import Setting, bytes_of, play_together
 from vicinal.mechanisms.goods.protocol import game_of, prepare, utility_of
 from vicinal.mechanisms.goods.proxies import View, reads
 from vicinal.node.consensus.counter_arrays import Counters
 from vicinal.node.protocol.block import one_by_one
+from vicinal.node.protocol.segments import Edges
 from vicinal.node.utilities.many import Many
 
 if TYPE_CHECKING:
@@ -31,6 +32,11 @@ if TYPE_CHECKING:
 def fits(part: Part) -> bool:
     """Whether agents by these public rules can be played as arrays."""
     return bool(part.contract["learning"] == "cournot")
+
+
+def longest(part: Part, agents: int) -> int:
+    """See ``vicinal.mechanisms.registry.longest``: a message tells of everybody."""
+    return bytes_of(part, agents)
 
 
 def block(parts: Mapping[AgentId, Part]) -> Block:
@@ -59,7 +65,7 @@ def block(parts: Mapping[AgentId, Part]) -> Block:
     routes = [tables[i].routes for i in members]
     contracts = [cast("Proxies", game.contract) for game in games]
     crowd = _Tables(members, [parts[i].hears for i in members], routes, contracts, utilities)
-    counters = Counters({i: parts[i].hears for i in members}, routes[0].diameter)
+    counters = Counters(Edges({i: parts[i].hears for i in members}), routes[0].diameter)
     played = yield from play_together(setting, crowd, counters)
     return {i: tables[i].result(played[i]) for i in members}
 

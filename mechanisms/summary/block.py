@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.mechanisms.game.block import Setting, play_together
+from vicinal.mechanisms.game.block import Setting, bytes_of, play_together
 from vicinal.mechanisms.goods.protocol import utility_of
 from vicinal.mechanisms.summary.protocol import agree, contract_of, facts_of, prepare, rest_of
 from vicinal.mechanisms.summary.rows import Rows
@@ -31,6 +31,11 @@ if TYPE_CHECKING:
 def fits(part: Part) -> bool:
     """Whether agents by these public rules can be played as arrays."""
     return part.contract["learning"] == "cournot" and not part.contract.get("bounded")
+
+
+def longest(part: Part, agents: int) -> int:
+    """See ``vicinal.mechanisms.registry.longest``: a message tells of the neighbours."""
+    return bytes_of(part, len(part.hears))
 
 
 def block(parts: Mapping[AgentId, Part]) -> Block:

@@ -57,6 +57,12 @@ class Profile:
     prices: Mapping[str, float]
     could: float
 
+    def traded(self, agents: int, diameter: int, rounds: int, *, satisfied: bool) -> Traded:
+        """The outcome, if this is the round that counts."""
+        return Traded(
+            self.allocation, self.costs, self.prices, self.could, agents, diameter, rounds, satisfied
+        )
+
 
 def trading(
     part: Part, resume: Any = None, strategy: Strategy | None = None
@@ -69,9 +75,16 @@ def trading(
     if resume is not None:
         raise ValueError("the trading post takes no snapshots of its own; it is replayed from the start")
     routes = yield from survey(part.agent)
+    return (yield from surveyed(part, len(routes.agents), routes.diameter, strategy))
+
+
+def surveyed(
+    part: Part, agents: int, diameter: int, strategy: Strategy | None = None
+) -> Generator[Say, Heard, Traded]:
+    """The rest of ``trading``, once N and D are known."""
     traded: Traded = yield from together(
-        lambda resume: _bidding(part, len(routes.agents), routes.diameter, strategy),
-        lambda resume: counters(routes.diameter, resume),
+        lambda resume: _bidding(part, agents, diameter, strategy),
+        lambda resume: counters(diameter, resume),
     )
     return traded
 
@@ -94,17 +107,7 @@ def _bidding(
 
     def ended(index: int, satisfied: bool) -> Traded:
         """The profile of a round, out of the last ones of those that are closed."""
-        profile = profiles[index - closed]
-        return Traded(
-            profile.allocation,
-            profile.costs,
-            profile.prices,
-            profile.could,
-            agents,
-            diameter,
-            round_ + 1,
-            satisfied,
-        )
+        return profiles[index - closed].traded(agents, diameter, round_ + 1, satisfied=satisfied)
 
     while True:
         bids = bidder.bids()
@@ -118,30 +121,38 @@ def _bidding(
             record=measured,
         )
         if heard.verdict is not None:
-            return ended((heard.verdict - 2 * diameter) // 2 - 2, True)
+            return ended(satisfying_round(heard.verdict, diameter), True)
         links.hear(heard.told, bids.get(me, ()))
         grants = links.grants
         heard = yield Say(
             grants, kind="prices", accepts=bidder.accepts, accepts_told=lambda told, src: False, report=quiet
         )
         if heard.verdict is not None:
-            return ended((heard.verdict - 2 * diameter) // 2 - 2, True)
+            return ended(satisfying_round(heard.verdict, diameter), True)
         bidder.hear({**heard.said, me: grants})
         quiet = False
         if round_:
             profiles.append(Profile(bidder.allocation, bidder.costs, links.prices, bidder.could))
             closed += 1
-            quiet, measured = bidder.satisfied and links.settled, measurements(bidder, links)
+            quiet = bidder.satisfied and links.settled
+            measured = measurements(links.prices, bidder.allocation, bidder.regret)
         if limit is not None and round_ >= max(limit, 1):
             return ended(round_ - 1, quiet)
         round_ += 1
 
 
-def measurements(bidder: Bidder, links: Held) -> dict[str, float]:
+def satisfying_round(stop: int, diameter: int) -> int:
+    """The round of bids with which all were satisfied, if counters stop after so many messages."""
+    return (stop - 2 * diameter) // 2 - 2
+
+
+def measurements(
+    prices: Mapping[str, float], allocation: tuple[float, ...], regret: float | None
+) -> dict[str, float]:
     """What is recorded of a round: prices, and of who has a utility what it got and could have got more."""
-    rows = {f"link_price.{name}": price for name, price in links.prices.items()}
-    if bidder.allocation:
-        rows["allocation"] = bidder.allocation[0]
-        if bidder.regret is not None:
-            rows["residual"] = bidder.regret
+    rows = {f"link_price.{name}": price for name, price in prices.items()}
+    if allocation:
+        rows["allocation"] = allocation[0]
+        if regret is not None:
+            rows["residual"] = regret
     return rows

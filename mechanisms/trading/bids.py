@@ -20,7 +20,7 @@ Costs = dict[Link, float | None]
 # What a bid costs that is there only to be positive.
 TOKEN = 1e-12
 # Beyond that an amount is the supply itself, to the last bit, or none.
-_FAR = 700.0
+FAR = 700.0
 # Finite, and so are sums of it and a product of two.
 _HUGE = 1e150
 
@@ -93,7 +93,7 @@ def _bought(offers: list[Offer], power: float) -> tuple[float, list[float]]:
     """
     least = min(offer.supply for offer in offers)
     logs = [(math.log(offer.others), offer.supply - least) for offer in offers]
-    low, high, z = -_FAR, _FAR, 0.0
+    low, high, z = -FAR, FAR, 0.0
     costs: list[float] = []
     for _ in range(100):
         left = least / (1.0 + math.exp(z))  # of the least supply

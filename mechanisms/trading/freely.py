@@ -47,7 +47,7 @@ def _bidding(part: Part, routes: Routes, resume: Any) -> Generator[Say, Heard, T
     measured: dict[str, float] = {"N": float(len(routes.agents)), "diameter": float(routes.diameter)}
     if resume is not None:
         bidder.state, links.state, (ticks, quiet, priced) = resume
-        measured = measurements(bidder, links)
+        measured = measurements(links.prices, bidder.allocation, bidder.regret)
     while True:
         bids = bidder.bids()
         heard = yield Say(
@@ -79,4 +79,7 @@ def _bidding(part: Part, routes: Routes, resume: Any) -> Generator[Say, Heard, T
                 ticks,
                 heard.verdict is not None,
             )
-        quiet, measured = bidder.satisfied and links.settled, measurements(bidder, links)
+        quiet, measured = (
+            bidder.satisfied and links.settled,
+            measurements(links.prices, bidder.allocation, bidder.regret),
+        )

@@ -1,4 +1,4 @@
-"""The counters of many agents at once: counts and stop rounds in two arrays."""
+"""The stopping rules of many agents at once: counters and windows in arrays."""
 
 from __future__ import annotations
 
@@ -7,15 +7,15 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal.node.consensus.counters import NEVER
-from vicinal.node.protocol.errors import Misaligned
+from vicinal.node.protocol.block import all_or_none
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
-    from numpy.typing import NDArray
+    from collections.abc import Mapping
 
     from vicinal.node.consensus.spanning_tree import Gathered
     from vicinal.node.protocol import AgentId
+    from vicinal.node.protocol.numbers import Flags, Vector
+    from vicinal.node.protocol.segments import Edges
 
 
 class TreeCounters:
@@ -49,7 +49,7 @@ class TreeCounters:
         """What member k says."""
         return int(self._count[k]), int(self._stop[k])
 
-    def hear(self, quiet: NDArray[np.bool_], said: Mapping[AgentId, tuple[int, int]], round_: int) -> bool:
+    def hear(self, quiet: Flags, said: Mapping[AgentId, tuple[int, int]], round_: int) -> bool:
         """Go on by a round.
 
         Args:
@@ -72,48 +72,53 @@ class TreeCounters:
         root = self._root
         if root is not None and self._count[root] > self._depth and self._stop[root] == NEVER:
             self._stop[root] = round_ + self._depth
-        return _over(self._stop, round_)
+        return all_or_none(self._stop <= round_, round_)
 
 
 class Counters:
-    """``counters`` of all members of a block.
+    """``counters`` of all members of a block, who hear along these edges."""
 
-    Args:
-        hears: member -> whom it listens to, in the order that all arrays have.
-        diameter: as for ``counters``.
-    """
-
-    def __init__(self, hears: Mapping[AgentId, Sequence[AgentId]], diameter: int) -> None:
-        index = {i: k for k, i in enumerate(hears)}
-        self._outside = tuple(dict.fromkeys(j for near in hears.values() for j in near if j not in index))
-        index.update((j, len(hears) + k) for k, j in enumerate(self._outside))
-        # Whom each listens to, itself first.
-        lists = [[index[i], *(index[j] for j in near)] for i, near in hears.items()]
-        self._heard = np.concatenate([np.array(one, dtype=np.intp) for one in lists])
-        sizes = np.array([len(one) for one in lists])
-        self._first = np.cumsum(sizes) - sizes
-        self._diameter = diameter
-        self._count = np.zeros(len(hears), dtype=np.int64)
-        self._stop = np.full(len(hears), NEVER, dtype=np.int64)
+    def __init__(self, edges: Edges, diameter: int) -> None:
+        self._edges, self._diameter = edges, diameter
+        self._count = np.zeros(edges.count, dtype=np.int64)
+        self._stop = np.full(edges.count, NEVER, dtype=np.int64)
 
     def word(self, k: int) -> tuple[int, int]:
         """What member k says."""
         return int(self._count[k]), int(self._stop[k])
 
-    def hear(self, quiet: NDArray[np.bool_], said: Mapping[AgentId, tuple[int, int]], round_: int) -> bool:
+    def hear(self, quiet: Flags, said: Mapping[AgentId, tuple[int, int]], round_: int) -> bool:
         """As ``TreeCounters.hear``."""
-        theirs = np.array([said[j] for j in self._outside], dtype=np.int64).reshape(-1, 2)
-        counts = np.append(self._count, theirs[:, 0])[self._heard]
-        stops = np.append(self._stop, theirs[:, 1])[self._heard]
-        self._count = np.where(quiet, 1 + np.minimum.reduceat(counts, self._first), 0)
-        self._stop = np.minimum.reduceat(stops, self._first)
+        edges = self._edges
+        theirs = np.array([said[j] for j in edges.outside], dtype=np.int64).reshape(-1, 2)
+        for own, outside in zip((self._count, self._stop), theirs.T, strict=True):
+            np.minimum.at(own, edges.owner, np.append(own, outside)[edges.speaker])
+        self._count = np.where(quiet, 1 + self._count, 0)
         ripe = self._count > self._diameter
         self._stop[ripe] = np.minimum(self._stop[ripe], round_ + self._diameter)
-        return _over(self._stop, round_)
+        return all_or_none(self._stop <= round_, round_)
 
 
-def _over(stop: NDArray[np.int64], round_: int) -> bool:
-    over = stop <= round_
-    if over.any() and not over.all():
-        raise Misaligned(f"round {round_}: {int(over.sum())} of {over.size} agents stop")
-    return bool(over.all())
+class Windows:
+    """``windows`` of all members of a block, who hear along these edges. A veto is the pair (inf, -inf)."""
+
+    def __init__(self, edges: Edges, diameter: int, tolerance: float) -> None:
+        self._edges, self._length, self._tolerance = edges, max(1, diameter), tolerance
+        self._high, self._low = np.full(edges.count, np.inf), np.full(edges.count, -np.inf)
+
+    def word(self, k: int) -> tuple[float, ...]:
+        """What member k says."""
+        high = float(self._high[k])
+        return () if high == np.inf else (high, float(self._low[k]))
+
+    def hear(self, estimates: Vector, said: Mapping[AgentId, tuple[float, ...]], round_: int) -> bool:
+        """As ``TreeCounters.hear``, with the estimates that the members report."""
+        edges = self._edges
+        theirs = [said[j] or (np.inf, -np.inf) for j in edges.outside]
+        self._high = edges.max(edges.heard(self._high, [pair[0] for pair in theirs]), self._high)
+        self._low = edges.min(edges.heard(self._low, [pair[1] for pair in theirs]), self._low)
+        if (round_ + 1) % self._length:
+            return False
+        over, stands = self._high - self._low <= self._tolerance, np.isfinite(estimates)
+        self._high, self._low = np.where(stands, estimates, np.inf), np.where(stands, estimates, -np.inf)
+        return all_or_none(over, round_)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from vicinal.node.consensus.survey import is_id
 from vicinal.node.protocol import AgentId, Heard, Say
 from vicinal.node.protocol.errors import AgentError
 
@@ -53,4 +54,4 @@ def confirm_diameter(me: AgentId, diameter: int) -> Generator[Say, Heard, int]:
 
 
 def _accepts(body: object, src: AgentId) -> bool:
-    return type(body) is tuple and all(type(r) is str and 0 < len(r) <= 64 for r in body)
+    return type(body) is tuple and all(map(is_id, body))

@@ -74,7 +74,7 @@ def flow_updating(
             (tick, average),
             to={j: flow for j, (flow, theirs, _) in links.items() if theirs is not None},
             kind="flow",
-            accepts=_accepts,
+            accepts=accepts,
             report=report if tolerance is None else quiet and stands,
             record=measured(average if stands else None, residual, facts if tick == 0 else None),
             snapshot=snapshot,
@@ -95,7 +95,8 @@ def flow_updating(
             return Averaged(average, tick, heard.verdict is not None)
 
 
-def _accepts(body: object, src: AgentId) -> bool:
+def accepts(body: object, src: AgentId) -> bool:
+    """Whether a body is what this protocol says."""
     return (
         type(body) is tuple
         and len(body) == 2

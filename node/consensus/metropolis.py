@@ -47,9 +47,7 @@ def metropolis(
         ValueError: if ``x`` is not finite or ``rho`` outside [0, 1).
         RuntimeError: if a neighbour has gone.
     """
-    if rho is not None and not 0.0 <= rho < 1.0:
-        raise ValueError(f"expected 0 <= rho < 1, got {rho}")
-    squared = float(rho) ** 2 if rho is not None else None
+    squared = square_of(rho)
     weights: dict[AgentId, float] | None = None
     if resume is None:
         now = before = finite_input(x)
@@ -62,7 +60,7 @@ def metropolis(
         heard = yield Say(
             degree,
             kind="metropolis-degrees",
-            accepts=lambda body, src: type(body) is int and 1 <= body < 2**31,
+            accepts=is_degree,
             report=now if tolerance is None else quiet,
             record=measured(now, residual, facts),
             snapshot=(now, before, omega, rounds, quiet, residual, None),
@@ -89,10 +87,31 @@ def metropolis(
             now = mixed
         else:
             now, before = omega * (mixed - before) + before, now
-            omega = 1.0 / (1.0 - squared * (0.5 if rounds == 0 else 0.25 * omega))
+            omega = next_omega(omega, squared, rounds)
         rounds += 1
         if heard.verdict is not None or rounds == max_rounds:
             return Averaged(now, rounds, heard.verdict is not None)
+
+
+def square_of(rho: float | None) -> float | None:
+    """rho squared.
+
+    Raises:
+        ValueError: if it is outside [0, 1).
+    """
+    if rho is not None and not 0.0 <= rho < 1.0:
+        raise ValueError(f"expected 0 <= rho < 1, got {rho}")
+    return float(rho) ** 2 if rho is not None else None
+
+
+def next_omega(omega: float, squared: float, rounds: int) -> float:
+    """Chebyshev's weight for the round after this one, which is counted from 0."""
+    return 1.0 / (1.0 - squared * (0.5 if rounds == 0 else 0.25 * omega))
+
+
+def is_degree(body: object, src: AgentId) -> bool:
+    """Whether a body is what the first round says."""
+    return type(body) is int and 1 <= body < 2**31
 
 
 def _all_there(heard: Heard) -> None:

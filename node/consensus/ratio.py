@@ -84,7 +84,7 @@ def ratio(
             next((sums[0], sums[1]) for sums in links.values()) if even else None,
             to={} if even else {j: (sums[0], sums[1]) for j, sums in links.items()},
             kind="ratio",
-            accepts=_accepts,
+            accepts=accepts,
             report=report,
             record=measured(estimate, residual, facts if rounds == 0 else None),
             snapshot=snapshot,
@@ -94,7 +94,7 @@ def ratio(
         y, z, shares = a, b, list[float]()
         for j, body in heard.said.items():
             offered = heard.told.get(j, body)
-            if offered is None or not _accepts(offered, j) or j in heard.gone:
+            if offered is None or not accepts(offered, j) or j in heard.gone:
                 continue  # nothing new, or a private part that cannot be read: as good as lost
             s, t = offered
             sums = links.setdefault(j, [0.0, 0.0, 0.0, 0.0])
@@ -120,7 +120,8 @@ def ratio(
             return Averaged(estimate, rounds, heard.verdict is not None)
 
 
-def _accepts(body: object, src: AgentId) -> bool:
+def accepts(body: object, src: AgentId) -> bool:
+    """Whether a body is what this protocol says."""
     if body is None:
         return True  # all that is said is private
     return type(body) is tuple and len(body) == 2 and plausible(body[0]) and plausible(body[1])

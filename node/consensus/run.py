@@ -74,7 +74,7 @@ def consensus(part: Part) -> Generator[Say, Heard, Agreed]:
         NotRobust: at every agent in the same round, if trimmed averaging finds too few neighbours somewhere.
     """
     rules = part.contract
-    primitive, values = primitive_of(part)
+    primitive, _ = primitive_of(part)
     if "diameter" in rules:
         diameter = int(rules["diameter"])
         agents = yield from confirm_diameter(part.agent, diameter)
@@ -84,6 +84,12 @@ def consensus(part: Part) -> Generator[Say, Heard, Agreed]:
             surveying = recording(surveying, lambda say: {"estimate": float(say.body[1])})
         routes = yield from surveying
         agents, diameter = len(routes.agents), routes.diameter
+    return (yield from surveyed(part, agents, diameter))
+
+
+def surveyed(part: Part, agents: int, diameter: int) -> Generator[Say, Heard, Agreed]:
+    """The rest of ``consensus``, once N and D are known."""
+    primitive, values = primitive_of(part)
     facts = facts_of(agents, diameter)
     match primitive:
         case "diameter":
@@ -183,7 +189,7 @@ def average(part: Part, agents: int, diameter: int, resume: Any) -> Protocol:
     (x,), stopping = part.utility["value"], rules["stopping"]
     limit, facts = stopping.get("max_rounds"), facts_of(agents, diameter)
     # A residual of tol at every agent bounds the spread by D tol only (section 4).
-    local = float(stopping["tolerance"]) / max(1, diameter) if _rule(part) == "counters" else None
+    local = float(stopping["tolerance"]) / max(1, diameter) if rule_of(part) == "counters" else None
     match rules["primitive"]:
         case "ratio":
             return ratio(x, hears, 1.0, local, limit, facts, resume)
@@ -199,12 +205,13 @@ def stopping_rule(part: Part, diameter: int, resume: Any) -> Protocol:
     Raises:
         ValueError: for an unknown rule.
     """
-    if _rule(part) == "windows":
+    if rule_of(part) == "windows":
         return windows(diameter, float(part.contract["stopping"]["tolerance"]), resume)
     return counters(diameter, resume)
 
 
-def _rule(part: Part) -> str:
+def rule_of(part: Part) -> str:
+    """The name of the stopping rule; raises as ``stopping_rule``."""
     rule = part.contract["stopping"].get("rule", "windows")
     if rule not in ("windows", "counters"):
         raise ValueError(f"unknown stopping rule {rule!r}; expected windows or counters")

@@ -66,9 +66,14 @@ def survey(me: AgentId) -> Generator[Say, Heard, Routes]:
     return Routes(me, tuple(sorted(distance)), distance, hop, echo, largest)
 
 
+def is_id(value: object) -> bool:
+    """Whether a neighbour's word may name an agent."""
+    return type(value) is str and 0 < len(value) <= 64
+
+
 def _accepts(body: object, src: AgentId) -> bool:
     match body:
         case (tuple() as ids, int(largest)):
-            return largest >= 0 and all(type(r) is str and 0 < len(r) <= 64 for r in ids)
+            return largest >= 0 and all(map(is_id, ids))
         case _:
             return False

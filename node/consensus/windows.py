@@ -44,7 +44,7 @@ def windows(diameter: int, tolerance: float, resume: Snapshot | None = None) -> 
         heard = yield Say(
             () if pair is None else pair,
             kind="windows",
-            accepts=_accepts,
+            accepts=accepts,
             report=True if stop else None,
             snapshot=(left, pair, stop),
             survives=True,
@@ -59,7 +59,8 @@ def windows(diameter: int, tolerance: float, resume: Snapshot | None = None) -> 
             left, pair = length, (estimate, estimate) if stands else None
 
 
-def _accepts(body: object, src: AgentId) -> bool:
+def accepts(body: object, src: AgentId) -> bool:
+    """Whether a body is what this protocol says."""
     return type(body) is tuple and (
         body == ()
         or (len(body) == 2 and type(body[0]) is float and type(body[1]) is float and body[0] >= body[1])

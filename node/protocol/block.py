@@ -4,18 +4,21 @@ A block is a generator like the protocol of one agent. It yields what its member
 outside say to them; what members say to each other stays inside. ``one_by_one`` makes a block of any
 protocols. A mechanism may have a faster program, one for the arrays of all members, which must say and return
 the same, bit for bit. ``vicinal.node.protocol.lockstep`` plays a block that is the whole network, and
-``vicinal.node.process.together`` one that is all agents of a host.
+``vicinal.node.protocol.party`` one that is all agents of a host.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Generator, Mapping, Sequence
+from collections.abc import Callable, Collection, Generator, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from vicinal.node.protocol.errors import Misaligned
 from vicinal.node.protocol.part import AgentId
 from vicinal.node.protocol.protocol import Heard, Protocol, Say
+
+if TYPE_CHECKING:
+    from vicinal.node.protocol.numbers import Flags
 
 
 @dataclass(slots=True)
@@ -26,15 +29,52 @@ class Spoken:
         kind: which protocol they speak.
         says: member -> what it says. May be made only when it is asked for.
         private: the members that tell some neighbour something of its own.
+        shared: whether bodies are pairs whose first halves are all the same, and need to travel only once.
     """
 
     kind: str
     says: Mapping[AgentId, Say]
     private: Collection[AgentId] = ()
+    shared: bool = False
+
+
+class Says(Mapping[AgentId, Say]):
+    """What every member says in one round; made when somebody asks, for most are heard by members alone.
+
+    Args:
+        members: member -> its number.
+        make: what the member of a number says; not to be called once the round is over.
+    """
+
+    def __init__(self, members: Mapping[AgentId, int], make: Callable[[int], Say]) -> None:
+        self._members, self._make = members, make
+
+    def __getitem__(self, member: AgentId) -> Say:
+        return self._make(self._members[member])
+
+    def __contains__(self, member: object) -> bool:
+        return member in self._members
+
+    def __iter__(self) -> Iterator[AgentId]:
+        return iter(self._members)
+
+    def __len__(self) -> int:
+        return len(self._members)
 
 
 Outside = Mapping[AgentId, Say]  # what agents outside say of which members hear
 Block = Generator[Spoken, Outside, Mapping[AgentId, Any]]  # what it returns: member -> its result
+
+
+def all_or_none(over: Flags, round_: int) -> bool:
+    """Whether the members stop.
+
+    Raises:
+        Misaligned: if some do and others do not.
+    """
+    if over.any() and not over.all():
+        raise Misaligned(f"round {round_}: {int(over.sum())} of {over.size} agents stop")
+    return bool(over.all())
 
 
 def one_by_one(protocols: Mapping[AgentId, Protocol], hears: Mapping[AgentId, Sequence[AgentId]]) -> Block:

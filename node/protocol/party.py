@@ -105,9 +105,9 @@ def party(
         if side.report is not None:
             return ended
         said = {
-            i: (kind, Say(word))
+            i: (kind, Say((*shared, word) if shared else word))
             for words, _ in heard.said.values()
-            for kind, entries in words
+            for kind, entries, *shared in words
             for i, word in entries
         }
         for told in heard.told.values():
@@ -124,30 +124,35 @@ class _Group:
         over: whether they have ended.
         readers: agent of another host -> the members that hear it.
         spoken: what they say in this round.
+        says: of that, the words of those with a neighbour on another host.
     """
 
     def __init__(self, members: Mapping[AgentId, Part], block: Block, observe: Observe, ended: Ended) -> None:
         self.over = False
         self.readers: dict[AgentId, list[AgentId]] = {}
         self.spoken: Spoken
-        self._members, self._block, self._observe, self._ended = tuple(members), block, observe, ended
+        self.says: dict[AgentId, Say] = {}
+        self._members, self._block, self._observe, self._ended = members, block, observe, ended
         self._round = 0
         self._heard = [i for i, part in members.items() if any(j not in members for j in part.heard_by)]
         for i, part in members.items():
             for j in part.hears:
                 if j not in members:
                     self.readers.setdefault(j, []).append(i)
+        self._border = sorted({*self._heard, *(i for near in self.readers.values() for i in near)})
         self._go_on(lambda: next(block))
 
-    def words(self) -> tuple[str, tuple[tuple[AgentId, Any], ...]]:
-        """What members say of whom other hosts hear."""
-        says = self.spoken.says
-        return self.spoken.kind, tuple((i, says[i].body) for i in self._heard)
+    def words(self) -> tuple[Any, ...]:
+        """Of members whom other hosts hear: the kind, (member, word) of each, perhaps what they share."""
+        bodies = tuple((i, self.says[i].body) for i in self._heard)
+        if self.spoken.shared and bodies:
+            return self.spoken.kind, tuple((i, own) for i, (_, own) in bodies), bodies[0][1][0]
+        return self.spoken.kind, bodies
 
     def told(self) -> Iterator[tuple[AgentId, AgentId, Any]]:
         """(member, agent of another host, what it alone is told)."""
-        for i in self.spoken.private:
-            for j, word in self.spoken.says[i].to.items():
+        for i, say in self.says.items():
+            for j, word in say.to.items():
                 if j not in self._members:
                     yield i, j, word
 
@@ -176,6 +181,7 @@ class _Group:
         except TooFew as few:
             self._ended.stranded.update(dict.fromkeys(self._members, str(few)))
         else:
+            self.says = {i: self.spoken.says[i] for i in self._border}
             self._observe(self._round, self.spoken)
             return
         self._ended.rounds.update(dict.fromkeys(self._members, self._round))
@@ -198,12 +204,13 @@ def _accepts(
     heard = set[AgentId]()
     for words in said:
         match words:
-            case (str(), tuple() as entries):
+            case (str(), tuple() as entries, *shared):
                 for entry in entries:
                     match entry:
                         case (str(i), word) if i not in heard and homes.get(i, host) == host:
                             heard.add(i)
-                            if i in awaited and not _readable(awaited[i], i, word):
+                            whole = (*shared, word) if shared else word
+                            if i in awaited and not _readable(awaited[i], i, whole):
                                 return False
                         case _:
                             return False
@@ -213,8 +220,8 @@ def _accepts(
 
 
 def _readable(group: _Group, src: AgentId, word: Any) -> bool:
-    says = (group.spoken.says[reader] for reader in group.readers[src])
-    return all(say.accepts is None or say.accepts(word, src) for say in says)
+    checks = {group.says[reader].accepts for reader in group.readers[src]}  # often one for all
+    return all(accepts is None or accepts(word, src) for accepts in checks)
 
 
 def _accepts_told(
@@ -229,7 +236,7 @@ def _accepts_told(
                 group = next((group for group in playing if j in group.readers.get(i, ())), None)
                 if group is None:
                     return False
-                accepts = group.spoken.says[j].accepts_told
+                accepts = group.says[j].accepts_told
                 if accepts is not None and not accepts(word, i):
                     return False
             case _:

@@ -103,8 +103,8 @@ def together(main: Factory, side: Factory, resume: tuple[Any, Any, Any] | None =
             now = (mine.accepts, yours.accepts, mine.accepts_told, yours.accepts_told)
             if now != checks:  # most protocols check all their rounds alike
                 checks = now
-                accepts = _pair(mine.accepts, yours.accepts)
-                accepts_told = _pair(_or_none(mine.accepts_told), _or_none(yours.accepts_told))
+                accepts = paired(mine.accepts, yours.accepts)
+                accepts_told = paired(or_none(mine.accepts_told), or_none(yours.accepts_told))
             to: dict[AgentId, Any] = {}
             if mine.to or yours.to:
                 to = {j: (mine.to.get(j), yours.to.get(j)) for j in sorted({*mine.to, *yours.to})}
@@ -149,12 +149,14 @@ def together(main: Factory, side: Factory, resume: tuple[Any, Any, Any] | None =
         s.close()
 
 
-def _or_none(accepts: Accepts | None) -> Accepts | None:
+def or_none(accepts: Accepts | None) -> Accepts | None:
     """In a pair of private parts either may be missing."""
     return None if accepts is None else lambda told, src: told is None or accepts(told, src)
 
 
-def _pair(first: Accepts | None, second: Accepts | None) -> Accepts:
+def paired(first: Accepts | None, second: Accepts | None) -> Accepts:
+    """Accepts pairs whose halves these accept: the words of two protocols that run together."""
+
     def accepts(body: Any, src: AgentId) -> bool:
         return (
             type(body) is tuple

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from vicinal.broker import codec
-from vicinal.mechanisms.registry import longest
+from vicinal.mechanisms.registry import longest, longest_shared
 from vicinal.node.protocol.party import seat
 
 if TYPE_CHECKING:
@@ -63,7 +63,8 @@ def parties_of(
             return None
         if any(home[j] != home[i] for j in part.heard_by):
             said[home[i]] += bytes_
-    if max(said.values(), default=0) > codec.SIZE_LIMIT:
+    shared = longest_shared(parts) if word is None else 0
+    if max(said.values(), default=0) + shared > codec.SIZE_LIMIT:
         return None
     found = []
     for name, share in zip(names, shares, strict=True):

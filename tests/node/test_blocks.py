@@ -8,7 +8,9 @@ from itertools import permutations
 import numpy as np
 import pytest
 
-from vicinal.mechanisms.registry import block_of, protocol_of
+from vicinal.broker import codec
+from vicinal.mechanisms.registry import block_of, longest, longest_shared, protocol_of
+from vicinal.node.consensus.census import named
 from vicinal.node.consensus.counters import counters
 from vicinal.node.protocol import Say, lockstep
 from vicinal.node.protocol.errors import Misaligned
@@ -17,6 +19,8 @@ from vicinal.topologies import load_scenario
 
 FOREST = "topology={generator='scale-free', agents=40, links=1}"
 BUNDLES = "utilities={family='quadratic-form', curvature={uniform=[0.5,2.0]}, sigma={uniform=[1,2]}}"
+AVERAGE = "consensus-ratio-er-31"
+MARKET = ("trading-links-1000", "environment.draw={agents=13, links=10}", "stopping.max_rounds=60")
 GAMES = {
     "one good": ("summary-tree-31",),
     "hubs, no tree": ("summary-tree-31", "topology={generator='scale-free', agents=40, links=3}"),
@@ -37,7 +41,38 @@ GAMES = {
     ),
     "full tables, a public good": ("public-er-31", "topology.agents=12"),
     "an end before anybody is at rest": ("summary-tree-31", "stopping.max_rounds=4"),
+    **{
+        f"{primitive} with {rule}": (AVERAGE, f"mechanism.primitive={primitive}", f"stopping.rule={rule}")
+        for primitive in ("ratio", "metropolis", "flow")
+        for rule in ("windows", "counters")
+    },
+    "Chebyshev's weights": ("consensus-chebyshev-tree-31",),
+    "flows of one round": ("consensus-flow-tree-31", "stopping.max_rounds=1"),
+    "a diameter that is given": (AVERAGE, "mechanism.diameter=5"),
+    "an exact sum": ("consensus-tree-path-31", "topology.agents=9"),
+    "trimmed averaging": ("consensus-trimmed-12",),
+    **{
+        f"trading by {response}, rho {rho}": (
+            *MARKET,
+            f"mechanism.response={response}",
+            f"mechanism.rho={rho}",
+        )
+        for response, rho in [
+            ("price", -2.0),
+            ("price", 0.9),
+            ("curvature", 0.5),
+            ("momentum", 0.0),
+            ("best", 0.0),
+        ]
+    },
+    "links that their users hold": (*MARKET, "environment.hosted=true", "environment.opening=1"),
 }
+
+
+@pytest.fixture(autouse=True)
+def arrays_of_few(monkeypatch):
+    """Of three hosts with 23 agents and links, one plays them one by one."""
+    monkeypatch.setattr("vicinal.mechanisms.trading.arrays.block.FEWEST", 8)
 
 
 def parts_of(name, *overrides):
@@ -48,12 +83,18 @@ def plain(value):
     return value.tolist() if isinstance(value, np.ndarray) else value
 
 
+def body_of(say):
+    match say.kind, say.body:
+        case "survey", (ids, (bits, largest)):
+            return sorted(named(ids, bits)), largest
+        case "survey", (ids, largest):
+            return sorted(ids), largest
+    return [plain(v) for v in say.body] if say.kind.startswith("play") else say.body
+
+
 def heard(says):
     """What is said and measured in a round, comparable bit for bit."""
-    return {
-        i: repr(([plain(v) for v in say.body] if say.kind.startswith("play") else say.body, say.record))
-        for i, say in says.items()
-    }
+    return {i: repr((say.kind, body_of(say), say.to, say.record)) for i, say in says.items()}
 
 
 def one_by_one(parts, observe=None):
@@ -99,12 +140,27 @@ def said_soundly(round_, says):
         assert host not in theirs.to or say.accepts_told(theirs.to[host], other)
 
 
-@pytest.mark.parametrize("game", ["summary-tree-31", "public-er-31", "consensus-flow-tree-31", "directed-8"])
+IN_PARTIES = [
+    *("one good", "full tables, a public good", "full tables, two goods, one-way links"),
+    *("ratio with windows", "flow with counters", "Chebyshev's weights", "an exact sum"),
+    *("trading by price, rho 0.9", "trading by momentum, rho 0.0"),
+]
+
+
+@pytest.mark.parametrize("game", IN_PARTIES)
 def test_parties_of_three_hosts_return_the_bits_of_agents_one_by_one(game):
-    parts = parts_of(game)
+    parts = parts_of(*GAMES[game])
     agents = sorted(parts)
-    protocols, hears = hosts_of(parts, [agents[::3], agents[1::3], agents[2::3]])
-    ended = lockstep.run(protocols, hears, said_soundly).results
+    shares = [agents[::3], agents[1::3], agents[2::3]]
+    protocols, hears = hosts_of(parts, shares)
+    foreseen = [longest_shared(parts) + sum(longest(parts[i], len(parts)) for i in own) for own in shares]
+
+    def observe(round_, says):
+        said_soundly(round_, says)
+        for say, most in zip(says.values(), foreseen, strict=True):
+            assert len(codec.pack((say.body, say.to))) <= most
+
+    ended = lockstep.run(protocols, hears, observe).results
     expected = one_by_one(parts)
     got = {i: result for host in ended.values() for i, result in host.results.items()}
     assert {i: repr(asdict(result)) for i, result in got.items()} == {
@@ -159,3 +215,20 @@ def test_agents_of_other_hosts_that_speak_another_protocol_are_named():
     protocols["host-1"] = odd(protocols["host-1"])
     with pytest.raises(Misaligned, match="speaks 'odd', its neighbours here 'tree'"):
         lockstep.run(protocols, hears)
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        (("a",), 0),
+        (("a",), (b"\x02", 0)),
+        (("a", 1), (b"\x01", 0)),
+        (("a",), (b"\x01", -1)),
+        (("a",), (b"\x01", 2**63)),
+        ("a", (b"\x01", 0)),
+    ],
+)
+def test_a_census_accepts_only_sets_of_the_ids_that_come_with_them(body):
+    say = next(block_of(parts_of(AVERAGE))).says["a00"]
+    assert say.accepts((("a",), (b"\x01", 0)), "a")
+    assert not say.accepts(body, "a")

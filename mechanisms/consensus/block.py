@@ -1,0 +1,120 @@
+"""Many agents of a consensus run as one program.
+
+It measures and returns what ``consensus`` does for each of them, bit for bit. The survey is a census, and
+averages are computed as arrays. Exact primitives, which take few rounds, and trimmed averaging are played by
+the agents' own protocols, one by one.
+"""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.node.consensus import run, windows
+from vicinal.node.consensus.average import Averaged, finite_input, measured
+from vicinal.node.consensus.average_arrays import Averages, Flows, Metropolis, Ratios
+from vicinal.node.consensus.census import census
+from vicinal.node.consensus.counter_arrays import Counters, Windows
+from vicinal.node.consensus.counters import counter
+from vicinal.node.consensus.diameter import confirm_diameter
+from vicinal.node.protocol import Say
+from vicinal.node.protocol.block import Says, Spoken, one_by_one
+from vicinal.node.protocol.protocol import paired
+from vicinal.node.protocol.segments import Edges
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.node.protocol import AgentId, Part
+    from vicinal.node.protocol.block import Block
+
+IN_ARRAYS = ("ratio", "metropolis", "flow")
+
+
+def fits(part: Part) -> bool:
+    """Whether this program plays by these public rules: not if the survey itself is what is recorded, nor an
+    agent that is left alone."""
+    return bool(part.contract["primitive"] != "diameter" and part.hears)
+
+
+def longest(part: Part, agents: int) -> int:
+    """See ``vicinal.mechanisms.registry.longest``."""
+    entry = len(part.agent) + 16 + 16 * len(part.utility["value"])
+    if part.contract["primitive"] in ("set", "diameter") or "diameter" in part.contract:
+        return 600 + agents * entry
+    exact = 600 * len(part.utility["value"]) if part.contract["primitive"] == "tree" else 100
+    return exact + max(agents // 8, (1 + len(part.hears)) * entry)
+
+
+def block(parts: Mapping[AgentId, Part]) -> Block:
+    """Play agents as ``consensus`` would.
+
+    Args:
+        parts: member -> what it knows; the public rules are some that ``fits``.
+    Raises:
+        Misaligned: if members stop in different rounds.
+        ValueError, DiameterTooSmall, NotRobust: as ``consensus``.
+    """
+    parts = dict(sorted(parts.items()))
+    first = next(iter(parts.values()))
+    hears = {i: part.hears for i, part in parts.items()}
+    edges = Edges(hears)
+    if "diameter" in first.contract:
+        diameter = int(first.contract["diameter"])
+        counted = yield from one_by_one({i: confirm_diameter(i, diameter) for i in parts}, hears)
+        agents = counted[first.agent]
+    else:
+        agents, diameter = yield from census(edges)
+    if first.contract["primitive"] in IN_ARRAYS:
+        return (yield from _averaging(parts, edges, agents, diameter))
+    protocols = {i: run.surveyed(part, agents, diameter) for i, part in parts.items()}
+    return (yield from one_by_one(protocols, hears))
+
+
+def _averaging(parts: Mapping[AgentId, Part], edges: Edges, agents: int, diameter: int) -> Block:
+    """An average beside its stopping rule."""
+    first = next(iter(parts.values()))
+    primitive, stopping, rule = first.contract["primitive"], first.contract["stopping"], run.rule_of(first)
+    x = np.array([finite_input(run.primitive_of(part)[1][0]) for part in parts.values()])
+    main: Averages
+    if primitive == "metropolis":
+        main = Metropolis(edges, x, first.contract.get("rho"))
+    else:
+        main = Ratios(edges, x) if primitive == "ratio" else Flows(edges, x)
+    tolerance = float(stopping["tolerance"])
+    side = Windows(edges, diameter, tolerance) if rule == "windows" else Counters(edges, diameter)
+    accepts = paired(main.accepts, windows.accepts if rule == "windows" else counter)
+    any_pair, facts, round_ = paired(None, None), run.facts_of(agents, diameter), 0
+
+    def say(k: int) -> Say:
+        estimate = float(main.estimate[k])
+        known = None if math.isnan(estimate) else estimate
+        return Say(
+            (main.word(k), side.word(k)),
+            to={j: (told, None) for j, told in main.told(k).items()} if main.private else {},
+            kind=kind,
+            accepts=accepts,
+            accepts_told=any_pair,
+            record=measured(known, float(main.residual[k]), None if round_ else facts),
+        )
+
+    while True:
+        main.prepare()
+        kind = f"{main.kind}+{rule}"
+        outside = yield Spoken(kind, Says(edges.members, say), parts.keys() if main.private else ())
+        beside = {j: outside[j].body[1] for j in edges.outside}
+        told = {(i, j): pair[0] for j in edges.outside for i, pair in outside[j].to.items()}
+        with np.errstate(all="ignore"):  # both branches of a choice are computed
+            if isinstance(side, Windows):
+                over = side.hear(main.report, beside, round_)
+            else:
+                over = side.hear(main.residual <= tolerance / max(1, diameter), beside, round_)
+            main.hear([outside[j].body[0] for j in edges.outside], told)
+        round_ += 1
+        if main.rounds and (over or main.rounds == stopping.get("max_rounds")):
+            return {
+                i: run.agreed(primitive, Averaged(estimate, main.rounds, over), agents, diameter)
+                for i, estimate in zip(parts, main.estimate.tolist(), strict=True)
+            }

@@ -1,0 +1,85 @@
+"""Many agents that respond to prices. See ``vicinal.mechanisms.trading.bidder``."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+import numpy as np
+
+from vicinal.mechanisms.trading.arrays.bids import most, raised
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+    from typing import Any
+
+    from vicinal.node.protocol.numbers import Matrix, Vector
+    from vicinal.node.protocol.segments import Segments
+
+
+class _Round(NamedTuple):
+    """A round of bids: costs, supply and the others' bids by bid, claim and price by agent."""
+
+    costs: Vector
+    supply: Vector
+    others: Vector
+    claim: Vector
+    price: Vector
+
+
+class Bidders:
+    """The m bids of n agents, round by round. A cost of nan is the bid beta.
+
+    Args:
+        contract: the public rules.
+        agents: whose each bid is; some agents have none.
+        opening: what the first bids cost, shape (m,).
+
+    Attributes:
+        costs: of the round before the last, shape (m,).
+        allocation, could, regret, satisfied: of that round, shape (n,); no regret is nan.
+    """
+
+    def __init__(self, contract: Mapping[str, Any], agents: Segments, opening: Vector) -> None:
+        self._power, self._tolerance = 1.0 - contract["rho"], contract["stopping"]["tolerance"]
+        self._agents, self._costs, self._amount = agents, opening, np.ones(agents.count)
+        self._last: _Round | None = None
+        self.costs = opening
+        self.allocation = self.could = self.regret = np.zeros(agents.count)
+        self.satisfied = self._idle = agents.sizes == 0
+
+    def bids(self) -> Matrix:
+        """Cost, affordable amount, weight, what came of the last bids; shape (m, 4)."""
+        own = self._agents.owner
+        weight = 0.5 * (np.minimum(np.nan_to_num(self._costs), 1.0) + 1.0 / self._agents.sizes[own])
+        claim = self._last.claim[own] if self._last is not None else np.zeros(len(own))
+        return np.column_stack([self._costs, self._amount[own], weight, claim])
+
+    def hear(self, grants: Matrix) -> None:
+        """Take the answer to every bid, shape (m, 5): close the last round, and bid again."""
+        agents = self._agents
+        prices, paid, rest, supply, fits = grants.T
+        if self._last is not None:
+            self._close(self._last, fits)
+        self._last = self._seen(paid, rest, supply)
+        prices = np.where(agents.any(prices != 0.0)[agents.owner], prices, 1.0)
+        total = agents.sum(prices)
+        self._costs = np.where(prices != 0.0, prices / total[agents.owner], np.nan)
+        self._amount = raised(total, -1.0 / self._power)
+
+    def _seen(self, paid: Vector, rest: Vector, supply: Vector) -> _Round:
+        agents, costs = self._agents, self._costs
+        bought = np.where((costs > 0.0) & (paid != 0.0), costs / paid, 0.0)
+        mine = np.minimum(raised(bought, 1.0 / self._power), supply)
+        others = np.where(2.0 * mine > supply, rest, paid * raised(supply - mine, self._power))
+        free = np.isnan(costs) & (paid == 0.0)
+        claim = np.where(agents.any(~free), agents.min(np.where(free, supply, mine)), 0.0)
+        return _Round(costs, supply, others, claim, agents.sum(paid))
+
+    def _close(self, last: _Round, fits: Vector) -> None:
+        agents, idle = self._agents, self._idle
+        amount = np.where(agents.any(np.isnan(last.costs) & (fits == 0.0)), 0.0, last.claim)
+        self.allocation, self.costs = amount, last.costs
+        self.could = np.where(idle, 0.0, most(agents, last.supply, last.others, self._power))
+        self.regret = np.where(idle, 0.0, np.where(amount != 0.0, self.could / amount - 1.0, np.nan))
+        dear = raised(amount, -self._power) <= (1.0 + 0.5 * self._tolerance) * last.price
+        self.satisfied = idle | ((self.regret <= self._tolerance) & dear)

@@ -1,0 +1,74 @@
+"""What money buys, for many agents. See ``vicinal.mechanisms.trading.bids``."""
+
+from __future__ import annotations
+
+import math
+from itertools import repeat
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.mechanisms.trading import bids
+from vicinal.node.protocol.segments import each
+
+if TYPE_CHECKING:
+    from vicinal.node.protocol.numbers import Vector
+    from vicinal.node.protocol.segments import Segments
+
+
+def raised(base: Vector, exponent: float) -> Vector:
+    """A power that never overflows."""
+    positive = base > 0.0
+    try:
+        powers = map(math.pow, np.where(positive, base, 1.0).tolist(), repeat(exponent))
+        return np.where(positive, np.fromiter(powers, np.float64, len(base)), bids.raised(0.0, exponent))
+    except OverflowError:
+        return each(lambda one: bids.raised(one, exponent), base)
+
+
+def pooled(links: Segments, costs: Vector, power: float) -> Vector:
+    """Of each link, what one bid costs that is as high as these together."""
+    top = links.max(costs, 0.0)
+    parts = raised(np.where(costs > 0.0, costs / top[links.owner], 0.0), 1.0 / power)
+    return top * raised(links.sum(parts), power)
+
+
+def most(agents: Segments, supply: Vector, others: Vector, power: float) -> Vector:
+    """Of each agent, the supremum of what it can get of all its links at once."""
+    contested = others != 0.0
+    cap = agents.min(np.where(contested, np.inf, supply))
+    rivals = agents.any(contested)
+    offers, _ = agents.where(contested).only(rivals)
+    cap[rivals] = np.minimum(cap[rivals], _bought(offers, supply[contested], others[contested], power))
+    return cap
+
+
+def _bought(offers: Segments, supply: Vector, others: Vector, power: float) -> Vector:
+    """The amount at which each agent's costs add up to 1. An agent leaves the iteration when it has it."""
+    smallest = least = offers.min(supply)
+    logs, more = each(math.log, others), supply - least[offers.owner]
+    found, searching = np.zeros(offers.count), np.arange(offers.count)
+    low, high = np.full(offers.count, -bids.FAR), np.full(offers.count, bids.FAR)
+    for _ in range(100):
+        if not offers.count:
+            break
+        z, own = found[searching], offers.owner
+        left = least / (1.0 + each(math.exp, z))
+        amount = least / (1.0 + each(math.exp, -z))
+        room = more + left[own]
+        terms = logs + power * (each(math.log, amount)[own] - each(math.log, room))
+        top = offers.max(terms)
+        weights = each(math.exp, terms - top[own])
+        total = offers.sum(weights)
+        off = top + each(math.log, total)
+        low, high = np.where(off < 0.0, z, low), np.where(off < 0.0, high, z)
+        slope = power * offers.sum(weights * (left / least)[own] * (least[own] + more) / room)
+        new = z - np.where(slope != 0.0, off * total / slope, np.inf)
+        new = np.where((low < new) & (new < high), new, 0.5 * (low + high))
+        on = np.abs(new - z) > 1e-15 * np.maximum(1.0, np.abs(z))
+        found[searching[on]] = new[on]
+        if not on.all():
+            offers, items = offers.only(on)
+            searching, least, low, high = searching[on], least[on], low[on], high[on]
+            logs, more = logs[items], more[items]
+    return smallest / (1.0 + each(math.exp, -found))

@@ -1,0 +1,117 @@
+"""What many agents and links play together. See ``vicinal.mechanisms.trading.agent``."""
+
+from __future__ import annotations
+
+from collections import deque
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.mechanisms.trading.agent import measurements, satisfying_round, surveyed
+from vicinal.mechanisms.trading.arrays.market import Closed, Market
+from vicinal.mechanisms.trading.bidder import Bidder
+from vicinal.mechanisms.trading.link import Held
+from vicinal.node.consensus.census import census
+from vicinal.node.consensus.counter_arrays import Counters
+from vicinal.node.consensus.counters import counter
+from vicinal.node.protocol import Say
+from vicinal.node.protocol.block import Says, Spoken, one_by_one
+from vicinal.node.protocol.protocol import or_none, paired
+from vicinal.node.protocol.segments import Edges
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.node.protocol import AgentId, Part
+    from vicinal.node.protocol.block import Block, Outside
+
+# Fewer members are faster one by one: a round of arrays is some thousand calls of NumPy, however short.
+FEWEST = 48
+BIDS, PRICES = "bids+counters", "prices+counters"
+
+
+def fits(part: Part) -> bool:
+    """All public rules do."""
+    return True
+
+
+def longest(part: Part, agents: int) -> int:
+    """See ``vicinal.mechanisms.registry.longest``."""
+    bids = sum(
+        60 + len(f"{link}{holder}{part.agent}".encode()) for link, holder in part.utility["needs"].items()
+    )
+    grants = sum(50 + len(link.encode()) for link in part.utility["holds"])
+    return 40 + len(part.agent) + max(agents // 8, bids, grants)
+
+
+def block(parts: Mapping[AgentId, Part]) -> Block:
+    """Play agents as ``trading`` would. Exact best responses are found one by one.
+
+    Raises:
+        Misaligned: if members stop in different rounds.
+    """
+    parts = dict(sorted(parts.items()))
+    hears = {i: part.hears for i, part in parts.items()}
+    edges = Edges(hears)
+    agents, diameter = yield from census(edges)
+    if len(parts) >= FEWEST and next(iter(parts.values())).contract["response"] != "best":
+        return (yield from _bidding(list(parts.values()), edges, agents, diameter))
+    return (yield from one_by_one({i: surveyed(part, agents, diameter) for i, part in parts.items()}, hears))
+
+
+def _bidding(parts: list[Part], edges: Edges, agents: int, diameter: int) -> Block:
+    """Rounds of bids and of prices in turn, beside counters."""
+    market, counters = Market(parts), Counters(edges, diameter)
+    profiles: deque[Closed] = deque(maxlen=diameter + 3)
+    facts = {"N": float(agents), "diameter": float(diameter)}
+    quiet, limit = np.zeros(len(parts), dtype=bool), parts[0].contract["stopping"].get("max_rounds")
+    round_ = closed = 0
+    silent, untold = (
+        paired(lambda body, src: body is None, counter),
+        paired(lambda told, src: told is None, None),
+    )
+    sound_bids = [paired(or_none(Held(part).accepts), None) for part in parts]
+    sound_prices = [paired(Bidder(part).accepts, counter) for part in parts]
+
+    def record(k: int) -> dict[str, float]:
+        return measurements(*market.measured(profiles[-1], k)) if profiles else facts
+
+    def bid(k: int) -> Say:
+        to = {holder: (bids, None) for holder, bids in sorted(market.bids(k).items())}
+        return Say((None, counters.word(k)), to, BIDS, silent, sound_bids[k], record=record(k))
+
+    def price(k: int) -> Say:
+        return Say((market.grants(k), counters.word(k)), {}, PRICES, sound_prices[k], untold)
+
+    def over(outside: Outside, messages: int) -> bool:
+        return counters.hear(quiet, {j: say.body[1] for j, say in outside.items()}, messages)
+
+    def ended(index: int, satisfied: list[bool]) -> dict[AgentId, object]:
+        last = profiles[index - closed]
+        return {
+            i: market.profile(last, k).traded(agents, diameter, round_ + 1, satisfied=satisfied[k])
+            for i, k in edges.members.items()
+        }
+
+    while True:
+        outside = yield Spoken(BIDS, Says(edges.members, bid), market.telling)
+        if over(outside, 2 * round_):
+            break
+        market.hear_bids(
+            (j, i, bids)
+            for j, say in outside.items()
+            for i, (bids, _) in say.to.items()
+            if bids and i in edges.members
+        )
+        outside = yield Spoken(PRICES, Says(edges.members, price))
+        if over(outside, 2 * round_ + 1):
+            break
+        market.hear_grants({j: say.body[0] for j, say in outside.items()})
+        if round_:
+            profile, quiet = market.close()
+            profiles.append(profile)
+            closed += 1
+        if limit is not None and round_ >= max(limit, 1):
+            return ended(round_ - 1, quiet.tolist())
+        round_ += 1
+    return ended(satisfying_round(counters.word(0)[1], diameter), [True] * len(parts))

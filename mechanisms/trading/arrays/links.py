@@ -1,0 +1,133 @@
+"""Many links and their prices. See ``vicinal.mechanisms.trading.link`` and ``prices``."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.mechanisms.trading.arrays.bids import pooled, raised
+from vicinal.mechanisms.trading.prices import FITS, ROUNDING, SLACK, WORTHLESS
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.node.protocol.numbers import Flags, Matrix, Vector
+    from vicinal.node.protocol.segments import Segments
+
+
+class Links:
+    """n links.
+
+    Args:
+        contract: the public rules.
+        supply: shape (n,), > 0.
+
+    Attributes:
+        was, settled: of the round before the last, shape (n,).
+    """
+
+    def __init__(self, contract: Mapping[str, Any], supply: Vector) -> None:
+        self._supply, self._power, self._rho = supply, 1.0 - contract["rho"], contract["rho"]
+        self._tolerance = 0.5 * contract["stopping"]["tolerance"]
+        self._response, self._relaxation = contract["response"], contract.get("relaxation", 1.0)
+        self._price: Vector | None = None
+        self.was = self._paid = self._rest = np.zeros(len(supply))
+        self._fits, self.settled = np.ones(len(supply), dtype=bool), np.zeros(len(supply), dtype=bool)
+        # The rules' memories: the price before a link was free; the last one without momentum, and theta.
+        self._dormant = np.zeros(len(supply))
+        self._before, self._theta = np.full(len(supply), np.nan), np.ones(len(supply))
+
+    @property
+    def grants(self) -> Matrix:
+        """What all hear, once there have been bids; shape (n, 5)."""
+        assert self._price is not None
+        return np.column_stack([self._price, self._paid, self._rest, self._supply, self._fits])
+
+    def hear(self, links: Segments, bids: Matrix, before: Matrix) -> None:
+        """Take the m bids of a round.
+
+        Args:
+            links: where each is made.
+            bids: shape (m, 4), as ``Bidders.bids``.
+            before: the same bidders' of the round before; a row of nan where there was none.
+        """
+        costs, amount, weight = np.nan_to_num(bids[:, 0]), bids[:, 1], bids[:, 2]
+        self._close(links, bids[:, 3], before)
+        highest = np.flatnonzero(costs == links.max(costs)[links.owner])
+        rest = costs.copy()
+        rest[highest[np.unique(links.owner[highest], return_index=True)[1]]] = 0.0  # one of equal ones
+        self._paid = pooled(links, costs, self._power) / raised(self._supply, self._power)
+        self._rest = pooled(links, rest, self._power)
+        if self._price is None:
+            self._price = self._paid.copy()
+            return
+        wanted = links.sizes > 0
+        links, price = links.only(wanted)[0], self._price[wanted]
+        if self._response == "price":
+            new = self._responded(wanted, price, links.sum(amount), links.max(costs))
+        else:
+            new = _minimum(links, price, self._supply[wanted], (costs, amount, weight), self._power)
+        self._price[wanted] = self._pushed(wanted, price, new) if self._response == "momentum" else new
+
+    def _close(self, links: Segments, claims: Vector, before: Matrix) -> None:
+        supply, tolerance = self._supply, self._tolerance
+        stayed = ~np.isnan(before[:, 1])
+        there, got, last = links.where(stayed), claims[stayed], before[stayed]
+        free = there.sum(np.where(np.isnan(last[:, 0]), got, 0.0))
+        self.was, self._fits = self._paid, (self._paid != 0.0) | (free <= supply * (1.0 + FITS))
+        costs, worth = np.nan_to_num(last[:, 0]), raised(got, self._rho)
+        used = links.sum(claims) >= supply * (1.0 - tolerance)
+        worthy = self._paid * supply <= there.sum(costs * worth) + tolerance * there.sum(last[:, 2] * worth)
+        self.settled = ~there.any(got <= 0.0) & self._fits & (used | ~there.any(costs > tolerance)) & worthy
+
+    def _responded(self, wanted: Flags, price: Vector, demand: Vector, top: Vector) -> Vector:
+        """``Response.next``."""
+        supply, paid, last = self._supply[wanted], self._paid[wanted], self._dormant[wanted]
+        priced = price != 0.0
+        new = price * raised(np.where(priced, paid / price, 0.0), self._relaxation)
+        freed = priced & (demand < supply * (1.0 - SLACK)) & (top < WORTHLESS)
+        self._dormant[wanted] = np.where(freed, new, last)
+        return np.select([freed, priced, last == 0.0, demand > supply * (1.0 + FITS)], [0.0, new, paid, last])
+
+    def _pushed(self, wanted: Flags, price: Vector, new: Vector) -> Vector:
+        """The momentum of ``Curvature.next``."""
+        last, moved = self._theta[wanted], new - self._before[wanted]
+        theta = 0.5 * (1.0 + np.sqrt(1.0 + 4.0 * raised(last, 2.0)))
+        anew = np.isnan(moved) | ((price - new) * moved > 0.0)
+        self._before[wanted], self._theta[wanted] = new, np.where(anew, 1.0, theta)
+        return np.maximum(new + np.where(anew, 0.0, (last - 1.0) / theta * moved), 0.25 * new)
+
+
+def _minimum(
+    links: Segments, price: Vector, supply: Vector, bids: tuple[Vector, Vector, Vector], power: float
+) -> Vector:
+    """``Curvature._minimum``. A link leaves the iteration when it has its price."""
+    costs, amount, weight = bids
+    budgets, slopes = raised(amount, -power), 1.0 / weight
+    rests = budgets * (1.0 - costs * slopes)
+    rests = np.where(np.abs(rests) > ROUNDING * budgets, rests, 0.0)
+    start, goal = links.max(budgets * costs, price), raised(supply, -power)
+    lowest = links.max(-rests / slopes)
+    found, searching = start.copy(), np.arange(links.count)
+    for _ in range(100):
+        if not links.count:
+            break
+        x, own = found[searching], links.owner
+        terms = rests + x[own] * slopes
+        least = links.min(terms)
+        sound = least > 0.0
+        terms, least = np.where(sound[own], terms, 1.0), np.where(sound, least, 1.0)
+        ratios = raised(terms / least[own], -1.0 / power)
+        count = links.sum(ratios)
+        slope = raised(count, -power - 1.0) * links.sum(ratios * (least[own] / terms * slopes))
+        new = x + (goal - least * raised(count, -power)) / slope
+        below = new <= np.maximum(0.0, lowest)
+        new = np.where(below, np.where((lowest < 0.0) | (x == 0.0), 0.0, 0.5 * (lowest + x)), new)
+        found[searching] = np.where(sound, new, 0.5 * (x + start))
+        on = ~(sound & (np.abs(new - x) <= 4e-16 * x))
+        if not on.all():
+            links, items = links.only(on)
+            searching, start, goal, lowest = searching[on], start[on], goal[on], lowest[on]
+            rests, slopes = rests[items], slopes[items]
+    return found

@@ -1,0 +1,139 @@
+"""The bidders and links of a block: which row of the arrays is whose, and their words to agents outside."""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+import numpy as np
+
+from vicinal.mechanisms.trading.agent import Profile
+from vicinal.mechanisms.trading.arrays.bidders import Bidders
+from vicinal.mechanisms.trading.arrays.links import Links
+from vicinal.mechanisms.trading.bidder import Bidder
+from vicinal.node.protocol.segments import Segments
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping, Sequence
+
+    from vicinal.node.protocol import AgentId, Part
+    from vicinal.node.protocol.numbers import Flags
+
+
+class Closed(NamedTuple):
+    """A round of bids of which all is known: costs by bid, prices by link, the others by member."""
+
+    allocation: list[float]
+    costs: list[float]
+    prices: list[float]
+    could: list[float]
+    regret: list[float]
+
+
+class Market:
+    """The members' side of the trading post. A round is ``bids``, ``hear_bids``, ``grants``, ``hear_grants``.
+
+    Args:
+        parts: of the members, in the order that all arrays have.
+
+    Attributes:
+        telling: the members that bid on a link of somebody else's.
+    """
+
+    def __init__(self, parts: Sequence[Part]) -> None:
+        self._parts = parts
+        opening = sorted(
+            (k, link, holder, cost)
+            for k, part in enumerate(parts)
+            for holder, bids in Bidder(part).bids().items()
+            for link, cost, *_ in bids
+        )
+        self.telling = {parts[k].agent for k, _, holder, _ in opening if holder != parts[k].agent}
+        self._wanted = [(link, holder) for _, link, holder, _ in opening]
+        self._by_bidder = Segments(np.array([bid[0] for bid in opening], dtype=np.intp), len(parts))
+        self._bidders = Bidders(parts[0].contract, self._by_bidder, np.array([bid[3] for bid in opening]))
+
+        held = [(k, *link) for k, part in enumerate(parts) for link in part.utility["holds"].items()]
+        self._names = [name for _, name, _ in held]
+        self._by_holder = Segments(np.array([k for k, _, _ in held], dtype=np.intp), len(parts))
+        self._links = Links(parts[0].contract, np.array([supply for _, _, supply in held], dtype=np.float64))
+
+        # Links that agents outside hold are numbered after the own.
+        self._number = {(name, parts[k].agent): row for row, (k, name, _) in enumerate(held)}
+        rows = [self._number.setdefault(link, len(self._number)) for link in self._wanted]
+        self._link_of = np.array(rows, dtype=np.intp)
+        self._abroad, self._here = list(self._number)[len(held) :], self._link_of < len(held)
+
+        self._bids = self._bidders.bids()
+        self._before = np.full_like(self._bids, np.nan)
+        self._foreign: dict[tuple[int, AgentId], Sequence[Any]] = {}
+        self._grants = np.zeros((0, 5))
+
+    def bids(self, k: int) -> dict[AgentId, tuple[Any, ...]]:
+        """Holder -> what member k tells it, as ``Bidder.bids``; not itself."""
+        said: dict[AgentId, tuple[Any, ...]] = {}
+        own = self._by_bidder.slices[k]
+        for (link, holder), (cost, *rest) in zip(self._wanted[own], self._bids[own].tolist(), strict=True):
+            if holder != self._parts[k].agent:
+                said[holder] = (*said.get(holder, ()), (link, _or_beta(cost), *rest))
+        return said
+
+    def hear_bids(self, told: Iterable[tuple[AgentId, AgentId, Any]]) -> None:
+        """Let links hear members, and agents outside: (bidder, holder, bids that ``Held`` accepts)."""
+        foreign = {(self._number[bid[0], i], j): bid[1:] for j, i, bids in told for bid in bids}
+        rows = np.append(self._link_of[self._here], np.array([row for row, _ in foreign], dtype=np.intp))
+        order, none = np.argsort(rows, kind="stable"), (None,) * 4
+        bids, before = (
+            np.vstack([own[self._here], np.array(theirs, dtype=np.float64).reshape(-1, 4)])[order]
+            for own, theirs in (
+                (self._bids, list(foreign.values())),
+                (self._before, [self._foreign.get(key, none) for key in foreign]),
+            )
+        )
+        with np.errstate(all="ignore"):  # both branches of a choice are computed
+            self._links.hear(Segments(rows[order], len(self._names)), bids, before)
+        self._before, self._foreign, self._grants = self._bids, foreign, self._links.grants
+        if not (finite := np.isfinite(self._grants).all(axis=1)).all():
+            raise ValueError(f"the price of link {self._names[int(np.argmin(finite))]} is not finite")
+
+    def grants(self, k: int) -> tuple[Any, ...]:
+        """What all neighbours hear of the links of member k, as ``Held.grants``."""
+        own = self._by_holder.slices[k]
+        grants = zip(self._names[own], self._grants[own].tolist(), strict=True)
+        return tuple((name, *numbers, bool(fits)) for name, (*numbers, fits) in grants)
+
+    def hear_grants(self, said: Mapping[AgentId, Any]) -> None:
+        """Let bidders hear the members' links, and what agents outside say and ``Bidder`` accepts."""
+        foreign = {(grant[0], j): grant[1:] for j, grants in said.items() for grant in grants}
+        theirs = np.array([foreign[link] for link in self._abroad], dtype=np.float64).reshape(-1, 5)
+        with np.errstate(all="ignore"):
+            self._bidders.hear(np.vstack([self._grants, theirs])[self._link_of])
+        self._bids = self._bidders.bids()
+
+    def close(self) -> tuple[Closed, Flags]:
+        """The round before the last, and which members are satisfied with it."""
+        bidders, links = self._bidders, self._links
+        columns = bidders.allocation, bidders.costs, links.was, bidders.could, bidders.regret
+        quiet = bidders.satisfied & ~self._by_holder.any(~links.settled)
+        return Closed(*(column.tolist() for column in columns)), quiet
+
+    def profile(self, closed: Closed, k: int) -> Profile:
+        """A round as member k saw it."""
+        own = self._by_bidder.slices[k]
+        bids = zip(self._wanted[own], closed.costs[own], strict=True)
+        costs = {link: _or_beta(cost) for (link, _), cost in bids}
+        prices, allocation, _ = self.measured(closed, k)
+        return Profile(allocation, costs, prices, closed.could[k])
+
+    def measured(self, closed: Closed, k: int) -> tuple[dict[str, float], tuple[float, ...], float | None]:
+        """Prices, allocation and regret of member k in a round."""
+        held, regret = self._by_holder.slices[k], closed.regret[k]
+        return (
+            dict(zip(self._names[held], closed.prices[held], strict=True)),
+            (closed.allocation[k],) if self._parts[k].utility["needs"] else (),
+            None if math.isnan(regret) else regret,
+        )
+
+
+def _or_beta(cost: float) -> float | None:
+    return None if math.isnan(cost) else cost

@@ -1,0 +1,192 @@
+"""Ratio consensus, Metropolis averaging and flow updating for all members of a block, in arrays.
+
+Each is its generator in rounds, where every neighbour is heard every time; operations keep their order, and
+so their bits. The reasons and guarantees stand there.
+"""
+
+from __future__ import annotations
+
+import abc
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.node.consensus import flow, metropolis, ratio
+from vicinal.node.consensus.average import VETO, plausible
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from vicinal.node.protocol import AgentId
+    from vicinal.node.protocol.numbers import Vector
+    from vicinal.node.protocol.segments import Edges
+
+    Told = Mapping[tuple[AgentId, AgentId], Any]
+
+
+class Averages(abc.ABC):
+    """The state of n members. A round is ``prepare``, their words, ``hear``.
+
+    Args:
+        edges: whom they hear; the graph is undirected, and nobody is alone.
+        x: their inputs, shape (n,).
+
+    Attributes:
+        kind: which protocol they speak in this round.
+        private: whether they tell each neighbour something of its own in it.
+        estimate: shape (n,); nan where there is none.
+        residual: of the last round, shape (n,).
+        rounds: of averaging so far.
+    """
+
+    kind: str
+    private = False
+
+    def __init__(self, edges: Edges, x: Vector) -> None:
+        self.edges, self.estimate = edges, x
+        self.residual, self.rounds = np.full(len(x), np.inf), 0
+
+    @property
+    def report(self) -> Vector:
+        """The estimates that stand, for windows; not finite elsewhere."""
+        return self.estimate
+
+    def prepare(self) -> None:
+        """Work out what is said in the next round."""
+        return
+
+    @abc.abstractmethod
+    def word(self, k: int) -> Any:
+        """What member k says to all."""
+
+    def told(self, k: int) -> dict[AgentId, Any]:
+        """What member k tells single neighbours."""
+        return {}
+
+    @abc.abstractmethod
+    def accepts(self, body: object, src: AgentId) -> bool:
+        """Whether a word of an agent outside can be read."""
+
+    @abc.abstractmethod
+    def hear(self, said: Sequence[Any], told: Told) -> None:
+        """Go on by a round.
+
+        Args:
+            said: the words of ``edges.outside``.
+            told: (member, agent outside) -> what it was told alone.
+        """
+
+
+class Ratios(Averages):
+    """See ``vicinal.node.consensus.ratio``. All links are of one age, so an agent's running sums are one."""
+
+    kind = "ratio"
+
+    def __init__(self, edges: Edges, x: Vector) -> None:
+        super().__init__(edges, x)
+        self._mass = np.stack([x, np.ones(len(x))])  # y and z
+        self._offered, self._read = np.zeros((2, len(x))), np.zeros((2, len(edges.owner)))
+        self._stands = np.ones(len(x), dtype=bool)
+
+    @property
+    def report(self) -> Vector:
+        return np.where(self._stands, self.estimate, VETO)
+
+    def prepare(self) -> None:
+        self._mass /= 1 + self.edges.sizes
+        self._offered += self._mass
+
+    def word(self, k: int) -> Any:
+        return tuple(self._offered[:, k].tolist())
+
+    def accepts(self, body: object, src: AgentId) -> bool:
+        return body is not None and ratio.accepts(body, src)
+
+    def hear(self, said: Sequence[Any], told: Told) -> None:
+        edges = self.edges
+        read = np.stack([edges.heard(self._offered[k], [word[k] for word in said]) for k in (0, 1)])
+        gain, more = read - self._read
+        y, z = edges.added(gain, self._mass[0]), edges.added(more, self._mass[1])
+        self._mass, self._read, self._stands = np.stack([y, z]), read, z > ratio.LEAST
+        self.estimate = np.where(self._stands, y / z, self.estimate)
+        new = (gain != 0.0) | (more != 0.0)
+        off = np.abs(np.where(more > 0.0, gain / more, np.inf) - self.estimate[edges.owner])
+        residual = np.where(edges.any(new), edges.max(np.where(new, off, 0.0)), self.residual)
+        self.residual = np.where(self._stands, residual, np.inf)
+        self.rounds += 1
+
+
+class Metropolis(Averages):
+    """See ``vicinal.node.consensus.metropolis``."""
+
+    def __init__(self, edges: Edges, x: Vector, rho: float | None) -> None:
+        super().__init__(edges, x)
+        self.kind = "metropolis-degrees"
+        self._squared, self._before, self._omega = metropolis.square_of(rho), x, 1.0
+        self._weights: tuple[Vector, Vector] | None = None  # of the own value, and of the edges
+
+    def word(self, k: int) -> Any:
+        return int(self.edges.sizes[k]) if self._weights is None else float(self.estimate[k])
+
+    def accepts(self, body: object, src: AgentId) -> bool:
+        return metropolis.is_degree(body, src) if self._weights is None else plausible(body)
+
+    def hear(self, said: Sequence[Any], told: Told) -> None:
+        edges, now = self.edges, self.estimate
+        if self._weights is None:
+            degrees = edges.sizes.astype(np.float64)
+            weights = 1.0 / (1.0 + np.maximum(degrees[edges.owner], edges.heard(degrees, said)))
+            self.kind, self._weights = "metropolis", (1.0 - edges.sum(weights), weights)
+            return
+        (own, weights), others = self._weights, edges.heard(now, said)
+        self.residual = edges.max(np.abs(others - now[edges.owner]))
+        self.estimate = edges.added(weights * others, own * now)
+        if self._squared is not None:
+            self.estimate, self._before = self._omega * (self.estimate - self._before) + self._before, now
+            self._omega = metropolis.next_omega(self._omega, self._squared, self.rounds)
+        self.rounds += 1
+
+
+class Flows(Averages):
+    """See ``vicinal.node.consensus.flow``."""
+
+    kind = "flow"
+
+    def __init__(self, edges: Edges, x: Vector) -> None:
+        super().__init__(edges, np.full(len(x), np.nan))
+        self._x, self._average = x, x + 0.0  # as the generator's sum of nothing, which leaves no -0.0
+        self._flows = self._theirs = np.zeros(len(edges.owner))
+        number = {pair: e for e, pair in enumerate(edges.pairs)}
+        self._back = np.array([number.get((j, i), e) for (i, j), e in number.items()], dtype=np.intp)
+        self._crossing = {pair: e for pair, e in number.items() if pair[1] not in edges.members}
+
+    def prepare(self) -> None:
+        if not self.rounds:
+            return
+        edges = self.edges
+        own = self._x - edges.sum(self._flows)
+        self.estimate = self._average = (own + edges.sum(self._theirs, sum)) / (1 + edges.sizes)
+        self._flows = self._flows + self._average[edges.owner] - self._theirs
+        self.private = True
+
+    def word(self, k: int) -> Any:
+        return self.rounds, float(self._average[k])
+
+    def told(self, k: int) -> dict[AgentId, Any]:
+        own = self.edges.slices[k]
+        return {j: f for (_, j), f in zip(self.edges.pairs[own], self._flows[own].tolist(), strict=True)}
+
+    def accepts(self, body: object, src: AgentId) -> bool:
+        return flow.accepts(body, src)
+
+    def hear(self, said: Sequence[Any], told: Told) -> None:
+        edges = self.edges
+        self._theirs = edges.heard(self._average, [average for _, average in said])
+        if self.private:
+            flows = -self._flows[self._back]
+            for pair, e in self._crossing.items():
+                flows[e] = -theirs if plausible(theirs := told.get(pair)) else self._flows[e]
+            self._flows = flows
+        self.estimate = self._average
+        self.residual = edges.max(np.abs(self._theirs - self._average[edges.owner]))
+        self.rounds += 1

@@ -1,0 +1,120 @@
+"""The survey for all members of a block, where they need N and D and no routes.
+
+It takes the rounds of ``survey``, and in each a member tells of the same agents. A set of agents is the bits
+of one integer, over a list of ids that the members share: N / 8 bytes where ids would take 6 N. So neighbours
+in other blocks must be played by this program, too.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.node.consensus.survey import MOST_AGENTS, is_id
+from vicinal.node.protocol import Say
+from vicinal.node.protocol.block import Says, Spoken, all_or_none
+
+if TYPE_CHECKING:
+    from collections.abc import Generator, Sequence
+
+    from vicinal.node.protocol import AgentId
+    from vicinal.node.protocol.block import Outside
+    from vicinal.node.protocol.numbers import Indices, Vector
+    from vicinal.node.protocol.segments import Edges
+
+
+def census(edges: Edges) -> Generator[Spoken, Outside, tuple[int, int]]:
+    """Find how many agents there are, and the diameter. A body is (ids, (bits, largest eccentricity)).
+
+    Raises:
+        ValueError: if more than MOST_AGENTS are told of, naming the neighbour.
+        Misaligned: if members leave in different rounds, which honest neighbours never cause.
+    """
+    roll = _Roll(tuple(edges.members))
+    speakers = edges.speaker.tolist()
+    hears = [speakers[own] for own in edges.slices]
+    fresh = [1 << k for k in range(edges.count)]
+    known = list(fresh)
+    complete, largest = np.zeros(edges.count, dtype=bool), np.zeros(edges.count)
+    round_ = 0
+    while not all_or_none(complete & (round_ >= 2 * largest + 2), round_):
+        round_ += 1
+        says = Says(edges.members, partial(_say, roll, roll.begin(), fresh, largest))
+        outside = yield Spoken("survey", says, shared=True)
+        said, theirs = list(fresh), []
+        for j in edges.outside:
+            ids, (bits, eccentricity) = outside[j].body
+            said.append(roll.read(j, ids, bits))
+            theirs.append(eccentricity)
+        fresh = []
+        for k, near in enumerate(hears):
+            before = now = known[k]
+            for speaker in near:
+                if said[speaker]:
+                    now |= said[speaker]
+            known[k] = now
+            fresh.append(0 if now is before else now ^ before)
+        largest = edges.max(edges.heard(largest, theirs), largest)
+        completed = np.array([not found for found in fresh]) & ~complete
+        largest[completed] = np.maximum(largest[completed], round_ - 1)
+        complete |= completed
+    return known[0].bit_count(), int(largest[0])
+
+
+def named(ids: Sequence[AgentId], bits: bytes) -> list[AgentId]:
+    """The agents that a body tells of."""
+    return [ids[k] for k in _set_in(bits)]
+
+
+def _say(roll: _Roll, ids: tuple[AgentId, ...], fresh: Sequence[int], largest: Vector, k: int) -> Say:
+    bits = fresh[k].to_bytes((fresh[k].bit_length() + 7) // 8, "little")
+    return Say((ids, (bits, int(largest[k]))), kind="survey", accepts=roll.accepts)
+
+
+def _set_in(bits: bytes) -> Indices:
+    return np.flatnonzero(np.unpackbits(np.frombuffer(bits, np.uint8), bitorder="little"))
+
+
+class _Roll:
+    """The ids that the members have heard of, numbered.
+
+    All agents of another block come with one list of ids, the same object. It is checked and translated once
+    a round, and held meanwhile so that its ``id`` stays its own.
+    """
+
+    def __init__(self, members: Sequence[AgentId]) -> None:
+        self._number = {i: k for k, i in enumerate(members)}
+        self._checked: tuple[Any, ...] = ()
+        self._translated: dict[int, tuple[Sequence[AgentId], Indices]] = {}
+
+    def begin(self) -> tuple[AgentId, ...]:
+        """Begin a round; the ids, by their numbers."""
+        self._translated.clear()
+        return tuple(self._number)
+
+    def accepts(self, body: object, src: AgentId) -> bool:
+        """Whether a body is what ``census`` says."""
+        match body:
+            case (tuple() as ids, (bytes(bits), int(largest))) if 0 <= largest <= MOST_AGENTS:
+                if ids is not self._checked and not all(map(is_id, ids)):
+                    return False
+                self._checked = ids
+                return int.from_bytes(bits, "little").bit_length() <= len(ids)
+            case _:
+                return False
+
+    def read(self, src: AgentId, ids: Sequence[AgentId], bits: bytes) -> int:
+        """A set of another block's, in the own numbers."""
+        if not bits:
+            return 0
+        number = self._number
+        if id(ids) not in self._translated:
+            numbers = [number.setdefault(r, len(number)) for r in ids]
+            self._translated[id(ids)] = ids, np.array(numbers, dtype=np.intp)
+            if len(number) > MOST_AGENTS:
+                raise ValueError(f"neighbour {src} tells of agents that make more than {MOST_AGENTS} in all")
+        own = np.zeros(len(number), dtype=bool)
+        own[self._translated[id(ids)][1][_set_in(bits)]] = True
+        return int.from_bytes(np.packbits(own, bitorder="little").tobytes(), "little")
