@@ -33,12 +33,11 @@ _AGAIN = (b"\x92", b"\x93")
 COUNT_LIMIT = 1 << 62
 _ARRAY = 1  # MessagePack extension code: ndim (u8), dims (u32 each), then the values
 _MAX_DIMS = 4
-_DIMS = tuple(struct.Struct(f"<{ndim}I").format for ndim in range(_MAX_DIMS + 1))
 _FLOAT = np.dtype("<f8")
 # Values in values: a body of ours has five levels. Python's own stack ends at some 300 of them, wherever the
 # reader stands on it: what is deeper is refused before anybody walks through it.
 NEST_LIMIT = 64
-_FEW = 100  # numbers up to which adding them up is faster than asking NumPy of each
+_FEW = 500  # numbers up to which a look at their bytes is faster than asking NumPy of each
 _every = np.logical_and.reduce  # what ndarray.all calls, a microsecond sooner
 
 
@@ -125,7 +124,7 @@ def encode(src: Prefix, epoch: int, round: int, kind: str, body: Any, told: Any 
     """
     if not (finite(body) and (told is None or finite(told))):
         raise ValueError("a number to be said is not finite")
-    message = src.head + pack((epoch, round, kind, body, told))[1:]
+    message: bytes = src.head + _LOCAL.packer.pack((epoch, round, kind, body, told))[1:]
     if len(message) > SIZE_LIMIT:
         raise ValueError(f"a message of {len(message)} bytes, at most {SIZE_LIMIT} are read")
     return message
@@ -164,10 +163,7 @@ def decode(payload: bytes) -> Message:
     if not (
         type(run) is type(src) is type(kind) is str
         and type(incarnation) is type(since) is type(epoch) is type(round_) is int
-        and 0 <= incarnation < COUNT_LIMIT
-        and 0 <= since < COUNT_LIMIT
-        and 0 <= epoch < COUNT_LIMIT
-        and 0 <= round_ < COUNT_LIMIT
+        and 0 <= incarnation | since | epoch | round_ < COUNT_LIMIT  # each of them: it is a power of two
     ):
         raise Malformed("header", f"header of unexpected types: {reprlib.repr(values[:7])}")
     try:
@@ -207,10 +203,10 @@ def finite(value: Any, nest: int = NEST_LIMIT) -> bool:
         raise ValueError(f"values nested deeper than {NEST_LIMIT}")
     kind = type(value)
     if kind is np.ndarray:
-        if value.size <= _FEW:
-            total = sum(value.ravel().tolist())
-            if total - total == 0.0:
-                return True  # otherwise one of them is not finite, or they are too large to be added
+        if value.size <= _FEW and value.dtype is _FLOAT:
+            highest = value.tobytes()[7::8]  # the sign and seven bits of the exponent
+            if 0x7F not in highest and 0xFF not in highest:
+                return True  # otherwise one of them is not finite, or beyond 2^1009
         return bool(_every(np.isfinite(value), axis=None))
     if kind is tuple:
         # Most bodies are a few words and numbers in tuples: looked at here, not one call each.
@@ -246,7 +242,8 @@ def largest(value: Any) -> float:
 
 def _pack_array(value: Any) -> msgpack.ExtType:
     if type(value) is np.ndarray and value.dtype == _FLOAT and value.ndim <= _MAX_DIMS:
-        return msgpack.ExtType(_ARRAY, _array_head(value.shape) + value.tobytes())
+        # The constructor checks its arguments in Python, for as long as all the packing takes.
+        return tuple.__new__(msgpack.ExtType, (_ARRAY, _array_head(value.shape) + value.tobytes()))
     raise TypeError(f"cannot encode {type(value).__name__}: {value!r:.100}")
 
 
@@ -266,9 +263,16 @@ def _array_head(shape: tuple[int, ...]) -> bytes:
 
 
 def _unpack_array(code: int, data: bytes) -> NDArray[np.float64]:
-    if code != _ARRAY or not data or (ndim := data[0]) > _MAX_DIMS or len(data) < 1 + 4 * ndim:
+    if code != _ARRAY or not data or (ndim := data[0]) > _MAX_DIMS or len(data) < (start := 1 + 4 * ndim):
         raise Malformed("undecodable", f"extension value {code} of {len(data)} bytes is not an array")
-    shape = struct.unpack_from(_DIMS[ndim], data, 1)
-    if math.prod(shape) * 8 != len(data) - 1 - 4 * ndim:
+    shape, size = _array_shape(data[:start])
+    if size != len(data):
         raise Malformed("undecodable", f"array of shape {shape} in {len(data)} bytes")
-    return np.ndarray(shape, _FLOAT, data, 1 + 4 * ndim)
+    return np.ndarray(shape, _FLOAT, data, start)
+
+
+@functools.lru_cache(maxsize=256)
+def _array_shape(head: bytes) -> tuple[tuple[int, ...], int]:
+    """Inverse of ``_array_head``, and the bytes of head and values together."""
+    shape = struct.unpack_from(f"<{head[0]}I", head, 1)
+    return shape, len(head) + 8 * math.prod(shape)

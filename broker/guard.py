@@ -95,6 +95,7 @@ def main(directory: str, command: list[str]) -> None:
     pid = 0
     try:
         log = Log(os.path.join(directory, "log"))
+        _wait_for_turns()
         pid = _start(command, log.sink)
         os.close(log.sink)
         _tell(f"pid {pid}")
@@ -118,6 +119,18 @@ def main(directory: str, command: list[str]) -> None:
             os.kill(pid, signal.SIGKILL)
             os.waitpid(pid, 0)
         _remove(directory)
+
+
+def _wait_for_turns() -> None:
+    """Ask Linux not to interrupt an agent when a message wakes the server, which inherits this.
+
+    Its share of the machine stays the same, and it carries more messages each time that it runs: 31 processes
+    on 2 cores play a sixth more rounds, an eighth more beside four busy loops. Agents gain nothing by it.
+    """
+    if sys.platform == "linux":
+        with contextlib.suppress(OSError):  # a sandbox may refuse: rounds are slower then, and the same
+            if os.sched_getscheduler(0) == os.SCHED_OTHER:
+                os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
 
 
 def _start(command: list[str], output: int) -> int:

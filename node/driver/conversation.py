@@ -10,7 +10,7 @@ from vicinal.node.protocol import Factory, Heard, Protocol, Say
 from vicinal.node.protocol.errors import AgentError, TooFew
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Mapping
 
     from vicinal.broker.codec import Message
     from vicinal.node.protocol.part import AgentId, Part
@@ -52,23 +52,16 @@ class Links:
 
     def outgoing(self, say: Say, epoch: int, round_: int) -> Outgoing:
         """A round's messages: one broadcast, or one a neighbour if listeners are told something private."""
-
-        def encode(body: Any, told: Any = None) -> bytes:
-            return codec.encode(self._prefix, epoch, round_, say.kind, body, told)
-
-        if self._exclusive or not self._listeners.isdisjoint(say.to):
-            return [
-                (self._to[j], encode(say.body if j in self._listeners else None, say.to.get(j)))
-                for j in self.peers
-            ]
-        messages = []
-        if self._listeners:
-            messages.append((self._say, encode(say.body)))
-        if self._pulsed:
-            pulse = encode(None)
-            messages.extend(
-                (self._to[j], encode(None, say.to[j]) if j in say.to else pulse) for j in self._pulsed
-            )
+        encode, prefix, kind, to = codec.encode, self._prefix, say.kind, say.to
+        if self._exclusive or (to and not self._listeners.isdisjoint(to)):
+            messages = []
+            for j in self.peers:
+                body = say.body if j in self._listeners else None
+                messages.append((self._to[j], encode(prefix, epoch, round_, kind, body, to.get(j))))
+            return messages
+        messages = [(self._say, encode(prefix, epoch, round_, kind, say.body))] if self._listeners else []
+        for j in self._pulsed:
+            messages.append((self._to[j], encode(prefix, epoch, round_, kind, None, to.get(j))))
         return messages
 
 
@@ -165,19 +158,15 @@ class Conversation:
             if messages is None:
                 say = next(self._protocol)
             else:
-                hears: Sequence[AgentId] = self._links.hears
-                told_by: Sequence[AgentId] = self._told_by
-                if len(messages) < len(self._links.peers):
-                    hears = [j for j in hears if j in messages]
-                    told_by = [j for j in told_by if j in messages]
-                said = messages
-                say = self._protocol.send(
-                    Heard(
-                        {j: messages[j].body for j in hears},
-                        {j: told for j in told_by if (told := messages[j].told) is not None},
-                        gone,
-                    )
-                )
+                said, bodies, told = messages, {}, {}
+                # A comprehension would be a call, and calls are dear in a process that has just woken up.
+                for j in self._links.hears:
+                    if j in messages:
+                        bodies[j] = messages[j].body
+                for j in self._told_by:
+                    if j in messages and (own := messages[j].told) is not None:
+                        told[j] = own
+                say = self._protocol.send(Heard(bodies, told, gone))
                 self.round += 1
         except StopIteration as stop:
             self.result, self.finished = stop.value, True
@@ -192,7 +181,7 @@ class Conversation:
         except (TypeError, ValueError) as error:
             raise self._failed(error, said) from error
         self._previous, self.saying = self.saying, say
-        self.kept = [*self.kept, outgoing][-self._keeps :]
+        self.kept = [self.kept[-1], outgoing] if self.kept and self._keeps > 1 else [outgoing]
         return True
 
     def replay(self, messages: Mapping[AgentId, Message], gone: tuple[AgentId, ...] = ()) -> None:

@@ -21,15 +21,16 @@ class Memory:
 
     Attributes:
         failure: why the store no longer keeps its promise, in words; None while it does.
+        kept: whether there is anything to remember with.
     """
 
     def __init__(self, agent: AgentId, store: Store | None) -> None:
         self.failure: str | None = None
-        self._agent, self._store = agent, store
+        self._agent, self._store, self.kept = agent, store, store is not None
 
     def __bool__(self) -> bool:
         """Whether there is anything to remember with."""
-        return self._store is not None
+        return self.kept
 
     def begin(self, incarnation: int, forgotten: int) -> tuple[int, Saved | None]:
         """A life begins.

@@ -38,6 +38,9 @@ class Liveness:
         now: seconds, on the clock of all later calls.
         pace: by how much everything takes longer, see ``vicinal.node.driver.pacing.pace_of``.
         grace: seconds after which a suspect is down.
+
+    Attributes:
+        sheltered: whether nobody has to be told that this agent is there.
     """
 
     __slots__ = (
@@ -52,6 +55,7 @@ class Liveness:
         "_peers",
         "_silences",
         "_since",
+        "sheltered",
     )
 
     def __init__(self, peers: Iterable[AgentId], now: float, pace: float = 1.0, grace: float = GRACE) -> None:
@@ -63,16 +67,12 @@ class Liveness:
         self._longest = 0.0  # silence that has ended since the last look
         self._mates: frozenset[AgentId] = frozenset()
         self._silences = Usual()
+        self.sheltered = not self._peers
 
     def live_with(self, names: frozenset[AgentId], now: float) -> None:
         """These share the process of this agent: while it runs so do they, whether they speak or not."""
-        self._mates = names
+        self._mates, self.sheltered = names, names.issuperset(self._peers)
         self._heard = dict.fromkeys(self._heard, now)
-
-    @property
-    def sheltered(self) -> bool:
-        """Whether nobody has to be told that this agent is there."""
-        return self._mates.issuperset(self._peers)
 
     def myself(self, now: float) -> None:
         """The broker has brought this agent its own words: it is connected."""

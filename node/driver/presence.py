@@ -81,7 +81,7 @@ class Announcer:
     def spoken(self, now: float) -> None:
         """The agent has said something: no heartbeat is needed for a while."""
         agent = self._agent
-        quiet = agent.joined and agent.neighbours.liveness.sheltered
+        quiet = agent.neighbours.liveness.sheltered and agent.joined
         self.due = now + HEARTBEAT * agent.pace * (QUIET if quiet else 1.0)
 
     def beat(self, now: float) -> None:

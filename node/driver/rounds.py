@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING
 
 from vicinal.broker import codec
 from vicinal.node.driver.pacing import Pacer
+from vicinal.node.driver.states import PLAYING
 from vicinal.node.driver.timekeeper import Timekeeper
 from vicinal.node.protocol.errors import Misaligned
 
@@ -69,8 +70,9 @@ class Rounds(Timekeeper):
     def said(self, now: float) -> None:
         """See ``Timekeeper``."""
         self._said_at = now
-        self._asked.clear()
-        self._overdue.clear()
+        if self._asked or self._overdue:
+            self._asked.clear()
+            self._overdue.clear()
         self._pacer.begin(now)
 
     def resume(self, now: float) -> None:
@@ -121,16 +123,16 @@ class Rounds(Timekeeper):
     def advance(self) -> None:
         """Go on for as long as rounds are complete."""
         agent = self.agent
-        while agent.playing and len(self._now) == len(agent.peers) and self._all_accepted():
+        while len(self._now) == len(agent.peers) and agent.state is PLAYING and self._all_accepted():
             now = self._now
-            if agent.memory:
+            if agent.memory.kept:
                 agent.memory.append([now[j].raw for j in agent.peers])
             agent.traffic.hear(now)
             self._now, self._next = self._next, {}
             if not agent.conversation.hear(now):
                 return agent.finish()
             agent.speak()
-            if agent.memory:
+            if agent.memory.kept:
                 agent.keep_snapshot()
 
     def _all_accepted(self) -> bool:
