@@ -290,13 +290,21 @@ def _read(files: Sequence[Path]) -> Record:
         agents=agents,
         names=names,
         agent=agent,
-        epoch=table.column("epoch").to_numpy(),
-        round=table.column("round").to_numpy(),
-        time=table.column("time").to_numpy(),
+        epoch=_numbers(table.column("epoch").chunk(0)),
+        round=_numbers(table.column("round").chunk(0)),
+        time=_numbers(table.column("time").chunk(0)),
         name=name,
-        value=table.column("value").to_numpy(),
+        value=_numbers(table.column("value").chunk(0)),
         unreadable=tuple(unreadable),
     )
+
+
+def _numbers(column: Any) -> NDArray[Any]:
+    """A column as an array. Conversions of pyarrow import pandas where it is installed: half a second."""
+    if column.null_count or str(column.type) not in ("int32", "int64", "double"):  # written by somebody else
+        return np.asarray(column)
+    whole = np.frombuffer(column.buffers()[1], str(column.type), column.offset + len(column))
+    return whole[column.offset :]
 
 
 def _sorted_codes(column: Any) -> tuple[tuple[str, ...], Integers]:
@@ -304,7 +312,7 @@ def _sorted_codes(column: Any) -> tuple[tuple[str, ...], Integers]:
     order = sorted(range(len(words)), key=words.__getitem__)
     rank = np.empty(len(words), np.int64)
     rank[order] = np.arange(len(words))
-    return tuple(words[i] for i in order), rank[column.indices.to_numpy()]
+    return tuple(words[i] for i in order), rank[_numbers(column.indices)]
 
 
 def _columns(batches: Sequence[Batch]) -> tuple[Coded, Integers, Integers, Vector, Coded, Vector]:
@@ -339,17 +347,27 @@ def _table(
         "float64": pa.float64(),
     }
 
+    def array(values: NDArray[Any]) -> Any:
+        # From buffers for the reason of ``_numbers``.
+        buffers = [None, pa.py_buffer(np.ascontiguousarray(values))]
+        return pa.Array.from_buffers(pa.from_numpy_dtype(values.dtype), len(values), buffers)
+
     def coded(words: Sequence[str], codes: Integers) -> Any:
-        return pa.DictionaryArray.from_arrays(codes.astype(np.int32), pa.array(words, pa.string()))
+        texts = [word.encode() for word in words]
+        ends = np.cumsum([0, *map(len, texts)], dtype=np.int32)
+        dictionary = pa.StringArray.from_buffers(
+            len(texts), pa.py_buffer(ends), pa.py_buffer(b"".join(texts))
+        )
+        return pa.DictionaryArray.from_arrays(array(codes.astype(np.int32)), dictionary)
 
     columns = {
         "run": coded([run], np.zeros(value.size, np.int64)),
         "agent": coded(*agent),
-        "epoch": pa.array(epoch),
-        "round": pa.array(round_),
-        "time": pa.array(time),
+        "epoch": array(epoch),
+        "round": array(round_),
+        "time": array(time),
         "name": coded(*name),
-        "value": pa.array(value),
+        "value": array(value),
     }
     schema = pa.schema([(column, types[kind]) for column, kind in SCHEMA.items()])
     return pa.Table.from_arrays([columns[column] for column in SCHEMA], schema=schema)
