@@ -73,6 +73,8 @@ $(VENV)/.installed: pyproject.toml
 	@test -n "$(PYTHON)" || { echo "vicinal needs Python 3.11 or newer on PATH" >&2; exit 2; }
 	$(PYTHON) -m venv $(VENV)
 	$(BIN)/python -m pip install --quiet --disable-pip-version-check --editable '.[plot,compose,check,page,dask,fast,test,docs,dev]'
+	@# pip compiles all but an editable package. Under PYTHONDONTWRITEBYTECODE every process would, anew.
+	$(BIN)/python -m compileall -q vicinal mechanisms node broker topologies runner
 	@touch $@
 
 clean:
