@@ -1,12 +1,13 @@
-"""``python -m vicinal.node CONTROL FD...``: the process from which the hosts of a run are forked.
+"""``python -m vicinal.node CONTROL [FD...]``: the process from which the hosts of a run are forked.
 
 (``python -m vicinal.node --part FILE`` is one host by itself, without a runner: see
 ``vicinal.node.process.standalone``.)
 
-It imports what every agent needs once, forks one host per descriptor in milliseconds each, and then watches:
-it reports each exit on CONTROL as a line of JSON, forks a host again when CONTROL brings its number with a
-new descriptor and, when CONTROL closes because the runner has gone, ends every host by its process id. It
-holds no part of any agent: those go from the runner to the hosts' own sockets, which it hands on unread.
+It imports what all agents need once, and forks a host in milliseconds for each FD, and whenever CONTROL
+brings a host's number with a descriptor. Before these CONTROL may bring an object: ``played``, modules to
+import, and ``files``, the limits of open files. It reports each fork and exit there, all as lines of JSON.
+When CONTROL closes because the runner has gone, it ends every host by its process id. It holds no part of any
+agent: those go from the runner to the hosts' own sockets, which it hands on unread.
 """
 
 from __future__ import annotations
@@ -16,22 +17,23 @@ import gc
 import importlib
 import json
 import os
+import resource
 import select
 import signal
 import socket
 import sys
 import time
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Sequence
 
 # So long may a host take to say goodbye after SIGTERM.
 GRACE = 3.0
 _HANDLED = {signal.SIGTERM, signal.SIGCHLD}
 
 
-def main(control_fd: int, host_fds: list[int], played: list[str]) -> int:
+def main(control_fd: int, host_fds: list[int], played: Sequence[str] = ()) -> int:
     """Fork the hosts and watch over them. Returns the exit code.
 
     Args:
@@ -39,19 +41,13 @@ def main(control_fd: int, host_fds: list[int], played: list[str]) -> int:
         played: modules that agents will need; one that only they can find is left to them.
     """
     # Everything heavy, once, before the first fork.
+    gc.disable()  # imports leave hardly any garbage
+    from vicinal.broker.mqtt import module_of
     from vicinal.node.process import runner_line
 
     runner_line.loop_factory()
-    for module in played:
-        before = set(sys.modules)
-        try:
-            importlib.import_module(module)
-        except ModuleNotFoundError:
-            # Of `tests.mine` an installed package may have another `tests`: agents are to look anew.
-            for name in set(sys.modules) - before:
-                del sys.modules[name]
-
-    gc.freeze()  # a collection in a host would touch, and so copy, what all of them share
+    _import([module_of("gmqtt"), *played])
+    gc.enable()
 
     control = socket.socket(fileno=control_fd)
     wake, waker = os.pipe()
@@ -86,12 +82,27 @@ def main(control_fd: int, host_fds: list[int], played: list[str]) -> int:
         if wake in ready:
             os.read(wake, 4096)
         if control.fileno() in ready:
-            indices, fds = _asked(control)
-            if not indices:
+            orders, fds = _asked(control)
+            if not orders:
                 return _end(children, control)
-            waiting.update(zip(indices, fds, strict=True))
-            for index in indices:
+            if isinstance(orders[0], dict):
+                resource.setrlimit(resource.RLIMIT_NOFILE, orders[0]["files"])
+                _import(orders.pop(0)["played"])
+            waiting.update(zip(orders, fds, strict=True))
+            for index in orders:
                 fork(index)
+
+
+def _import(modules: Sequence[str]) -> None:
+    for module in modules:
+        before = set(sys.modules)
+        try:
+            importlib.import_module(module)
+        except ModuleNotFoundError:
+            # Of `tests.mine` an installed package may have another `tests`: agents are to look anew.
+            for name in set(sys.modules) - before:
+                del sys.modules[name]
+    gc.freeze()  # a collection in a host would touch, and so copy, what all of them share
 
 
 def _be_host(play: Callable[[socket.socket], int], fd: int) -> int:
@@ -141,13 +152,13 @@ def _end(children: dict[int, int], control: socket.socket) -> int:
     return 0
 
 
-def _asked(control: socket.socket) -> tuple[list[int], list[int]]:
-    """The hosts to fork again and their descriptors; none if the runner has gone."""
+def _asked(control: socket.socket) -> tuple[list[Any], list[int]]:
+    """The runner's orders, and the descriptors of the hosts among them; none if the runner has gone."""
     try:
         data, fds, _, _ = socket.recv_fds(control, 4096, 64)
     except ConnectionError:
         return [], []
-    return [int(line) for line in data.split()], list(fds)
+    return [json.loads(line) for line in data.splitlines()], list(fds)
 
 
 def _tell(control: socket.socket, message: dict[str, object]) -> None:

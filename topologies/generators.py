@@ -35,7 +35,7 @@ Probability = Annotated[float, Field(gt=0, le=1, description="a probability in (
 class Section(BaseModel):
     """A table of a scenario file: no unknown keys, no coercion, no NaN or infinity, frozen."""
 
-    model_config = ConfigDict(extra="forbid", strict=True, allow_inf_nan=False, frozen=True)
+    model_config = ConfigDict(extra="forbid", strict=True, allow_inf_nan=False, frozen=True, defer_build=True)
 
     @classmethod
     def located(cls, rest: tuple[str | int, ...]) -> tuple[tuple[str | int, ...], type[BaseModel]]:

@@ -2,11 +2,17 @@
 
 from __future__ import annotations
 
+import gc
+import os
 import sys
 
 
 def main() -> int:
     """Run the command line; returns the exit code."""
+    # Imports make some 100,000 objects that stay, and Python would look through them at every 700.
+    gc.set_threshold(50_000, 10, 10)
+    # Idle threads of OpenBLAS spin for 2^26 cycles and more by default, on processors that agents need.
+    os.environ.setdefault("OPENBLAS_THREAD_TIMEOUT", "16")
     try:
         from vicinal.runner.commands.cli import main as command
 

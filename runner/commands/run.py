@@ -14,6 +14,7 @@ from vicinal.runner import given
 from vicinal.runner.commands import standard_streams
 from vicinal.runner.commands.ending import EXIT_FAILED, EXIT_OK, say, until_signal
 from vicinal.runner.errors import UserError
+from vicinal.runner.launch import fork_server
 from vicinal.runner.show.page import command as page
 
 if TYPE_CHECKING:
@@ -98,12 +99,14 @@ def main(arguments: argparse.Namespace) -> int:
     if not arguments.quiet:  # before the imports that reading a scenario takes
         sys.stderr.write(f"starting: {arguments.scenario}\n")
         sys.stderr.flush()
-    loaded = given.scenario(arguments)
-    if arguments.unguaranteed:
-        loaded = _unguaranteed(loaded)
-    if arguments.page:
-        return page.beside(arguments, str(loaded.spec.name), lambda: _play(loaded, arguments), say)
-    return _play(loaded, arguments)
+    forks = not (arguments.virtual or arguments.lockstep or arguments.workers)
+    with fork_server.ahead() if forks else contextlib.nullcontext():
+        loaded = given.scenario(arguments)
+        if arguments.unguaranteed:
+            loaded = _unguaranteed(loaded)
+        if arguments.page:
+            return page.beside(arguments, str(loaded.spec.name), lambda: _play(loaded, arguments), say)
+        return _play(loaded, arguments)
 
 
 def _play(loaded: Any, arguments: argparse.Namespace) -> int:

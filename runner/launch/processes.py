@@ -8,10 +8,11 @@ import json
 import os
 import signal
 import socket
-import sys
 from typing import TYPE_CHECKING, Any
 
 import networkx as nx
+
+from vicinal.runner.launch import fork_server
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -54,47 +55,19 @@ class Hosts:
         self.all_forked = asyncio.Event()
         self._count, self._played = count, played
         self._on_message, self._on_end, self._on_lost = on_message, on_end, on_lost
-        self._server: asyncio.subprocess.Process | None = None
+        self._server: fork_server.ForkServer | None = None
         self._writers: list[asyncio.StreamWriter] = []
         self._readers: list[asyncio.Task[None]] = []
         self._closing = False
-        self._control: socket.socket | None = None
 
     async def start(self) -> None:
         """Start the fork server; the hosts follow by themselves and wait for ``send``."""
-        pairs = [socket.socketpair() for _ in range(self._count + 1)]
-        theirs = [pair[1].fileno() for pair in pairs]
-        # An agent's arrays are small: threads in the linear algebra library would only fight over the cores.
-        environment = {
-            **os.environ,
-            "OMP_NUM_THREADS": "1",
-            "OPENBLAS_NUM_THREADS": "1",
-            "MKL_NUM_THREADS": "1",
-            "VECLIB_MAXIMUM_THREADS": "1",
-        }
-        # Where the user stands there may be scenario files, with everybody's utilities: nothing to name to
-        # an agent.
-        for name in ("PWD", "OLDPWD"):
-            environment.pop(name, None)
-        try:
-            self._server = await asyncio.create_subprocess_exec(
-                sys.executable,
-                "-P",  # a folder called `node` where the user happens to stand is not ours
-                "-m",
-                "vicinal.node",
-                *map(str, theirs),
-                *self._played,
-                pass_fds=theirs,
-                cwd="/",
-                stdin=asyncio.subprocess.DEVNULL,
-                env=environment,
-                start_new_session=True,  # Ctrl-C in the terminal is for the runner, which ends them in order
-            )
-        finally:
-            for _, other in pairs:
-                other.close()
-        self._control = pairs[0][0].dup()  # descriptors cannot be sent through a stream
-        for index, (mine, _) in enumerate(pairs):
+        pairs = [socket.socketpair() for _ in range(self._count)]
+        self._server = fork_server.take()
+        self._server.prepare(self._played)
+        self._server.fork({host: theirs for host, (_, theirs) in enumerate(pairs)})
+        # A second descriptor of the server's: others cannot be sent through a stream.
+        for index, mine in enumerate([self._server.control.dup(), *(mine for mine, _ in pairs)]):
             reader, writer = await asyncio.open_connection(sock=mine, limit=_LINE_LIMIT)
             self._writers.append(writer)
             listen = self._listen_to_server(reader) if index == 0 else self._listen(index - 1, reader)
@@ -102,12 +75,9 @@ class Hosts:
 
     async def restart(self, host: int) -> None:
         """Start a host again that has ended; it waits for ``send``."""
-        assert self._control is not None
+        assert self._server is not None
         mine, theirs = socket.socketpair()
-        try:
-            socket.send_fds(self._control, [f"{host}\n".encode()], [theirs.fileno()])
-        finally:
-            theirs.close()
+        self._server.fork({host: theirs})
         self._writers[1 + host].close()
         reader, self._writers[1 + host] = await asyncio.open_connection(sock=mine, limit=_LINE_LIMIT)
         self._readers[1 + host] = asyncio.create_task(self._listen(host, reader), name=f"host-{host}")
@@ -135,11 +105,10 @@ class Hosts:
         self._closing = True
         for writer in self._writers[1:] + self._writers[:1]:
             writer.close()
-        if self._control is not None:
+        if self._server is not None:
             with contextlib.suppress(OSError):  # the fork server has ended before
-                self._control.shutdown(socket.SHUT_WR)  # closing one of two descriptors would not end it
-            self._control.close()
-        if self._server is not None and self._server.returncode is None:
+                self._server.control.shutdown(socket.SHUT_WR)  # closing one of two descriptors is no end
+            self._server.control.close()
             try:
                 async with asyncio.timeout(LEAVE_TIMEOUT):
                     await self._server.wait()
@@ -153,7 +122,7 @@ class Hosts:
         )
 
     def _kill(self) -> None:
-        for pid in (*self.pids.values(), self._server.pid if self._server else 0):
+        for pid in (*self.pids.values(), self._server.process.pid if self._server else 0):
             if pid:
                 with contextlib.suppress(ProcessLookupError):
                     os.kill(pid, signal.SIGKILL)
@@ -183,9 +152,8 @@ class Hosts:
             code = await self._server.wait()
             if code or self.pids:
                 self._kill()
-                self._on_lost(
-                    f"the fork server of the agents (process {self._server.pid}) ended with code {code}"
-                )
+                pid = self._server.process.pid
+                self._on_lost(f"the fork server of the agents (process {pid}) ended with code {code}")
 
 
 async def _messages(reader: asyncio.StreamReader) -> Any:
