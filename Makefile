@@ -4,7 +4,7 @@ PYTHON ?= $(shell for p in python3.13 python3.12 python3.11 python3; do \
 VENV := .venv
 BIN := $(VENV)/bin
 
-.PHONY: demo test test-docker test-machines simulate lint types check docs bench images demos docker-demo clean
+.PHONY: demo test test-docker test-kubernetes test-machines simulate lint types check docs bench images demos docker-demo clean
 
 demo: $(VENV)/.installed
 	$(BIN)/vicinal run topologies/summary-tree-31.toml
@@ -22,6 +22,19 @@ simulate: $(VENV)/.installed
 test-docker: $(VENV)/.installed
 	@if docker version >/dev/null 2>&1; then $(MAKE) images; fi
 	$(if $(BROKER),VICINAL_BROKER_IMAGE=$(BROKER)) $(BIN)/python -m pytest -m docker tests/compose
+
+# Deployments on a cluster that is made for them; docker/cluster.sh says what it needs. It reaches no registry, so the
+# brokers' images, BROKER and NATS, go in with ours. NATS_CHART is a copy of the chart; without one NATS is skipped.
+NATS ?= nats:2.14.2-alpine
+test-kubernetes: BROKER ?= eclipse-mosquitto:2
+test-kubernetes: BROKERS = $(BROKER) $(if $(NATS_CHART),$(NATS))
+test-kubernetes: $(VENV)/.installed images
+	for image in $(BROKERS); do docker image inspect $$image >/dev/null 2>&1 || docker pull $$image || exit; done
+	printf 'FROM vicinal-agent:$(VERSION)\nENTRYPOINT ["sleep", "infinity"]\n' | docker build --tag vicinal-pause -
+	saved=$$(mktemp) && trap 'rm $$saved' EXIT && \
+	docker save vicinal-agent:$(VERSION) vicinal-recorder:$(VERSION) vicinal-pause $(BROKERS) >$$saved && \
+	VICINAL_BROKER_IMAGE=$(BROKER) VICINAL_NATS_IMAGE=$(NATS) \
+	    docker/cluster.sh $$saved $(BIN)/python -m pytest -m kubernetes tests/compose/test_cluster.py
 
 # Runs over three machines, which the tests make of network namespaces, while one is cut off or lost: Linux, as root.
 test-machines: $(VENV)/.installed

@@ -195,7 +195,6 @@ def nats_config(
         ca: path of the certificate that signed it and those of the other servers.
         member: which server of a cluster it is; None: it is alone.
     """
-    users = ",\n".join(_nats_user(grant) for grant in grants)
     replicas = mqtt_section(member) if member is not None else ""
     together = cluster_section(member, files, ca) if member is not None else ""
     # The native listener cannot be switched off; it takes any free port and the same users, and speaks in the
@@ -207,6 +206,13 @@ mqtt {{ listen: "{host}:{port}"{tls_section(files)}{replicas} }}
 {together}\
 jetstream {{ store_dir: {_quoted(store_dir)}, max_memory_store: 64MB, max_file_store: 1GB }}
 max_payload: {PAYLOAD_LIMIT}
+{nats_users(grants)}"""
+
+
+def nats_users(grants: Sequence[Grant]) -> str:
+    """The part of a nats-server's configuration that lets these users in, and nobody else."""
+    users = ",\n".join(_nats_user(grant) for grant in grants)
+    return f"""\
 # By default 2 s: a client that stands still for longer, or whose server does, would be sent away.
 authorization {{ timeout: {AUTH_TIMEOUT}, users: [
 {users}

@@ -23,7 +23,7 @@ ASK_AGAIN = 1
 # What a server prints when the servers have agreed who of them decides.
 LED = "metadata leader"
 # How long servers may take to greet each other, in seconds; by default 2.
-_PATIENCE = 60
+PATIENCE = 60
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,7 +74,7 @@ def tls_section(files: tuple[str, str] | None) -> str:
     if files is None:
         return ""
     certificate, key = map(json.dumps, files)
-    return f", tls {{ cert_file: {certificate}, key_file: {key}, timeout: {_PATIENCE} }}"
+    return f", tls {{ cert_file: {certificate}, key_file: {key}, timeout: {PATIENCE} }}"
 
 
 def mqtt_section(member: Member) -> str:
@@ -92,13 +92,13 @@ def cluster_section(member: Member, files: tuple[str, str] | None, ca: str | Non
         certificate, key, authority = map(json.dumps, (*files, ca))
         tls = (
             f"  tls {{ cert_file: {certificate}, key_file: {key}, ca_file: {authority}, "
-            f"timeout: {_PATIENCE} }}\n"
+            f"timeout: {PATIENCE} }}\n"
         )
     return f"""\
 cluster {{
   name: vicinal
   listen: "{_bracketed(host)}:{port}"
-  authorization {{ user: route, password: {json.dumps(member.password)}, timeout: {_PATIENCE} }}
+  authorization {{ user: route, password: {json.dumps(member.password)}, timeout: {PATIENCE} }}
   routes: {json.dumps(routes)}
 {tls}}}
 """

@@ -48,6 +48,7 @@ class Access:
         faults: how to make those of the scenario happen, a ``vicinal.runner.launch.container_faults.Reach``;
             None: that is left to others.
         hosts: names of hosts that speak for all their agents.
+        patient: whether the broker may be away at first.
     """
 
     run: str
@@ -58,6 +59,7 @@ class Access:
     observer: dict[str, Any] | None = None
     faults: dict[str, Any] | None = None
     hosts: tuple[str, ...] = ()
+    patient: bool = False
 
     @classmethod
     def read(cls, path: Path) -> Access:
@@ -72,6 +74,7 @@ class Access:
             access = cls(
                 *(run, client, place, data["recorder"], data["judge"]),
                 *(data.get("observer"), data.get("faults"), tuple(data.get("hosts", ()))),
+                patient=bool(data.get("patient")),
             )
             Address.at(access.place, None, None)
             users = (access.recorder, access.judge, access.observer)
@@ -171,6 +174,7 @@ async def _hear(
                 **access.recorder,
                 "place": access.place,
                 "agents": sorted(loaded.recorded),
+                "patient": access.patient,
             }
             scribe = Scribe(config, options.warn, restart=loaded.spec.recovery.restart)
             stack.push_async_callback(scribe.stop)
@@ -180,13 +184,18 @@ async def _hear(
         stack.push_async_callback(connection.close)
         opened = asyncio.Event()
         heard = [topics.all_reports(access.run), topics.all_status(access.run)]
-        keeping = asyncio.create_task(connection.keep(heard, opened.set), name="judge")
+        keeping = asyncio.create_task(
+            connection.keep(heard, opened.set, patient=access.patient), name="judge"
+        )
         stack.push_async_callback(_cancelled, keeping)
         opening = asyncio.create_task(opened.wait(), name="opened")
         stack.push_async_callback(_cancelled, opening)
-        await asyncio.wait({keeping, opening}, return_when=asyncio.FIRST_COMPLETED)
+        longest = options.patience if access.patient else None
+        await asyncio.wait({keeping, opening}, timeout=longest, return_when=asyncio.FIRST_COMPLETED)
         if keeping.done():
             raise UserError(str(keeping.exception()))
+        if not opening.done():
+            raise UserError(f"{address}: not reached within {options.patience:g} s; expected a broker there")
         if scribe is not None:
             await scribe.start()
         patience, must_go_on = options.patience, {"the judge lost the broker": keeping}

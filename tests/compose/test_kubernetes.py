@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import socket
 import stat
 
 import kubernetes_validate
@@ -88,3 +89,47 @@ def test_somebody_else_s_folder_is_left_as_it_is(tmp_path, capsys):
     assert cli.main(["deploy", "kubernetes", str(TREE), "--out", str(tmp_path)]) == 2
     assert "was not written by vicinal deploy" in capsys.readouterr().err
     assert (tmp_path / project.FIRST).read_text() == "resources: []\n"
+
+
+@pytest.mark.parametrize("nats", [False, True])
+def test_no_policy_and_no_service_selects_pods_of_others(tmp_path, nats):
+    _, _, objects = written(tmp_path, namespace="lab", nats=nats)
+    specs = {key: one["spec"] for key, one in objects.items()}
+    selectors = [spec["selector"] for (kind, _), spec in specs.items() if kind == "Service"]
+    selectors += [spec["podSelector"]["matchLabels"] for spec in specs.values() if "podSelector" in spec]
+    assert len(selectors) == 5
+    assert {selector["app.kubernetes.io/name"] for selector in selectors} == {"vicinal"}
+
+
+def test_written_again_for_nats_it_keeps_nothing_of_before_and_passwords_stay_secret(tmp_path):
+    written(tmp_path)
+    made, _, objects = written(tmp_path, namespace="lab", nats=True)
+    for one in [*objects.values(), yaml.safe_load((made.out / "reader.yaml").read_text())]:
+        kubernetes_validate.validate(one, "1.31", strict=True)
+    public = {file.name: file.read_text() for file in made.out.iterdir() if file.is_file()}
+    assert not {"namespace.yaml", "broker.yaml", "mosquitto.conf"} & set(public)
+    password = json.loads((made.out / "secrets/recorder.json").read_text())["judge"]["password"]
+    assert password in (made.out / "secrets/broker-users.conf").read_text()
+    assert password not in "".join(public.values())
+
+
+def test_a_namespace_has_a_name_that_kubernetes_takes(tmp_path):
+    assert written(tmp_path, ["name=My_Tree_"])[0].namespace == "vicinal-my-tree"
+    with pytest.raises(UserError, match="--namespace My Lab: expected"):
+        written(tmp_path, namespace="My Lab")
+
+
+def test_the_recorder_waits_for_its_broker_as_long_as_its_patience(tmp_path, capsys):
+    secrets = written(tmp_path)[0].out / "secrets"
+    access = json.loads((secrets / "recorder.json").read_text())
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        access["broker"] |= {
+            "host": "127.0.0.1",
+            "port": closed.getsockname()[1],
+            "ca": str(secrets / "ca.pem"),
+        }
+        (tmp_path / "access").write_text(json.dumps(access))
+        options = ["--access", str(tmp_path / "access"), "--runs", str(tmp_path), "--patience", "0.2"]
+        assert cli.main(["record", str(secrets / "scenario.json"), *options]) == 2
+    assert "not reached within 0.2 s" in capsys.readouterr().err

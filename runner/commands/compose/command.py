@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 import shutil
 import sys
 from pathlib import Path
@@ -98,7 +99,7 @@ def compose(loaded: LoadedScenario, arguments: argparse.Namespace) -> int:
     sys.stdout.write(
         f"{draw(loaded.graph, loaded.directed, width=width)}\n\n"
         f"{project.out}: {carried}{others}; run {project.run}\n"
-        f"    sh {project.out / 'play.sh'}\n"
+        f"    sh {shlex.quote(str(project.out / 'play.sh'))}\n"
     )
     if arguments.page:
         sys.stdout.write(f"    http://127.0.0.1:{PAGE_PORT}/ shows the run while it goes on\n")

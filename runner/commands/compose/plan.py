@@ -31,6 +31,9 @@ STORE = "/var/lib/vicinal"
 BROKER, PORT, GUEST_PORT = "broker", 8883, 8884
 RECORDER = "recorder"
 GUEST = "guest"
+# Of a NATS cluster in pods: the names that its chart gives the servers, and the file of its users.
+SERVERS = tuple(f"{BROKER}-{k}.{BROKER}-headless" for k in range(3))
+NATS_USERS = "broker-users.conf"
 # Ports of a Linux bridge, which Docker's networks are: 2 ** 10 but for number 0. Each container takes one.
 MOST_CONTAINERS = 1023
 
@@ -60,6 +63,8 @@ class Plan:
         guest: how programs outside are let in to the broker; None: they are not.
         page: whether a page shows the run.
         harm: what the faults of the scenario befall; None without any.
+        unordered: whether the recorder may be started before the broker, as pods are.
+        nats: whether the broker is a NATS cluster, and not Mosquitto.
     """
 
     name: str
@@ -70,6 +75,8 @@ class Plan:
     guest: Guest | None
     page: bool = False
     harm: Harm | None = None
+    unordered: bool = False
+    nats: bool = False
 
     @property
     def containers(self) -> int:
@@ -126,7 +133,7 @@ def secrets_of(loaded: LoadedScenario, plan: Plan, run: str) -> dict[str, str]:
     for k, seat in enumerate(plan.seats):
         start = _start(loaded, seat, parts, grants, agents_place)
         party = {"party": parties[k].start} if parties is not None else {}
-        files[f"{seat.service}.json"] = _json({**start, **party})
+        files[f"{seat.service}.json"] = _json({**start, **party, **({"watched": True} if plan.nats else {})})
     files["recorder.json"] = _json(
         {
             "run": run,
@@ -134,6 +141,7 @@ def secrets_of(loaded: LoadedScenario, plan: Plan, run: str) -> dict[str, str]:
             "broker": place,
             "recorder": _credentials(recorder),
             "judge": _credentials(judge),
+            **({"patient": True} if plan.unordered else {}),
             **({"hosts": [party.seat.agent for party in parties]} if parties is not None else {}),
             # The recorder tells the page, in the run's directory.
             **({"observer": _credentials(observer)} if plan.page else {}),
@@ -142,8 +150,11 @@ def secrets_of(loaded: LoadedScenario, plan: Plan, run: str) -> dict[str, str]:
     )
     files["scenario.json"] = _json(loaded.resolved())
     users = [*grants.values(), recorder, judge, *([observer] if plan.page else [])]
-    files["broker-acl"] = access.mosquitto_acl(users)
-    files["broker-passwords"] = access.mosquitto_passwords(users)
+    if plan.nats:
+        files[NATS_USERS] = access.nats_users(users)
+    else:
+        files["broker-acl"] = access.mosquitto_acl(users)
+        files["broker-passwords"] = access.mosquitto_passwords(users)
     if plan.guest is not None:
         # Everything but this run: it is the agents' own.
         files["guest-acl"] = f"user {GUEST}\ntopic deny {run}/#\ntopic readwrite #\n"

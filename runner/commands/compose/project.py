@@ -17,6 +17,7 @@ from vicinal.runner.commands.compose.plan import (
     GUEST,
     MOST_CONTAINERS,
     RECORDER,
+    SERVERS,
     Guest,
     Plan,
     mosquitto_conf,
@@ -173,7 +174,8 @@ def certificates(plan: Plan, run: str, days: int) -> dict[str, bytes]:
     """The files of TLS, by name."""
     authority = Authority(f"vicinal {run}", days)
     # By its name on the containers' network; and as localhost for its own health check and for guests.
-    broker = authority.server([BROKER, "localhost", "127.0.0.1", "::1"])
+    names = [BROKER, "localhost", "127.0.0.1", "::1"]
+    broker = authority.member([*names, *SERVERS]) if plan.nats else authority.server(names)
     files = {"ca.pem": authority.certificate, "broker.pem": broker.certificate, "broker-key.pem": broker.key}
     if plan.harm is not None:
         recorder = authority.server([RECORDER, "localhost"])

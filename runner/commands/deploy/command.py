@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 import sys
 from typing import TYPE_CHECKING
 
@@ -18,9 +19,8 @@ the run and keeps it on a volume, and network policies that let agents reach the
 for the same folder it makes new secrets: passwords, keys and a run id."""
 EXAMPLES = """examples:
   vicinal deploy kubernetes erdos-renyi-31 --out er-31 --hosts 4 --images registry.example.org/team/vicinal
-  kubectl apply -k er-31
-  kubectl --namespace vicinal-erdos-renyi-31 logs --follow job/recorder
-  kubectl delete -k er-31
+  vicinal deploy kubernetes erdos-renyi-31 --out er-31 --nats --namespace lab
+  sh er-31/play.sh    # start it, see the result, fetch the record, take it down
 
 The images are built once, in a checkout (make images), and pushed to a registry that the cluster reads.
 """
@@ -32,6 +32,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_common(parser, "pods")
     parser.add_argument(
         "--namespace", metavar="NS", help="a namespace that exists (default: one of its own is made)"
+    )
+    parser.add_argument(
+        "--nats",
+        action="store_true",
+        help="a NATS cluster of three as the broker, by its Helm chart; --broker-image is then a nats-server",
     )
 
 
@@ -48,14 +53,13 @@ def deploy(loaded: LoadedScenario, arguments: argparse.Namespace) -> int:
             arguments.namespace,
             arguments.days,
             arguments.broker_image,
+            arguments.nats,
         ),
         warn,
     )
     sys.stdout.write(
         f"{made.out}: {len(loaded.agents)} agents in {len(made.plan.seats)} pods, a broker and a recorder; "
         f"run {made.run}\n"
-        f"    kubectl apply -k {made.out}\n"
-        f"    kubectl --namespace {made.namespace} logs --follow job/recorder\n"
-        f"    kubectl delete -k {made.out}\n"
+        f"    sh {shlex.quote(str(made.out / 'play.sh'))}\n"
     )
     return 0

@@ -2,10 +2,23 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.runner.commands.compose.plan import BROKER, PORT, SECRETS, STORE
 from vicinal.runner.commands.compose.services import ALIVE, MOSQUITTO, READY, memory_of
+from vicinal.runner.commands.deploy import nats
+from vicinal.runner.commands.deploy.pods import (
+    COMPONENT,
+    OURS,
+    Object,
+    empty,
+    labels,
+    limits,
+    mounts,
+    pod,
+    probe,
+    pulled,
+)
 from vicinal.runner.launch.restart_agents import MOST_RESTARTS
 
 if TYPE_CHECKING:
@@ -14,22 +27,31 @@ if TYPE_CHECKING:
     from vicinal.runner.commands.compose.plan import Plan
 
 AGENTS, RECORDER, RUNS = "agents", "recorder", "runs"
-# Of the user in the images; volumes are handed to its group.
-USER = 10001
 # A Secret holds 1 MiB at most (its values), and a request to the cluster's store 1.5 MiB, in base64.
 SECRET_LIMIT = 900_000
-_COMPONENT = "app.kubernetes.io/component"
-_INDEX = "metadata.annotations['batch.kubernetes.io/job-completion-index']"
+# What a Job tells a pod: its index, and how many pods had it before.
+_TOLD = {"SEAT": "job-completion-index", "LOST": "job-index-failure-count"}
+_LIVES = f"{STORE}/lives"
+# Agents of a pod that replaces another must know it, or they would begin in round 0 and wait for ever. A Job
+# counts lost pods only where it starts no container again; so this starts a killed process again.
+_AGAIN = f"""echo "$LOST" > {_LIVES}
+trap 'kill $!; wait $!; exit 143' TERM
+for _ in `seq {MOST_RESTARTS}`; do
+    "$@" --lives {_LIVES} &
+    wait $!
+    code=$?
+    [ $code -gt 128 ] || break
+done
+exit $code"""
 # The recorder is found by its name once it hears everything: the record is to have the first round, too.
-_WAIT = f"""import socket, time
+_WAIT = f"""import signal, socket, sys, time
+signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
 while True:
     try:
         socket.getaddrinfo("{RECORDER}", None)
         break
     except OSError:
         time.sleep(1)"""
-
-Object = dict[str, Any]
 
 
 def objects(
@@ -44,10 +66,10 @@ def objects(
         shares: how many Secrets hold the agents' parts.
     """
     return {
-        "broker.yaml": _broker(broker_image or MOSQUITTO),
+        **({} if plan.nats else {"broker.yaml": _broker(broker_image or MOSQUITTO)}),
         "recorder.yaml": _recorder(plan, images[1]),
         "agents.yaml": [_agents(plan, images[0], shares)],
-        "network.yaml": _network(),
+        "network.yaml": _network(plan),
     }
 
 
@@ -67,8 +89,10 @@ def kustomization(
         "kind": "Kustomization",
         "namespace": namespace,
         "resources": list(resources),
-        "labels": [{"pairs": {"app.kubernetes.io/name": "vicinal", "app.kubernetes.io/instance": plan.name}}],
-        "configMapGenerator": [{"name": BROKER, "files": ["mosquitto.conf"]}],
+        "labels": [{"pairs": {**OURS, "app.kubernetes.io/instance": plan.name}}],
+        "configMapGenerator": [] if plan.nats else [{"name": BROKER, "files": ["mosquitto.conf"]}],
+        # Helm's objects find a Secret by its plain name.
+        "generatorOptions": {"disableNameSuffixHash": plan.nats},
         "secretGenerator": [
             {"name": name, "files": [f"{key}=secrets/{file}" for key, file in files.items()]}
             for name, files in secrets.items()
@@ -82,10 +106,28 @@ def namespace(name: str) -> Object:
     return {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": labels}}
 
 
+def reader(image: str) -> Object:
+    """A pod to copy the record from, once the recorder's has ended."""
+    container = {
+        "name": "reader",
+        **pulled(image),
+        "command": ["sleep", "3600"],
+        "volumeMounts": [{"name": RUNS, "mountPath": "/runs", "readOnly": True}],
+        **limits("1", 64),
+    }
+    made = pod("reader", [container], [{"name": RUNS, "persistentVolumeClaim": {"claimName": RUNS}}], "Never")
+    return {
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": {"generateName": "reader-", **made["metadata"]},
+        "spec": {**made["spec"], "terminationGracePeriodSeconds": 1},
+    }
+
+
 def _agents(plan: Plan, image: str, shares: int) -> Object:
     """One pod a process: the same for all but for the index, by which each sees its own part alone."""
     most = max(len(seat.agents) for seat in plan.seats)
-    lives = ["--lives", f"{STORE}/lives"] if plan.restart else []
+    again = ["sh", "-c", _AGAIN, "sh"] if plan.restart else []
     command = ["python", "-P", "-m", "vicinal.node", "--part", f"{SECRETS}/part.json", "--stay", "--quiet"]
     parts = {
         "name": "parts",
@@ -95,28 +137,36 @@ def _agents(plan: Plan, image: str, shares: int) -> Object:
     }
     container = {
         "name": "agent",
-        **_image(image),
-        "command": [*command, "--alive", ALIVE, *lives],
-        "env": [{"name": "SEAT", "valueFrom": {"fieldRef": {"fieldPath": _INDEX}}}],
+        **pulled(image),
+        "command": [*again, *command, "--alive", ALIVE],
+        "env": [
+            {
+                "name": name,
+                "valueFrom": {
+                    "fieldRef": {"fieldPath": f"metadata.annotations['batch.kubernetes.io/{key}']"}
+                },
+            }
+            for name, key in _TOLD.items()
+        ],
         "volumeMounts": [
             parts,
-            *_mounts("public", ["ca.pem", *plan.modules]),
+            *mounts("public", ["ca.pem", *plan.modules]),
             {"name": "tmp", "mountPath": "/tmp"},
             {"name": "store", "mountPath": STORE},
         ],
-        "livenessProbe": _probe(["sh", "-c", f'test -n "$(find {ALIVE} -mmin -0.25)"'], 15),
-        **_limits("1" if most > 1 else "500m", memory_of(most)),
+        "livenessProbe": probe(["sh", "-c", f'test -n "$(find {ALIVE} -mmin -0.25)"'], 15),
+        **limits("1" if most > 1 else "500m", memory_of(most)),
     }
-    waiting = {"name": "wait", **_image(image), "command": ["python", "-c", _WAIT], **_limits("100m", 64)}
+    waiting = {"name": "wait", **pulled(image), "command": ["python", "-c", _WAIT], **limits("100m", 64)}
     volumes = [
         {
             "name": "parts",
             "projected": {"sources": [{"secret": {"name": f"parts-{k}"}} for k in range(shares)]},
         },
         {"name": "public", "secret": {"secretName": "public"}},
-        # Kept while a container is started again. It goes with its pod: the agent then has no memory.
-        _empty("store"),
-        _empty("tmp"),
+        # Kept while a process is started again. It goes with its pod: the agent then has no memory.
+        empty("store"),
+        empty("tmp"),
     ]
     count = len(plan.seats)
     return {
@@ -127,10 +177,8 @@ def _agents(plan: Plan, image: str, shares: int) -> Object:
             "completionMode": "Indexed",
             "completions": count,
             "parallelism": count,
-            "backoffLimit": MOST_RESTARTS * count if plan.restart else 0,
-            "template": _pod(
-                "agent", [container], volumes, "OnFailure" if plan.restart else "Never", first=[waiting]
-            ),
+            "backoffLimitPerIndex": MOST_RESTARTS if plan.restart else 0,
+            "template": pod("agent", [container], volumes, "Never", first=[waiting]),
         },
     }
 
@@ -140,7 +188,7 @@ def _broker(image: str) -> list[Object]:
     asked = f"mosquitto_sub -h localhost -p {PORT} --cafile {SECRETS}/ca.pem -t health -W 3"
     container = {
         "name": BROKER,
-        "image": image,
+        **pulled(image),
         "ports": [{"containerPort": PORT}],
         "volumeMounts": [
             {"name": "config", "mountPath": "/mosquitto/config", "readOnly": True},
@@ -148,14 +196,14 @@ def _broker(image: str) -> list[Object]:
             {"name": "data", "mountPath": "/mosquitto/data"},
             {"name": "log", "mountPath": "/mosquitto/log"},
         ],
-        "readinessProbe": _probe(["sh", "-c", f"{asked} >/dev/null 2>&1; test $? -eq 5"], 5),
-        **_limits("1", 256),
+        "readinessProbe": probe(["sh", "-c", f"{asked} >/dev/null 2>&1; test $? -eq 5"], 5),
+        **limits("1", 256),
     }
     volumes = [
         {"name": "config", "configMap": {"name": BROKER}},
         {"name": "secrets", "secret": {"secretName": BROKER}},
-        _empty("data"),
-        _empty("log"),
+        empty("data"),
+        empty("log"),
     ]
     deployment = {
         "apiVersion": "apps/v1",
@@ -164,8 +212,8 @@ def _broker(image: str) -> list[Object]:
         "spec": {
             "replicas": 1,
             "strategy": {"type": "Recreate"},
-            "selector": {"matchLabels": {_COMPONENT: BROKER}},
-            "template": _pod(BROKER, [container], volumes, "Always"),
+            "selector": {"matchLabels": labels(BROKER)},
+            "template": pod(BROKER, [container], volumes, "Always"),
         },
     }
     return [_service(BROKER, {"ports": [{"port": PORT}]}), deployment]
@@ -177,23 +225,23 @@ def _recorder(plan: Plan, image: str) -> list[Object]:
     command = ["vicinal", "record", *files, "--runs", "/runs", "--ready", READY, "--patience", "900"]
     container = {
         "name": RECORDER,
-        **_image(image),
+        **pulled(image),
         "command": command,
-        "env": [{"name": "MPLCONFIGDIR", "value": "/tmp"}],
+        "env": [{"name": "MPLCONFIGDIR", "value": "/tmp"}, {"name": "COLUMNS", "value": "120"}],
         "volumeMounts": [
-            *_mounts("public", ["ca.pem", *plan.modules]),
-            *_mounts("secrets", ["scenario.json", "recorder.json"]),
+            *mounts("public", ["ca.pem", *plan.modules]),
+            *mounts("secrets", ["scenario.json", "recorder.json"]),
             {"name": RUNS, "mountPath": "/runs"},
             {"name": "tmp", "mountPath": "/tmp"},
         ],
-        "readinessProbe": _probe(["test", "-f", READY], 2),
-        **_limits("1", 1024),
+        "readinessProbe": probe(["test", "-f", READY], 2),
+        **limits("1", 1024),
     }
     volumes = [
         {"name": "public", "secret": {"secretName": "public"}},
         {"name": "secrets", "secret": {"secretName": RECORDER}},
         {"name": RUNS, "persistentVolumeClaim": {"claimName": RUNS}},
-        _empty("tmp"),
+        empty("tmp"),
     ]
     claim = {
         "apiVersion": "v1",
@@ -206,18 +254,21 @@ def _recorder(plan: Plan, image: str) -> list[Object]:
         "kind": "Job",
         "metadata": {"name": RECORDER},
         # A run that has broken its promise is recorded, and not to be recorded again.
-        "spec": {"backoffLimit": 0, "template": _pod(RECORDER, [container], volumes, "Never")},
+        "spec": {"backoffLimit": 0, "template": pod(RECORDER, [container], volumes, "Never")},
     }
     return [_service(RECORDER, {"clusterIP": "None"}), claim, job]
 
 
-def _network() -> list[Object]:
+def _network(plan: Plan) -> list[Object]:
     """Agents and recorder reach the broker and names, and nothing else; nobody reaches them."""
-    broker = {"podSelector": {"matchLabels": {_COMPONENT: BROKER}}}
-    clients = {"matchExpressions": [{"key": _COMPONENT, "operator": "In", "values": ["agent", RECORDER]}]}
+    broker = {"podSelector": {"matchLabels": labels(nats.COMPONENT if plan.nats else BROKER)}}
+    clients = {
+        "matchLabels": OURS,
+        "matchExpressions": [{"key": COMPONENT, "operator": "In", "values": ["agent", RECORDER]}],
+    }
     names = [{"port": 53, "protocol": protocol} for protocol in ("UDP", "TCP")]
     rules = {
-        "nobody": {"podSelector": {}, "policyTypes": ["Ingress", "Egress"]},
+        "nobody": {"podSelector": {"matchLabels": OURS}, "policyTypes": ["Ingress", "Egress"]},
         "clients": {
             "podSelector": clients,
             "policyTypes": ["Egress"],
@@ -229,6 +280,14 @@ def _network() -> list[Object]:
             "ingress": [{"from": [{"podSelector": clients}], "ports": [{"port": PORT}]}],
         },
     }
+    if plan.nats:
+        routes = [{"port": nats.ROUTES}]
+        rules["routes"] = {
+            **broker,
+            "policyTypes": ["Ingress", "Egress"],
+            "ingress": [{"from": [broker], "ports": routes}],
+            "egress": [{"to": [broker], "ports": routes}, {"ports": names}],
+        }
     return [
         {
             "apiVersion": "networking.k8s.io/v1",
@@ -241,71 +300,5 @@ def _network() -> list[Object]:
 
 
 def _service(name: str, spec: Object) -> Object:
-    spec = {"selector": {_COMPONENT: name}, **spec}
+    spec = {"selector": labels(name), **spec}
     return {"apiVersion": "v1", "kind": "Service", "metadata": {"name": name}, "spec": spec}
-
-
-def _pod(
-    component: str,
-    containers: list[Object],
-    volumes: list[Object],
-    restart: str,
-    first: Sequence[Object] = (),
-) -> Object:
-    """What holds for every pod: no rights, nothing to write to but its volumes, no word with the cluster."""
-    bound = {
-        "allowPrivilegeEscalation": False,
-        "readOnlyRootFilesystem": True,
-        "capabilities": {"drop": ["ALL"]},
-    }
-    spec = {
-        "restartPolicy": restart,
-        "automountServiceAccountToken": False,
-        "enableServiceLinks": False,
-        "securityContext": {
-            "runAsNonRoot": True,
-            "runAsUser": USER,
-            "runAsGroup": USER,
-            "fsGroup": USER,
-            "seccompProfile": {"type": "RuntimeDefault"},
-        },
-        **({"initContainers": [{**one, "securityContext": bound} for one in first]} if first else {}),
-        "containers": [{**one, "securityContext": bound} for one in containers],
-        "volumes": volumes,
-    }
-    return {"metadata": {"labels": {_COMPONENT: component}}, "spec": spec}
-
-
-def _image(image: str) -> Object:
-    # One without a registry has been put on the nodes by hand: `kind load`, `minikube image load`.
-    return {"image": image, "imagePullPolicy": "IfNotPresent"}
-
-
-def _mounts(volume: str, files: Sequence[str]) -> list[Object]:
-    """Files of a volume in the folder of secrets, each by itself: several volumes share that folder."""
-    return [
-        {"name": volume, "mountPath": f"{SECRETS}/{name}", "subPath": name, "readOnly": True}
-        for name in files
-    ]
-
-
-def _empty(name: str) -> Object:
-    return {"name": name, "emptyDir": {}}
-
-
-def _probe(command: Sequence[str], seconds: int) -> Object:
-    return {
-        "exec": {"command": list(command)},
-        "periodSeconds": seconds,
-        "timeoutSeconds": 5,
-        "failureThreshold": 6,
-    }
-
-
-def _limits(cpu: str, mebibytes: int) -> Object:
-    return {
-        "resources": {
-            "requests": {"cpu": "50m", "memory": f"{mebibytes}Mi"},
-            "limits": {"cpu": cpu, "memory": f"{mebibytes}Mi"},
-        }
-    }

@@ -3,26 +3,31 @@
 from __future__ import annotations
 
 import os
-from dataclasses import dataclass
+import re
+from dataclasses import dataclass, replace
 from importlib.metadata import version
+from pathlib import Path
 from typing import TYPE_CHECKING
 
-from vicinal.runner.commands.compose.plan import BROKER, Plan, mosquitto_conf, plan_of, secrets_of
+from vicinal.runner.commands.compose.plan import BROKER, NATS_USERS, Plan, mosquitto_conf, plan_of, secrets_of
 from vicinal.runner.commands.compose.project import IMAGES, certificates, checked, lay_secrets
 from vicinal.runner.commands.compose.text import dump
-from vicinal.runner.commands.deploy import kubernetes
+from vicinal.runner.commands.deploy import kubernetes, nats
 from vicinal.runner.commands.deploy.kubernetes import RECORDER, SECRET_LIMIT
 from vicinal.runner.errors import UserError
 from vicinal.runner.record import directory
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
-    from pathlib import Path
 
     from vicinal.topologies import LoadedScenario
 
 _OURS = "Written by `vicinal deploy`"
 FIRST = "kustomization.yaml"
+_PLAY = Path(__file__).with_name("play.sh")  # the same for every deployment
+# Files that only some deployments have; the script goes by which are there.
+_OPTIONAL = ("namespace.yaml", "broker.yaml", "mosquitto.conf", nats.VALUES)
+_NAMESPACE = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,7 +40,8 @@ class Wishes:
         images: what the images' names begin with: ``<images>-agent:<version>``, ``<images>-recorder:...``.
         namespace: one that exists; None: one of its own is made.
         days: how long the certificates are valid.
-        broker_image: a Mosquitto 2 in place of the pinned one.
+        broker_image: in place of the pinned Mosquitto 2, or of the chart's nats-server.
+        nats: whether the broker is a NATS cluster of three.
     """
 
     out: Path
@@ -44,6 +50,7 @@ class Wishes:
     namespace: str | None = None
     days: int = 365
     broker_image: str | None = None
+    nats: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,8 +80,13 @@ def write(loaded: LoadedScenario, wishes: Wishes, warn: Callable[[str], None]) -
     checked(loaded, wishes.hosts, wishes.days, wishes.images, warn)
     if loaded.spec.faults is not None:
         raise UserError("[faults]: nobody makes them happen in pods; expected a scenario without")
+    if wishes.namespace is not None and not _NAMESPACE.fullmatch(wishes.namespace):
+        expected = "up to 63 small letters, digits and hyphens, with no hyphen at an end"
+        raise UserError(f"--namespace {wishes.namespace}: expected {expected}")
     _look(out)
-    plan = plan_of(loaded, wishes.hosts, None)
+    plan = replace(plan_of(loaded, wishes.hosts, None), unordered=True, nats=wishes.nats)
+    # A scenario's name may be longer, and hold underscores.
+    plan = replace(plan, name=plan.name.replace("_", "-")[:63].rstrip("-"))
     run = directory.new_run_id(str(loaded.spec.name))
     files = {name: text.encode() for name, text in secrets_of(loaded, plan, run).items()}
     files |= certificates(plan, run, wishes.days)
@@ -86,12 +98,21 @@ def write(loaded: LoadedScenario, wishes: Wishes, warn: Callable[[str], None]) -
     if wishes.namespace is None:
         holds = {"namespace.yaml": [kubernetes.namespace(namespace)], **holds}
     first = kubernetes.kustomization(plan, namespace, list(holds), secrets)
+    holds["reader.yaml"] = [kubernetes.reader(images[1])]
+    if plan.nats:
+        holds[nats.VALUES] = [nats.values(wishes.broker_image)]
     comment = f"{_OURS} from the scenario {loaded.spec.name}: change that and write this again."
     try:
         out.mkdir(parents=True, exist_ok=True)
         lay_secrets(out, files, (os.getuid(), os.getgid()))
-        (out / ".gitignore").write_text("/secrets/\n", "utf-8")
-        (out / "mosquitto.conf").write_text(f"# {_OURS}.\n{mosquitto_conf(plan)}", "utf-8")
+        (out / ".gitignore").write_text("/runs/\n/secrets/\n", "utf-8")
+        (out / "play.sh").write_bytes(_PLAY.read_bytes())
+        (out / "play.sh").chmod(0o755)
+        for name in _OPTIONAL:
+            if (out / name).is_file() and _is_ours(out / name):
+                (out / name).unlink()
+        if not plan.nats:
+            (out / "mosquitto.conf").write_text(f"# {_OURS}.\n{mosquitto_conf(plan)}", "utf-8")
         for name, objects in {FIRST: [first], **holds}.items():
             text = "---\n".join(dump(one, comment if not k else "") for k, one in enumerate(objects))
             (out / name).write_text(text, "utf-8")
@@ -110,9 +131,10 @@ def _secrets(plan: Plan, files: Mapping[str, bytes]) -> dict[str, dict[str, str]
     def own(names: list[str]) -> dict[str, str]:
         return {name: name for name in names}
 
+    users = [NATS_USERS] if plan.nats else ["broker-acl", "broker-passwords"]
     secrets = {
         "public": own(["ca.pem", *plan.modules]),
-        BROKER: own(["ca.pem", "broker.pem", "broker-key.pem", "broker-acl", "broker-passwords"]),
+        BROKER: own(["ca.pem", "broker.pem", "broker-key.pem", *users]),
         RECORDER: own(["scenario.json", "recorder.json"]),
     }
     share, size = -1, SECRET_LIMIT + 1
@@ -138,7 +160,11 @@ def _look(out: Path) -> None:
     if out.exists() and not out.is_dir():
         raise UserError(f"{out}: is no folder; expected a new one, or a deployment to be written again")
     first = out / FIRST
-    if first.exists() and _OURS not in first.read_text("utf-8", "replace").partition("\n")[0]:
+    if first.exists() and not _is_ours(first):
         raise UserError(f"{first}: was not written by vicinal deploy; expected another folder")
     if (out / "secrets").exists() and not first.exists():
         raise UserError(f"{out / 'secrets'}: exists and is not of a deployment; expected another folder")
+
+
+def _is_ours(file: Path) -> bool:
+    return _OURS in file.read_text("utf-8", "replace").partition("\n")[0]

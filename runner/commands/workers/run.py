@@ -104,6 +104,7 @@ async def run_on_workers(
                 reached.address.place(),
                 **access_of,
                 hosts=tuple(party.seat.agent for party in parties or ()),
+                patient=False,
             ),
             observe.Options(
                 options.out,
