@@ -9,6 +9,7 @@ without.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import math
 import secrets
 import time
@@ -69,11 +70,11 @@ class Host:
             ``agents``: each with ``part`` and, unless shared, its own ``access``; optional ``import_path``
             (folders with modules of the user's), ``stores`` (agent -> directory), ``sync``, ``life``, how
             often this host was started before, ``patient``, whether the broker may be away at first,
-            ``recorded``, whether a recorder gives receipts, ``cut``, links that are cut, ``lossy``, whether
-            messages are made to get lost, ``crowd``, how many agents in one process would take as much of the
-            machine as the run does, and ``party`` for agents that are to be played as one: ``host``,
-            ``homes``, ``hosts`` (see ``vicinal.node.process.players.Party``) and ``block``, a
-            ``module:function``.
+            ``recorded``, whether a recorder gives receipts, ``unheard``, whether it is still starting,
+            ``cut``, links that are cut, ``lossy``, whether messages are made to get lost, ``crowd``, how many
+            agents in one process would take as much of the machine as the run does, and ``party`` for agents
+            that are to be played as one: ``host``, ``homes``, ``hosts`` (see
+            ``vicinal.node.process.players.Party``) and ``block``, a ``module:function``.
         tell: sends one message to the runner.
 
     Attributes:
@@ -88,6 +89,9 @@ class Host:
         self.released = bool(start.get("released"))
         self.recorded = bool(start.get("recorded"))
         self._failure: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        self._listened = asyncio.Event()  # the recorder has been there, or never will
+        if not start.get("unheard"):
+            self._listened.set()
         self._start = start
         extend_path(start.get("import_path", ()))
         self._gate = Gate(AT_ONCE)
@@ -117,6 +121,8 @@ class Host:
         address = Address.at(broker, access["user"], access["password"])
 
         def deliver(topic: str, payload: bytes) -> None:
+            if self._failure.done():
+                return
             self._stirred.set()
             try:
                 switchboard.deliver(topic, payload)
@@ -197,12 +203,21 @@ class Host:
             for task in tasks:
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
+            if self._failure.done():
+                await self._until_listened()
             for connection, _, players in self._connections:
                 for player in players:
                     if player.driver.state is JOINING or not self.recorded:
                         continue  # it has measured nothing, and may not be who it claims to be
                     _publish(player, connection, time.monotonic(), last=True)
                 await connection.close()
+
+    async def _until_listened(self) -> None:
+        """An agent may fail before the recorder has started, and what led up to that is worth recording."""
+        if not all(own.settled for player in self._players for own in player.telemetry.values()):
+            with contextlib.suppress(TimeoutError):  # the failure is told all the same
+                async with asyncio.timeout(RECORD_PATIENCE):
+                    await self._listened.wait()
 
     def leave(self, only: Iterable[str] | None = None) -> None:
         """Let these agents leave the run for good, or all; the process ends when it has none left."""
@@ -245,6 +260,7 @@ class Host:
 
     def take_receipts(self, message: dict[str, Any]) -> None:
         """The recorder has written, has missed, or will never hear what these agents measured."""
+        self._listened.set()
         self._stirred.set()
         telemetry = {i: own for player in self._players for i, own in player.telemetry.items()}
         if message["type"] == "recorded":

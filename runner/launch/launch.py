@@ -193,6 +193,7 @@ async def run_processes(
                 "lossy": chaos is not None,
                 "cut": cuts.links,
                 "recorded": scribe is not None and scribe.recording,
+                "unheard": scribe is not None and scribe.starting,
             }
 
         recovery = loaded.spec.recovery

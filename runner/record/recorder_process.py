@@ -58,6 +58,11 @@ class Scribe:
         self._failed = False
         self._marks: dict[tuple[str, int, int], int] = {}
 
+    @property
+    def starting(self) -> bool:
+        """Whether it has neither listened nor failed yet."""
+        return not self._ready.is_set()
+
     async def start(self) -> None:
         """Start the recorder and wait until it has subscribed, has failed to, or is late.
 

@@ -125,7 +125,9 @@ def test_ctrl_c_while_the_processes_start(vicinal, tmp_path, role):
     command.press_ctrl_c()
     finished = command.wait(command.few_seconds)
     assert finished.code == 130
-    assert message(finished) == "vicinal: ended by SIGINT; every process has been stopped"
+    # The fork server is there before the run, while the scenario is read.
+    before = ["vicinal: interrupted"] if role == "fork-server" else []
+    assert message(finished) in ["vicinal: ended by SIGINT; every process has been stopped", *before]
     assert not table.family()
 
 

@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import re
 
 import numpy as np
+import pytest
 
 from tests.runner.user_run import write
+from vicinal.runner import RunFailed, run_async
 from vicinal.runner.record import parquet as record
+from vicinal.runner.record.recorder_process import Scribe
 
 
 def test_agents_find_the_class_beside_the_scenario_and_play_as_in_virtual_time(vicinal, tmp_path):
@@ -46,6 +50,23 @@ def test_a_utility_that_breaks_its_word_ends_a_run_of_processes_with_its_record(
     rounds, values, agents = record.read(out).series("allocation")
     own = values[:, agents.index("a1")]
     assert max(rounds[np.isfinite(own)]) == int(found[1]) - 1
+
+
+async def test_an_agent_that_fails_before_the_recorder_has_started_is_recorded(tmp_path, monkeypatch):
+    stands, start = asyncio.Event(), Scribe.start
+
+    def watch(agent, progress):
+        if progress["kind"].startswith("play"):  # it fails within a few rounds
+            stands.set()
+
+    async def late(scribe):
+        await stands.wait()
+        await start(scribe)
+
+    monkeypatch.setattr(Scribe, "start", late)
+    with pytest.raises(RunFailed, match="CurvatureLeft"):
+        await run_async(write(tmp_path, "edge = -1.0, press = 4.0"), out=tmp_path / "run", watch=watch)
+    assert "a1" in record.read(tmp_path / "run").agents
 
 
 def test_a_class_that_cannot_be_found_is_the_users_mistake_and_leaves_nothing_behind(vicinal, tmp_path):
