@@ -7,6 +7,7 @@ from dataclasses import replace
 import pytest
 
 from tests.simulation import bugs
+from tests.simulation.drawn import cases_of
 from vicinal.mechanisms.goods import protocol as allocating
 from vicinal.node.consensus.counters import NEVER
 from vicinal.node.driver.agent import Agent
@@ -22,12 +23,8 @@ SEEDS = 400
 
 def small_cases(first=0, free=False):
     """Cases that take a few milliseconds, in the order of their seeds."""
-    cases = map(draw, range(first, first + (10 * SEEDS if free else SEEDS)))
-    return (
-        case
-        for case in cases
-        if len(case.instance.parts) <= 10 and case.instance.free == free and not case.members
-    )
+    cases = cases_of(range(first, first + (10 * SEEDS if free else SEEDS)), 10, free)
+    return (case for case in cases if not case.members)
 
 
 def first_failure(driver, first=0, free=False):

@@ -7,27 +7,35 @@ import os
 import subprocess
 import sys
 from dataclasses import replace
+from itertools import islice
 
 import pytest
 
+from tests.simulation.drawn import cases_of
 from vicinal.runner.commands import cli
 from vicinal.runner.commands.simulate.cases import draw
 from vicinal.runner.commands.simulate.command import failure, replay, seeds_of
-from vicinal.runner.commands.simulate.instances import TOPOLOGIES, instance, known, workloads
+from vicinal.runner.commands.simulate.instances import (
+    TOPOLOGIES,
+    Instance,
+    Reference,
+    instance,
+    known,
+    workloads,
+)
 from vicinal.runner.commands.simulate.simulate import run_seed, simulate, sweep
 from vicinal.topologies import load_scenario
 from vicinal.topologies.faults import Amnesia
 
 
 def test_a_slice_of_seeds_holds():
-    cases = [case for seed in range(1000, 1060) if len((case := draw(seed)).instance.parts) <= 31]
-    verdicts = [simulate(case) for case in cases[:16]]
+    verdicts = [simulate(case) for case in islice(cases_of(range(1000, 1060), 31), 16)]
+    assert len(verdicts) == 16
     assert [failure(verdict) for verdict in verdicts if verdict.violations] == []
 
 
 def test_a_slice_of_seeds_holds_in_which_agents_leave_die_and_join_late():
-    cases = [case for seed in range(1000, 1120) if (case := draw(seed)).members]
-    small = [case for case in cases if len(case.instance.parts) <= 10][:12]
+    small = list(islice((case for case in cases_of(range(1000, 1120), 10) if case.members), 12))
     assert len(small) == 12
     assert [failure(v) for v in map(simulate, small) if v.violations] == []
 
@@ -41,7 +49,9 @@ def test_references_keep_their_own_promises(workload):
             assert set(reference.results) == set(instance(topology, workload, number).parts)
 
 
-def test_the_seeds_reach_every_topology_workload_store_and_kind_of_event():
+def test_the_seeds_reach_every_topology_workload_store_and_kind_of_event(monkeypatch):
+    # How long an instance plays decides when faults strike, and not which are drawn.
+    monkeypatch.setattr(Instance, "reference", lambda self: Reference({}, 100, {}, [], 1, 2.0))
     cases = [draw(seed) for seed in range(80)]
     assert {case.instance.name.split("/")[0] for case in cases} == set(TOPOLOGIES)
     assert {case.store for case in cases} == {"memory", "disk", "torn", "full", "none"}
@@ -68,7 +78,7 @@ def test_a_trace_does_not_depend_on_the_hash_seed_of_the_process():
 
 
 def test_jobs_change_the_order_of_verdicts_and_nothing_else():
-    seeds = [seed for seed in range(30) if len(draw(seed).instance.parts) <= 10][:6]
+    seeds = [case.seed for case in islice(cases_of(range(30), 10), 6)]
     alone = {v.seed: v.trace for v in sweep(seeds, 1)}
     assert {v.seed: v.trace for v in sweep(seeds, 2)} == alone
 

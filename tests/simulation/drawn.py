@@ -1,0 +1,28 @@
+"""Cases of some size only. Drawing one plays its instance in lockstep, which is what takes the time."""
+
+import contextlib
+from unittest import mock
+
+from vicinal.runner.commands.simulate.cases import draw
+from vicinal.runner.commands.simulate.instances import Instance
+
+
+class _Unwanted(Exception):
+    pass
+
+
+def cases_of(seeds, agents, free=None):
+    """The cases of these seeds that have so many agents at most; if ``free`` is given, in that mode."""
+    played = Instance.reference
+
+    def reference(instance):
+        if len(instance.parts) > agents or free not in (None, instance.free):
+            raise _Unwanted
+        return played(instance)
+
+    for seed in seeds:
+        case = None
+        with mock.patch.object(Instance, "reference", reference), contextlib.suppress(_Unwanted):
+            case = draw(seed)
+        if case is not None:
+            yield case
