@@ -29,6 +29,8 @@ if TYPE_CHECKING:
 AGENTS, RECORDER, RUNS = "agents", "recorder", "runs"
 # A Secret holds 1 MiB at most (its values), and a request to the cluster's store 1.5 MiB, in base64.
 SECRET_LIMIT = 900_000
+# Plain `kubectl apply` copies an object into its annotations, which hold 256 KiB.
+APPLY_LIMIT = 180_000
 # What a Job tells a pod: its index, and how many pods had it before.
 _TOLD = {"SEAT": "job-completion-index", "LOST": "job-index-failure-count"}
 _LIVES = f"{STORE}/lives"

@@ -13,7 +13,7 @@ from vicinal.runner.commands.compose.plan import BROKER, NATS_USERS, Plan, mosqu
 from vicinal.runner.commands.compose.project import IMAGES, certificates, checked, lay_secrets
 from vicinal.runner.commands.compose.text import dump
 from vicinal.runner.commands.deploy import kubernetes, nats
-from vicinal.runner.commands.deploy.kubernetes import RECORDER, SECRET_LIMIT
+from vicinal.runner.commands.deploy.kubernetes import APPLY_LIMIT, RECORDER, SECRET_LIMIT
 from vicinal.runner.errors import UserError
 from vicinal.runner.record import directory
 
@@ -91,6 +91,8 @@ def write(loaded: LoadedScenario, wishes: Wishes, warn: Callable[[str], None]) -
     files = {name: text.encode() for name, text in secrets_of(loaded, plan, run).items()}
     files |= certificates(plan, run, wishes.days)
     secrets = _secrets(plan, files)
+    if max(sum(len(files[file]) for file in held.values()) for held in secrets.values()) > APPLY_LIMIT:
+        warn("Secrets of this size need `kubectl apply --server-side`, if you do without play.sh")
     images = tuple(f"{wishes.images}-{kind}:{version('vicinal')}" for kind in ("agent", RECORDER))
     shares = sum(name.startswith("parts-") for name in secrets)
     holds = kubernetes.objects(plan, (images[0], images[1]), wishes.broker_image, shares)
