@@ -43,8 +43,10 @@ def counters(diameter: int, resume: Snapshot | None = None) -> Generator[Say, He
             snapshot=(count, stop, round_),
             survives=True,
         )
-        stop = min([stop, *(other for _, other in heard.said.values())])
-        count = 1 + min([count, *(other for other, _ in heard.said.values())]) if heard.report else 0
+        for counted, announced in heard.said.values():
+            count = counted if counted < count else count
+            stop = announced if announced < stop else stop
+        count = 1 + count if heard.report else 0
         if count >= diameter + 1:
             stop = min(stop, round_ + diameter)
         round_ += 1
@@ -98,7 +100,7 @@ def tree_counters(
 def counter(body: object, src: AgentId) -> bool:
     """Whether a body is what these protocols say."""
     match body:
-        case (int(count), int(stop)):
+        case (count, stop) if isinstance(count, int) and isinstance(stop, int):
             return 0 <= count <= NEVER and 0 <= stop <= NEVER
         case _:
             return False

@@ -155,7 +155,8 @@ class Party:
         if epoch != self._epoch:
             self._begin(epoch)
         self._kind = spoken.kind
-        self._private.update(spoken.private)
+        if spoken.private:
+            self._private.update(spoken.private)
         for i, telemetry in self.telemetry.items():
             if i in spoken.says and (record := spoken.says[i].record) is not None:
                 telemetry.add(max(round_ - 1, 0), record)

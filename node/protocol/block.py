@@ -111,7 +111,7 @@ def one_by_one(protocols: Mapping[AgentId, Protocol], hears: Mapping[AgentId, Se
             changed.update(outside)
         following: dict[AgentId, Say] = {}
         results: dict[AgentId, Any] = {}
-        news = set[AgentId]()
+        news: set[AgentId] = set()
         for i, neighbours in members:
             say, skipped = says[i], round_ - spoke[i]
             if skipped < say.steady and spoke[i] and changed.isdisjoint(neighbours):

@@ -87,19 +87,21 @@ def party(
     groups = list(_connected(present)) if gone else [present]
     ended = Ended()
     playing = [_Group(group, make(group), observe, ended) for group in groups]
-    side = next(stopping)
+    side, accepts_told = next(stopping), partial(_accepts_told, playing, homes)
     while True:
-        playing = [group for group in playing if not group.over]
+        playing[:] = [group for group in playing if not group.over]
+        public = []
         private: dict[AgentId, list[tuple[AgentId, AgentId, Any]]] = {}
         for group in playing:
-            for i, j, told in group.told():
+            public.append(group.words())
+            for i, j, told in group.told() if group.spoken.private else ():
                 private.setdefault(homes[j], []).append((i, j, told))
         heard = yield Say(
-            (tuple(group.words() for group in playing), side.body),
-            to={host: tuple(told) for host, told in private.items()},
+            (tuple(public), side.body),
+            to={host: tuple(told) for host, told in private.items()} if private else {},
             kind=KIND,
             accepts=partial(_accepts, playing, homes, side.accepts),
-            accepts_told=partial(_accepts_told, playing, homes),
+            accepts_told=accepts_told,
         )
         side = stopping.send(Heard({j: body[1] for j, body in heard.said.items()}, report=not playing))
         if side.report is not None:
@@ -144,7 +146,7 @@ class _Group:
 
     def words(self) -> tuple[Any, ...]:
         """Of members whom other hosts hear: the kind, (member, word) of each, perhaps what they share."""
-        bodies = tuple((i, self.says[i].body) for i in self._heard)
+        bodies = tuple([(i, self.says[i].body) for i in self._heard])
         if self.spoken.shared and bodies:
             return self.spoken.kind, tuple((i, own) for i, (_, own) in bodies), bodies[0][1][0]
         return self.spoken.kind, bodies
@@ -196,32 +198,41 @@ def _accepts(
     host: AgentId,
 ) -> bool:
     """Whether a host says one sound word of each of its agents that somebody here hears."""
-    match body:
-        case (tuple() as said, counted) if stopping is None or stopping(counted, host):
-            awaited = {j: group for group in playing for j in group.readers if homes[j] == host}
-        case _:
+    # No patterns of classes: they are slow, and this is done in every round.
+    if type(body) is not tuple or len(body) != 2 or type(body[0]) is not tuple:
+        return False
+    said: dict[AgentId, Any] = {}
+    for words in body[0]:
+        if (
+            type(words) is not tuple
+            or len(words) < 2
+            or type(words[0]) is not str
+            or type(words[1]) is not tuple
+        ):
             return False
-    heard = set[AgentId]()
-    for words in said:
-        match words:
-            case (str(), tuple() as entries, *shared):
-                for entry in entries:
-                    match entry:
-                        case (str(i), word) if i not in heard and homes.get(i, host) == host:
-                            heard.add(i)
-                            whole = (*shared, word) if shared else word
-                            if i in awaited and not _readable(awaited[i], i, whole):
-                                return False
-                        case _:
-                            return False
-            case _:
+        shared = words[2:]
+        for entry in words[1]:
+            if type(entry) is not tuple or len(entry) != 2:
                 return False
-    return heard.issuperset(awaited)
+            i, word = entry
+            if type(i) is not str or i in said or homes.get(i, host) != host:
+                return False
+            said[i] = (*shared, word) if shared else word
+    for group in playing:
+        for j in group.readers:
+            if homes[j] == host and not (j in said and _readable(group, j, said[j])):
+                return False
+    return stopping is None or stopping(body[1], host)
 
 
 def _readable(group: _Group, src: AgentId, word: Any) -> bool:
-    checks = {group.says[reader].accepts for reader in group.readers[src]}  # often one for all
-    return all(accepts is None or accepts(word, src) for accepts in checks)
+    passed = None  # readers often have one check for all
+    for reader in group.readers[src]:
+        accepts = group.says[reader].accepts
+        if accepts is not None and accepts != passed and not accepts(word, src):
+            return False
+        passed = accepts
+    return True
 
 
 def _accepts_told(
