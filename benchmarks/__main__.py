@@ -6,6 +6,7 @@ Compared settings run interleaved, so that a machine whose speed drifts treats t
 from __future__ import annotations
 
 import argparse
+import json
 import statistics
 import subprocess
 import sys
@@ -70,6 +71,21 @@ def start_up(repeats: int) -> None:
         subprocess.run([script, "--help"], check=True, stdout=subprocess.DEVNULL)
         times.append(time.perf_counter() - began)
     print(f"\nvicinal --help: {statistics.median(times):.2f} s")
+    line, first, verdict = map(statistics.median, zip(*(_demo(script) for _ in range(repeats)), strict=True))
+    print(f"summary-tree-31: first line {line:.2f} s, first round {first:.2f} s, verdict {verdict:.2f} s")
+
+
+def _demo(script: str) -> tuple[float, float, float]:
+    """Seconds from Enter to the first line, until all 31 have completed a round, and to the verdict."""
+    with tempfile.TemporaryDirectory() as directory:
+        out, began = Path(directory) / "run", time.monotonic()
+        command = [script, "run", "summary-tree-31", "--json", "--out", out]
+        with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as process:
+            lines = [(time.monotonic(), line) for line in process.stdout or ()]
+        accounts = map(json.loads, (out / "accounts.jsonl").read_text().splitlines())
+        first = max(account["first_round_at"] for account in accounts)
+    verdict = next(at for at, line in lines if line.startswith(b"{"))
+    return lines[0][0] - began, first - began, verdict - began
 
 
 def main() -> None:

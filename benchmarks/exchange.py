@@ -8,9 +8,11 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal.node.protocol import Heard, Say
+from vicinal.node.protocol.block import Block, Says, Spoken
+from vicinal.node.protocol.segments import Edges
 
 if TYPE_CHECKING:
-    from collections.abc import Generator
+    from collections.abc import Generator, Mapping
 
     from vicinal.node.protocol.part import Part
 
@@ -31,6 +33,20 @@ def exchange(part: Part, resume: None = None) -> Generator[Say, Heard, Exchanged
         heard = yield Say(x, kind="exchange", accepts=_accepts)
         x = sum(heard.said.values(), x) / (1 + len(heard.said))
     return Exchanged(float(x.mean()))
+
+
+def in_arrays(parts: Mapping[str, Part], protocol: object) -> Block:
+    """``exchange`` for all agents of a host, a row each; sums keep their order."""
+    edges = Edges({i: part.hears for i, part in parts.items()})
+    x = np.array([np.full(NUMBERS, float(len(i))) for i in parts])
+    places, shares = np.arange(x.size).reshape(x.shape)[edges.owner].ravel(), 1.0 + edges.sizes[:, None]
+    spoken = Spoken("exchange", Says(edges.members, lambda k: Say(x[k], kind="exchange", accepts=_accepts)))
+    for _ in range(next(iter(parts.values())).contract["rounds"]):
+        outside = yield spoken
+        said = np.concatenate([x, *[outside[j].body[None] for j in edges.outside]])
+        np.add.at(said.ravel(), places, said.take(edges.speaker, axis=0).ravel())
+        x = said[: len(x)] / shares
+    return {i: Exchanged(float(row.mean())) for i, row in zip(parts, x, strict=True)}
 
 
 def _accepts(body: object, src: str) -> bool:

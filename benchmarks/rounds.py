@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from vicinal.runner.launch.launch import Settings, run_processes
+from vicinal.runner.launch.parties import BLOCK
 from vicinal.topologies import load_scenario
 
 SCENARIOS = {"tree": "binary-tree-31", "er": "erdos-renyi-31"}
@@ -33,6 +34,7 @@ class Meter:
     rounds: dict[str, int] = field(default_factory=dict)
     samples: list[tuple[float, int, float, float]] = field(default_factory=list)
     memory: dict[int, float] = field(default_factory=dict)
+    processes: tuple[list[int], list[int]] | None = None
 
     def watch(self, agent: str, info: dict[str, Any]) -> None:
         """Take in an agent's progress."""
@@ -41,7 +43,7 @@ class Meter:
             return
         slowest = min(self.rounds.values())
         if slowest >= WARM_UP and (not self.samples or time.monotonic() - self.samples[-1][0] > 0.3):
-            hosts, broker = _processes()
+            hosts, broker = self.processes = self.processes or _processes()
             self.samples.append((time.monotonic(), slowest, sum(map(_cpu, hosts)), sum(map(_cpu, broker))))
             self.memory = {pid: _resident(pid) for pid in hosts}
 
@@ -83,7 +85,7 @@ def _resident(pid: int) -> float:
 
 
 def measure(
-    graph: str, hosts: int | None, connections: str, rounds: int, sets: list[str]
+    graph: str, hosts: int | None, connections: str, rounds: int, sets: list[str], *, arrays: bool = False
 ) -> dict[str, float]:
     """One run; the medians of several are what counts."""
     loaded = load_scenario(SCENARIOS[graph], [f"broker.connections={connections}", "record.every=0", *sets])
@@ -100,6 +102,7 @@ def measure(
             print,
             protocol="benchmarks.exchange:exchange",
             word=WORD,
+            block="benchmarks.exchange:in_arrays" if arrays else BLOCK,
         )
         reports, _seconds, launched_at = asyncio.run(run_processes(loaded, parts, "bench", settings))
     if len(meter.samples) < 3:

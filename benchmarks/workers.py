@@ -1,6 +1,6 @@
 """A run over three machines with a server of the broker on each, beside the same run on one.
 
-    python -m benchmarks.workers [--agents N] [--connections host|agent] [--lose] [--alone]
+    python -m benchmarks.workers [--agents N] [--connections host|agent] [--delay S] [--lose [M]] [--alone]
 
 The machines are network namespaces of this one (``benchmarks/machines.py``), so they share its processors,
 and what they say to one another passes through Python. ``--lose`` kills everything on one of them, server and
@@ -34,7 +34,8 @@ def main() -> int:
     )
     parser.add_argument("--agents", type=int, default=10_000)
     parser.add_argument("--connections", choices=("host", "agent"), default="host")
-    parser.add_argument("--lose", action="store_true")
+    parser.add_argument("--delay", type=float, default=0.0, help="seconds from one machine to another")
+    parser.add_argument("--lose", type=int, nargs="?", const=MACHINES, choices=range(1, 1 + MACHINES))
     parser.add_argument("--alone", action="store_true")
     options = parser.parse_args()
     if why := missing():
@@ -44,7 +45,7 @@ def main() -> int:
         f"topology.agents={options.agents}",
         f"environment.capacities=[{options.agents}.0]",
         f"broker.connections={options.connections}",
-        f"recovery.restart={str(options.lose).lower()}",
+        f"recovery.restart={str(bool(options.lose)).lower()}",
         "record.plot=false",
     ]
     command = [str(BIN / "vicinal"), "run", SCENARIO, "--json", *(f"--set={setting}" for setting in settings)]
@@ -60,7 +61,7 @@ def main() -> int:
             _show("one machine", found, expected, time.monotonic() - began, _cpu() - before, None)
         else:
             before = _cpu()
-            with Machines(1 + MACHINES) as machines:
+            with Machines(1 + MACHINES, options.delay) as machines:
                 pool = Pool(machines, 1 + MACHINES, folder)
                 pool.wait()
                 began = time.monotonic()
@@ -71,7 +72,7 @@ def main() -> int:
 
 
 def _played(
-    machines: Machines, pool: Pool, command: list[str], folder: Path, *, lose: bool
+    machines: Machines, pool: Pool, command: list[str], folder: Path, *, lose: int | None
 ) -> dict[str, Any]:
     with (folder / "result").open("w+") as result:
         words = [*command, "--workers", pool.url]
@@ -80,9 +81,13 @@ def _played(
         for line in process.stderr:
             print(f"    {line.rstrip()}", file=sys.stderr)
             if lose and line.startswith("playing"):
-                machines.kill(MACHINES)
-                print(f"    machine {MACHINES} is lost", file=sys.stderr)
-                lose = False
+                machines.kill(lose)
+                print(f"    machine {lose} is lost", file=sys.stderr)
+                lose = None
+        if process.wait():
+            sys.exit("the run has failed")
+        if lose:
+            sys.exit("the run was over before a machine could be lost; expected a longer --delay")
         result.seek(0)
         found: dict[str, Any] = json.load(result)
     return found

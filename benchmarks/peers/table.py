@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 HERE = Path(__file__).parent
 PLACE = Path(sys.prefix) / "peers"
-ROUNDS = 300
+ROUNDS = 600
 # One thread each: 31 processes have two cores, and the arrays are small.
 _ALONE = {"OMP_NUM_THREADS": "1", "OPENBLAS_NUM_THREADS": "1"}
 
@@ -83,18 +83,24 @@ def aiomqtt() -> Figures:
 
 
 PLAYERS: dict[str, Callable[[], Figures]] = {
-    "vicinal, 31 processes": lambda: measure("tree", None, "agent", 1000, []),
+    "vicinal, 31 processes": lambda: measure("tree", None, "agent", 1500, []),
     "osBrain, 31 processes": lambda: peer("osbrain"),
     "aiomqtt alone, 31 processes": aiomqtt,
-    "vicinal, 2 processes": lambda: measure("tree", 2, "host", 3000, []),
+    "vicinal, 2 processes": lambda: measure("tree", 2, "host", 6000, []),
     "mango, 2 processes": mango,
+    "vicinal, 2 processes, arrays": lambda: measure("tree", 2, "host", 12000, [], arrays=True),
 }
 # Who is held against whom.
 PAIRS = {
-    "osBrain, 31 processes": "vicinal, 31 processes",
-    "aiomqtt alone, 31 processes": "vicinal, 31 processes",
-    "mango, 2 processes": "vicinal, 2 processes",
+    "osBrain, 31 processes": ["vicinal, 31 processes"],
+    "aiomqtt alone, 31 processes": ["vicinal, 31 processes"],
+    "mango, 2 processes": ["vicinal, 2 processes", "vicinal, 2 processes, arrays"],
 }
+
+
+def ratio(above: list[Figures], below: list[Figures], column: str) -> str:
+    """The median over the turns."""
+    return f"{statistics.median(a[column] / b[column] for a, b in zip(above, below, strict=True)):.2f}"
 
 
 def compare(repeats: int) -> None:
@@ -110,14 +116,11 @@ def compare(repeats: int) -> None:
     print("|---|---|---|---|---|---|")
     for name, found in runs.items():
         speed, cpu = ([run[column] for run in found] for column in ("rounds_per_second", "us_per_message"))
-        ratios = ["", ""]
-        if name in PAIRS:
-            ours = runs[PAIRS[name]]
-            pairs = list(zip(ours, found, strict=True))
-            ratios = [
-                f"{statistics.median(a['rounds_per_second'] / b['rounds_per_second'] for a, b in pairs):.1f}",
-                f"{statistics.median(b['us_per_message'] / a['us_per_message'] for a, b in pairs):.1f}",
-            ]
+        ours = [runs[own] for own in PAIRS.get(name, ())]
+        ratios = [
+            "; ".join(ratio(own, found, "rounds_per_second") for own in ours),
+            "; ".join(ratio(found, own, "us_per_message") for own in ours),
+        ]
         each = ", ".join(f"{one:.0f}" for one in speed)
         medians = f"{statistics.median(speed):.0f} | {statistics.median(cpu):.0f}"
         print(f"| {name} | {medians} | {' | '.join(ratios)} | {each} |")

@@ -23,7 +23,7 @@ from vicinal.runner.judge.components import Roll
 from vicinal.runner.launch import open_files
 from vicinal.runner.launch.cuts import Cuts, Links
 from vicinal.runner.launch.foreign_broker import clean_up, probe
-from vicinal.runner.launch.parties import parties_of
+from vicinal.runner.launch.parties import BLOCK, parties_of
 from vicinal.runner.launch.patience import LOOK_EVERY, Patience
 from vicinal.runner.launch.processes import Hosts, Message, distribute
 from vicinal.runner.launch.progress_heard import Launched, Warn, Watch
@@ -68,6 +68,7 @@ class Settings:
             of a host may be played as one.
         import_path: folders in which agents look for modules, after everywhere else.
         roll: is told who was not there all the time.
+        block: what steps agents that are played as one, as ``module:function`` of (parts, protocol).
     """
 
     hosts: int | None
@@ -80,6 +81,7 @@ class Settings:
     word: int | None = None
     import_path: tuple[str, ...] = ()
     roll: Roll = field(default_factory=Roll)
+    block: str = BLOCK
 
 
 async def run_processes(
@@ -101,7 +103,7 @@ async def run_processes(
     connections = len(shares if shared else loaded.agents) if settings.broker is None else 0
     open_files.allow(connections, len(shares))
     known = settings.word is not None or settings.protocol == PROTOCOL
-    parties = parties_of(loaded, parts, shares, settings.word) if shared and known else None
+    parties = parties_of(loaded, parts, shares, settings.word, settings.block) if shared and known else None
     grants = grants_of(run, parts, shares, shared, parties)
     async with AsyncExitStack() as stack:
         stores = _stores(stack, loaded)

@@ -37,6 +37,7 @@ def parties_of(
     parts: Mapping[str, Part],
     shares: Sequence[Sequence[str]],
     word: int | None = None,
+    block: str = BLOCK,
 ) -> list[Together] | None:
     """The hosts, if their agents can be played as one: nothing is asked for that concerns single agents, and
     what one host hears of another fits into one message a round.
@@ -45,6 +46,7 @@ def parties_of(
         loaded, parts: the scenario, and what each agent knows.
         shares: the agents of each host.
         word: how many bytes an agent says in a round at most; None: as the mechanism says.
+        block: what steps the agents of a host, as ``module:function``.
     """
     spec, one = loaded.spec, next(iter(parts.values()))
     if (
@@ -71,6 +73,6 @@ def parties_of(
         members = {i: parts[i] for i in share}
         near = {j for part in members.values() for j in (*part.hears, *part.heard_by)} - members.keys()
         homes = {j: home[j] for j in sorted(near)}
-        start = {"host": name, "homes": homes, "hosts": len(shares), "block": BLOCK}
+        start = {"host": name, "homes": homes, "hosts": len(shares), "block": block}
         found.append(Together(seat(name, members, homes), start))
     return found

@@ -8,6 +8,7 @@ from itertools import permutations
 import numpy as np
 import pytest
 
+from benchmarks.exchange import exchange, in_arrays
 from vicinal.broker import codec
 from vicinal.mechanisms.registry import block_of, longest, longest_shared, protocol_of
 from vicinal.node.consensus.census import named
@@ -232,3 +233,11 @@ def test_a_census_accepts_only_sets_of_the_ids_that_come_with_them(body):
     say = next(block_of(parts_of(AVERAGE))).says["a00"]
     assert say.accepts((("a",), (b"\x01", 0)), "a")
     assert not say.accepts(body, "a")
+
+
+def test_the_exchange_that_is_measured_as_arrays_is_the_one_of_agents():
+    hears = {"a": ("bb", "ccc"), "bb": ("a", "ccc", "dddd"), "ccc": ("a", "bb"), "dddd": ("bb",)}
+    any_part = parts_of("summary-tree-31")["a00"]
+    parts = {i: replace(any_part, agent=i, hears=near, contract={"rounds": 5}) for i, near in hears.items()}
+    expected = lockstep.run({i: exchange(part) for i, part in parts.items()}, hears)
+    assert lockstep.play(in_arrays(parts, exchange), lambda round_, spoken: None) == expected
