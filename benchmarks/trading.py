@@ -16,7 +16,7 @@ import resource
 import time
 from typing import TYPE_CHECKING, Any
 
-from vicinal.mechanisms.registry import protocol_of
+from vicinal.mechanisms.registry import block_of, protocol_of
 from vicinal.node.protocol import lockstep
 from vicinal.topologies import load_scenario
 
@@ -116,8 +116,7 @@ def scale(agents: int) -> str:
     parts = scenario.parts("benchmark")
     pairs = sum(len(part.utility["needs"]) for part in parts.values())
     began = time.process_time()
-    protocols = {i: protocol_of(part) for i, part in parts.items()}
-    ended = lockstep.run(protocols, {i: part.hears for i, part in parts.items()})
+    ended = lockstep.play(block_of(parts), lambda round_, spoken: None)
     seconds = time.process_time() - began
     rounds = next(iter(ended.results.values())).play_rounds
     each = 1e6 * seconds / pairs / ended.rounds

@@ -59,15 +59,22 @@ def _places(kind: str) -> Mapping[str, _Place]:
     Raises:
         BadFamily: if two have one name.
     """
-    from importlib.metadata import entry_points  # late: it brings `socket` and some 60 modules
-
+    brought = _entry_points().select(group=f"vicinal.{kind}")
     found: dict[str, _Place] = {}
-    for name, place in [*_bundled(kind), *((e.name, _of(e)) for e in entry_points(group=f"vicinal.{kind}"))]:
+    for name, place in [*_bundled(kind), *((e.name, _of(e)) for e in brought)]:
         if name in found and found[name] != place:
             taken = f"{kind[:-1]} {name!r} ({place.name}) is taken by {found[name].source}"
             raise BadFamily(f"{place.source}: {taken}; expected a name that nothing else has")
         found[name] = place
     return found
+
+
+@functools.cache
+def _entry_points() -> Any:
+    """Of all groups, for each look reads a file of every package that is installed."""
+    from importlib.metadata import entry_points  # late: it brings `socket` and some 60 modules
+
+    return entry_points()
 
 
 def _of(entry: Any) -> _Place:

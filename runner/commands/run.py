@@ -100,13 +100,22 @@ def main(arguments: argparse.Namespace) -> int:
         sys.stderr.write(f"starting: {arguments.scenario}\n")
         sys.stderr.flush()
     forks = not (arguments.virtual or arguments.lockstep or arguments.workers)
-    with fork_server.ahead() if forks else contextlib.nullcontext():
+    with fork_server.ahead() if forks else contextlib.nullcontext() as server:
         loaded = given.scenario(arguments)
+        if server is not None:
+            server.prepare([_played(loaded)])
         if arguments.unguaranteed:
             loaded = _unguaranteed(loaded)
         if arguments.page:
             return page.beside(arguments, str(loaded.spec.name), lambda: _play(loaded, arguments), say)
         return _play(loaded, arguments)
+
+
+def _played(loaded: Any) -> str:
+    """The module that agents play."""
+    from vicinal.mechanisms.registry import life_of
+
+    return life_of(loaded.contract(), free=loaded.spec.synchrony.mode == "free").partition(":")[0]
 
 
 def _play(loaded: Any, arguments: argparse.Namespace) -> int:

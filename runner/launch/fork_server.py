@@ -84,11 +84,11 @@ def take() -> ForkServer:
 
 
 @contextlib.contextmanager
-def ahead() -> Iterator[None]:
+def ahead() -> Iterator[ForkServer]:
     """Have one ready for the next launch; it is ended if there is none."""
     _ahead.append(ForkServer())
     try:
-        yield
+        yield _ahead[-1]
     finally:
         while _ahead:
             unused = _ahead.pop()

@@ -6,7 +6,7 @@ import asyncio
 import shutil
 import tempfile
 import time
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, suppress
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
@@ -48,6 +48,8 @@ if TYPE_CHECKING:
 STALL_TIMEOUT = 60.0
 # After their results agents stay for neighbours that may need a last message; how long they get for that.
 GOODBYE_TIMEOUT = 20.0
+# How long the recorder's start waits for that of the agents at most; some may be meant to join late.
+HEAD_START = 0.5
 # A process that says heartbeats takes as much of a machine as so many agents do that share one.
 PROCESS = 5
 
@@ -155,7 +157,7 @@ async def run_processes(
             )
             stack.push_async_callback(scribe.stop)
             # Nobody waits for it: once it listens, agents say again what it has missed.
-            recording = asyncio.create_task(scribe.start(), name="recorder-start")
+            recording = asyncio.create_task(_record(scribe, launched), name="recorder-start")
             stack.push_async_callback(_call_off, recording)
 
         def tell_all(links: Links) -> None:
@@ -237,6 +239,14 @@ async def run_processes(
     reports = {agent: {**report, **launched.lives.total(agent)} for agent, report in launched.reports.items()}
     settings.roll.accounts = {agent: launched.lives.total(agent) for agent in sorted(settings.roll.gone)}
     return reports, seconds, launched_at
+
+
+async def _record(scribe: Scribe, launched: Launched) -> None:
+    """Start the recorder once the agents have started, which its imports would hold up."""
+    with suppress(TimeoutError):
+        async with asyncio.timeout(HEAD_START):
+            await launched.all_heard.wait()
+    await scribe.start()
 
 
 async def _call_off(task: asyncio.Task[Any]) -> None:

@@ -57,6 +57,7 @@ class Launched:
         revive: called with a host and its exit code; whether it is being started again.
         progress: agent -> where it stood when it was last heard of; moved: when any last moved (monotonic).
             A free-running agent always moves; it does not count while one of them thinks a neighbour away.
+        all_heard: set once every host has said something.
         lives: what agents count, over all their lives.
     """
 
@@ -78,12 +79,17 @@ class Launched:
     all_left: asyncio.Event = field(default_factory=asyncio.Event)
     revive: Callable[[int, int], bool] = lambda host, code: False
     storms: Storms = field(init=False)
+    all_heard: asyncio.Event = field(init=False, default_factory=asyncio.Event)
+    _heard: set[int] = field(init=False, default_factory=set)
 
     def __post_init__(self) -> None:
         self.storms = Storms(self.warn)
 
     def heard(self, host: int, message: Message) -> None:
         """Take in one line of a host."""
+        self._heard.add(host)
+        if len(self._heard) == len(self.shares):
+            self.all_heard.set()
         match message["type"]:
             case "progress":
                 for agent, info in message["agents"].items():

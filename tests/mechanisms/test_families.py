@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import importlib.metadata
 import shutil
 import tomllib
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -133,7 +133,7 @@ def installed(monkeypatch):
 
     def install(*entries):
         asked = lambda group: entries if group == "vicinal.mechanisms" else ()  # noqa: E731
-        monkeypatch.setattr(importlib.metadata, "entry_points", asked)
+        monkeypatch.setattr(families, "_entry_points", lambda: SimpleNamespace(select=asked))
         families._places.cache_clear()
         families.family.cache_clear()
 
