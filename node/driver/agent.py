@@ -160,7 +160,7 @@ class Agent:
         self.keeper: Timekeeper = self.make_keeper()
         try:
             if left is not None:
-                self.telemetry.restore(left.telemetry)
+                self.telemetry.restore(left.telemetry, left.round)
             self.conversation = self._converse(left.epoch if left is not None else 0, left)
             if left is not None:
                 self.keeper.replay(left)

@@ -82,6 +82,7 @@ class Telemetry:
         self._stream: Stream = (epoch, self._incarnation)
         self._next = self._recorded = 0
         self._columns, self._ended = (), False
+        self._measured: int | None = None  # the round of the last row, kept or not
 
     def add(self, round_: int, record: Mapping[str, float]) -> None:
         """Keep the measurements of a round; a row with a number that is not finite is left out."""
@@ -90,8 +91,10 @@ class Telemetry:
             return
         self.latest.update(record)
         columns = tuple(record)
+        # Some protocols measure in every second round only: a row also stands for the rounds since the last.
+        since, self._measured = 1 if self._measured is None else max(1, round_ - self._measured), round_
         # The first row under new columns is always kept: facts are recorded once, whatever the rhythm.
-        if not self._every or (columns == self._columns and round_ % self._every):
+        if not self._every or (columns == self._columns and round_ % self._every >= since):
             return
         if columns != self._columns or len(self._rows) >= ROWS:
             self._close()
@@ -171,8 +174,8 @@ class Telemetry:
         kept = tuple((*b.stream, b.first, b.count, b.last, b.body) for b in self._kept)
         return codec.pack((*self._stream, self._next, self._columns, kept))
 
-    def restore(self, state: bytes | None) -> None:
-        """Go on where an earlier life stood; None: where the first one began.
+    def restore(self, state: bytes | None, round_: int = 0) -> None:
+        """Go on where an earlier life stood in a round; None: where the first one began.
 
         Raises:
             Malformed: if this is no state.
@@ -183,6 +186,7 @@ class Telemetry:
         match codec.unpack(state, 2 * LIMIT):
             case (int(epoch), int(origin), int(following), tuple() as columns, tuple() as kept):
                 self._stream, self._next, self._columns = (epoch, origin), following, columns
+                self._measured = round_ - 1 if round_ else None
                 for epoch, origin, first, count, last, body in kept:
                     self._keep(_Batch((epoch, origin), first, count, last, body))
             case _:

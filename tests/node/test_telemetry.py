@@ -161,3 +161,11 @@ def test_a_new_epoch_is_a_new_count_and_what_was_measured_before_it_is_still_pub
 def test_a_state_that_is_none_is_refused(state):
     with pytest.raises(Malformed):
         Telemetry("r", "a", 0, every=1).restore(state)
+
+
+def test_a_protocol_that_measures_in_odd_rounds_is_recorded_in_an_even_rhythm():
+    telemetry = Telemetry("run", "a", 0, 10)
+    for round_ in range(3, 40, 2):
+        telemetry.add(round_, {"x": 1.0})
+    (payload,) = telemetry.take(0.0)
+    assert decode_batch(payload, "a").rounds.tolist() == [3, 11, 21, 31]
