@@ -149,6 +149,7 @@ nav:
       - Use TLS: tls.md
       - Run in containers: docker.md
       - Run over more machines: machines.md
+      - Run on Kubernetes: kubernetes.md
       - Inject faults: faults.md
       - Faults over processes: chaos.md
       - Simulate faults in bulk: simulation.md
