@@ -9,13 +9,14 @@ from __future__ import annotations
 import asyncio
 import shutil
 import time
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from vicinal.broker import tls, topics
 from vicinal.broker.transport import Address, BrokerError
+from vicinal.node.driver.telemetry import AGAIN
 from vicinal.node.process.connection import Connection
 from vicinal.runner import api
 from vicinal.runner.errors import RunFailed, UserError
@@ -163,7 +164,7 @@ async def _hear(
     loaded: LoadedScenario, access: Access, address: Address, run_dir: Path, options: Options
 ) -> tuple[dict[str, dict[str, Any]], float]:
     """The report of every agent, and the seconds from being ready to the last one."""
-    ended = asyncio.Event()
+    ended, on_file = asyncio.Event(), asyncio.Event()
     watch = ReportsHeard(loaded.parts(access.run), options.watch, options.warn, ended.set, access.hosts)
     async with AsyncExitStack() as stack:
         if loaded.spec.record.every:
@@ -176,7 +177,7 @@ async def _hear(
                 "agents": sorted(loaded.recorded),
                 "patient": access.patient,
             }
-            scribe = Scribe(config, options.warn, restart=loaded.spec.recovery.restart)
+            scribe = Scribe(config, options.warn, restart=loaded.spec.recovery.restart, over=on_file.set)
             stack.push_async_callback(scribe.stop)
         else:
             scribe = None
@@ -222,6 +223,12 @@ async def _hear(
         if watch.failure is not None:
             raise watch.failure
         seconds = time.monotonic() - since
+        if scribe is not None and (connection.losses or access.patient):
+            # The recorder may have found a new broker later than the agents, and nobody can tell them so.
+            # They repeat their rows by themselves; what is still missing then is said when it stops.
+            with suppress(TimeoutError):
+                async with asyncio.timeout(sum(AGAIN)):
+                    await on_file.wait()
     if watch.rejected:
         dropped = ", ".join(f"{count} {kind}" for kind, count in sorted(watch.rejected.items()))
         options.warn(f"the judge dropped messages: {dropped}")

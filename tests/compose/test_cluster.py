@@ -111,6 +111,12 @@ def wait_for_play(played):
     until(lambda: "playing: 7 agents" in (played.out / "result").read_text(), played.process)
 
 
+def signal_child(namespace, pod, name):
+    """Signal what the first process of a pod has started."""
+    child = "$(grep -l '^PPid:.1$' /proc/*/status | cut -d/ -f3)"
+    kubectl(namespace, "exec", pod, "--", "sh", "-c", f"kill -{name} {child}")
+
+
 def refusal(played):
     assert played.process.wait(WAIT) == 2, played.said
     (line,) = [line for line in played.said.splitlines() if not line.startswith(("starting", "waiting"))]
@@ -123,18 +129,12 @@ def test_pods_of_an_agent_and_of_the_broker_are_lost_and_the_result_is_the_same(
     wait_for_play(played)
     agents = kubectl(own, "get", "pods", "-l", "job-name=agents", "-o", "name")
     server = kubectl(own, "get", "pods", "-l", f"app.kubernetes.io/component={broker}", "-o", "name")[0]
-    # The agent's process alone: its pod starts it again.
-    kubectl(
-        own,
-        "exec",
-        agents[2],
-        "--",
-        "sh",
-        "-c",
-        "kill -KILL $(grep -l '^PPid:.1$' /proc/*/status | cut -d/ -f3)",
-    )
+    signal_child(own, agents[2], "KILL")  # its pod starts it again
+    signal_child(own, "job/recorder", "STOP")  # what writes the record finds the new broker last
     kubectl(own, "delete", "--grace-period=1", agents[1], server)
     kubectl(own, "exec", agents[6], "--", "sh", "-c", "echo inf >/tmp/next; mv /tmp/next /tmp/round")
+    until(lambda: "stopping: 7 agents" in (played.out / "result").read_text(), played.process)
+    signal_child(own, "job/recorder", "CONT")
     assert played.process.wait(WAIT) == 0, played.said + (played.out / "result").read_text()
 
     (run_dir,) = (played.out / "runs").iterdir()
