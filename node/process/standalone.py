@@ -42,6 +42,7 @@ if TYPE_CHECKING:
 # less often, but well within the patience of a judge.
 REPEAT, SELDOM = 3.0, 15.0
 ALIVE_EVERY = 2.0
+_ENDING = (signal.SIGTERM, signal.SIGINT)
 _STDIN = Path("-")
 _KEYS = {"run", "client", "protocol", "broker", "shared", "agents"}
 
@@ -53,6 +54,7 @@ class BadPart(ValueError):
 def main(arguments: Sequence[str]) -> int:
     """Play the parts of one file. Returns the exit code."""
     options = _parser().parse_args(arguments)
+    handlers = {number: signal.getsignal(number) for number in _ENDING}
     try:
         start = read(options.part)
         if options.part == _STDIN:
@@ -66,6 +68,11 @@ def main(arguments: Sequence[str]) -> int:
         return _say(error, 2)
     except (AgentError, BrokerError) as error:
         return _say(error, 1)
+    finally:
+        # uvloop leaves its handlers in place when it is closed, and they do nothing.
+        for number, handler in handlers.items():
+            if signal.getsignal(number) is not handler:
+                signal.signal(number, handler)
 
 
 def _parser() -> argparse.ArgumentParser:
@@ -148,7 +155,7 @@ class Standalone:
             BadPart: if the start message cannot be used.
         """
         loop = asyncio.get_running_loop()
-        for number in (signal.SIGTERM, signal.SIGINT):
+        for number in _ENDING:
             loop.add_signal_handler(number, self._stopped.set)
         try:
             self._host = Host(self._start, self._tell)

@@ -6,6 +6,7 @@ import asyncio
 import importlib.metadata
 import json
 import re
+import signal
 import subprocess
 import sys
 import tomllib
@@ -97,6 +98,12 @@ def test_a_part_that_is_not_whole(refused, grants):
 def test_a_protocol_that_does_not_exist(refused, grants):
     place = Address("127.0.0.1", 1).place()
     assert "no_such" in refused(start_of(place, STAR.agents[:1], grants, protocol="no_such:protocol"))
+
+
+def test_its_caller_hears_signals_again_afterwards(refused, grants):
+    before = signal.getsignal(signal.SIGTERM), signal.getsignal(signal.SIGINT)
+    refused(start_of(Address("127.0.0.1", 1).place(), STAR.agents[:1], grants, protocol="no_such:protocol"))
+    assert (signal.getsignal(signal.SIGTERM), signal.getsignal(signal.SIGINT)) == before
 
 
 def test_an_authority_that_is_not_there(refused, grants):
