@@ -4,7 +4,7 @@
 ``vicinal.node.process.standalone``.)
 
 It imports what all agents need once, and forks a host in milliseconds for each FD, and whenever CONTROL
-brings a host's number with a descriptor. Before these CONTROL may bring objects: ``played``, modules to
+brings a host's number with a descriptor. CONTROL may also bring objects: ``played``, modules to
 import, and ``files``, the limits of open files. It reports each fork and exit there, all as lines of JSON.
 When CONTROL closes because the runner has gone, it ends every host by its process id. It holds no part of any
 agent: those go from the runner to the hosts' own sockets, which it hands on unread.
@@ -85,12 +85,13 @@ def main(control_fd: int, host_fds: list[int], played: Sequence[str] = ()) -> in
             orders, fds = _asked(control)
             if not orders:
                 return _end(children, control)
-            while orders and isinstance(orders[0], dict):
-                resource.setrlimit(resource.RLIMIT_NOFILE, orders[0]["files"])
-                _import(orders.pop(0)["played"])
-            waiting.update(zip(orders, fds, strict=True))
-            for index in orders:
-                fork(index)
+            waiting.update(zip([order for order in orders if isinstance(order, int)], fds, strict=True))
+            for order in orders:
+                if isinstance(order, int):
+                    fork(order)
+                else:
+                    resource.setrlimit(resource.RLIMIT_NOFILE, order["files"])
+                    _import(order["played"])
 
 
 def _import(modules: Sequence[str]) -> None:

@@ -138,8 +138,7 @@ def foreseen_terms(game: Game) -> Terms:
         ValueError: if some parameter cannot be.
     """
     from vicinal.mechanisms.summary import weights
-    from vicinal.mechanisms.summary.protocol import contribution_of
     from vicinal.node.utilities import build
 
-    everybody = [contribution_of(build(own), game.rules) for own in game.own.values()]
+    everybody = [weights.contribution_of(build(own), game.rules) for own in game.own.values()]
     return weights.foreseen(everybody, game.rules, "features" in game.rules)

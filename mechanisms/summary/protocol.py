@@ -17,9 +17,10 @@ from vicinal.mechanisms.game.outcome import Allocated, rows_of, scale_of
 from vicinal.mechanisms.game.play import Game, Played, Rest, repeated_play
 from vicinal.mechanisms.goods.private_contraction import NoGuarantee
 from vicinal.mechanisms.goods.protocol import utility_of
-from vicinal.mechanisms.summary import Anchored, AnchoredPublic, Echoed, Place, contribution, terms
+from vicinal.mechanisms.summary import Anchored, AnchoredPublic, Echoed, Place, terms
 from vicinal.mechanisms.summary.place import roles
 from vicinal.mechanisms.summary.variants import CAP, most_capped
+from vicinal.mechanisms.summary.weights import contribution_of
 from vicinal.node.consensus.counters import tree_counters
 from vicinal.node.consensus.spanning_tree import Gathered, convergecast
 from vicinal.node.protocol import Heard, Part, Protocol, Say, together
@@ -31,7 +32,7 @@ if TYPE_CHECKING:
     from collections.abc import Generator, Mapping
 
     from vicinal.mechanisms.game.play import Answering
-    from vicinal.mechanisms.summary import Contribution, Summary, Terms
+    from vicinal.mechanisms.summary import Summary, Terms
     from vicinal.node.protocol.numbers import Vector
     from vicinal.node.utilities import Utility
 
@@ -262,29 +263,6 @@ def facts_of(agreed: Terms, tree: Gathered, rest: Rest) -> dict[str, float]:
 def parameters_of(agreed: Terms) -> dict[str, float]:
     """The numbers of the contract that are equal at all agents, by name."""
     return {**_named("delta", agreed.delta), "largest_weight": agreed.largest, "L": agreed.limit}
-
-
-def contribution_of(utility: Utility, rules: Mapping[str, Any]) -> Contribution:
-    """The range of k that an agent contributes: of -Hess v for public goods, of its inverse for private ones.
-
-    Raises:
-        ValueError: for a curvature outside (1/eta, eta), or an unknown choice of parameters.
-    """
-    eta = float(rules["eta"])
-    lowest, highest = utility.curvature
-    if not (1.0 / eta < lowest.min() and highest.max() < eta):
-        raise ValueError(
-            f"-v'' in [{lowest.min():.6g}, {highest.max():.6g}], "
-            f"expected inside (1/eta, eta) = ({1 / eta:.6g}, {eta:.6g})"
-        )
-    match rules["parameters"]:
-        case "tuned" | "explicit":
-            low, high = (lowest, highest) if "features" in rules else (1.0 / highest, 1.0 / lowest)
-        case "eta":
-            low, high = np.full(utility.goods, 1.0 / eta), np.full(utility.goods, eta)
-        case other:
-            raise ValueError(f"unknown choice of parameters {other!r}; expected tuned, eta or explicit")
-    return contribution(low, high, utility.separable)
 
 
 def contract_of(rules: Mapping[str, Any], agents: int) -> tuple[type[Summary], Vector]:

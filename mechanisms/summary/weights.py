@@ -73,6 +73,7 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.summary.variants import Chosen
     from vicinal.node.protocol.numbers import Vector
     from vicinal.node.protocol.part import AgentId
+    from vicinal.node.utilities import Utility
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,6 +112,29 @@ class Contribution:
     def middles(self) -> tuple[float, ...]:
         """mid, whose largest values are wanted."""
         return tuple((0.5 * (self.low + self.high)).tolist())
+
+
+def contribution_of(utility: Utility, rules: Mapping[str, Any]) -> Contribution:
+    """The range of k that an agent contributes: of -Hess v for public goods, of its inverse for private ones.
+
+    Raises:
+        ValueError: for a curvature outside (1/eta, eta), or an unknown choice of parameters.
+    """
+    eta = float(rules["eta"])
+    lowest, highest = utility.curvature
+    if not (1.0 / eta < lowest.min() and highest.max() < eta):
+        raise ValueError(
+            f"-v'' in [{lowest.min():.6g}, {highest.max():.6g}], "
+            f"expected inside (1/eta, eta) = ({1 / eta:.6g}, {eta:.6g})"
+        )
+    match rules["parameters"]:
+        case "tuned" | "explicit":
+            low, high = (lowest, highest) if "features" in rules else (1.0 / highest, 1.0 / lowest)
+        case "eta":
+            low, high = np.full(utility.goods, 1.0 / eta), np.full(utility.goods, eta)
+        case other:
+            raise ValueError(f"unknown choice of parameters {other!r}; expected tuned, eta or explicit")
+    return contribution(low, high, utility.separable)
 
 
 def contribution(low: Vector, high: Vector, separable: bool) -> Contribution:

@@ -31,6 +31,7 @@ from vicinal.node.process.switchboard import Switchboard
 from vicinal.node.process.ticker import ticking
 from vicinal.node.protocol import Protocol
 from vicinal.node.protocol.errors import AgentError
+from vicinal.node.protocol.imports import PROTOCOL as PROTOCOL
 from vicinal.node.protocol.imports import extend_path, resolve
 from vicinal.node.protocol.part import Part
 
@@ -56,9 +57,6 @@ RECORD_PATIENCE = 5.0
 GOODBYE_PATIENCE = 5.0
 
 ProtocolOf = Callable[[Part, Any], Protocol]
-# The protocol of a run, as ``module:function`` taking a Part and a snapshot or None, unless the start message
-# names another one.
-PROTOCOL = "vicinal.mechanisms.registry:protocol_of"
 
 
 class Host:

@@ -9,6 +9,10 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+# The protocol of a run, as ``module:function`` taking a Part and a snapshot or None, unless the start message
+# names another one.
+PROTOCOL = "vicinal.mechanisms.registry:protocol_of"
+
 
 def extend_path(folders: Iterable[str]) -> None:
     """Import from these folders, too.

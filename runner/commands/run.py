@@ -14,7 +14,7 @@ from vicinal.runner import given
 from vicinal.runner.commands import standard_streams
 from vicinal.runner.commands.ending import EXIT_FAILED, EXIT_OK, say, until_signal
 from vicinal.runner.errors import UserError
-from vicinal.runner.launch import fork_server
+from vicinal.runner.launch import fork_server, open_files
 from vicinal.runner.show.page import command as page
 
 if TYPE_CHECKING:
@@ -34,6 +34,8 @@ EXAMPLES = """examples:
   vicinal run star-9 --set topology.agents=12 --out runs/star-12 --agents
   vicinal run my-scenario.toml --broker mqtts://broker.example.org --ca ca.pem
 """
+# So many processes are forked before it is known that the run will take place.
+_AHEAD = 64
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -103,7 +105,7 @@ def main(arguments: argparse.Namespace) -> int:
     with fork_server.ahead() if forks else contextlib.nullcontext() as server:
         loaded = given.scenario(arguments)
         if server is not None:
-            server.prepare([_played(loaded)])
+            _fork_ahead(server, loaded, arguments)
         if arguments.unguaranteed:
             loaded = _unguaranteed(loaded)
         if arguments.page:
@@ -111,11 +113,18 @@ def main(arguments: argparse.Namespace) -> int:
         return _play(loaded, arguments)
 
 
-def _played(loaded: Any) -> str:
-    """The module that agents play."""
+def _fork_ahead(server: fork_server.ForkServer, loaded: Any, arguments: argparse.Namespace) -> None:
+    """Give the fork server what it can do while this process imports what a launch needs."""
+    from vicinal.broker.mqtt import module_of
     from vicinal.mechanisms.registry import life_of
 
-    return life_of(loaded.contract(), free=loaded.spec.synchrony.mode == "free").partition(":")[0]
+    spec, agents = loaded.spec, len(loaded.agents)
+    life = life_of(loaded.contract(), free=spec.synchrony.mode == "free")
+    server.prepare([life.partition(":")[0], module_of(spec.broker.client)])
+    # Somebody else's broker is tried before there is any process of an agent.
+    if agents <= _AHEAD and arguments.hosts is None and not (arguments.broker or spec.broker.url):
+        open_files.allow(agents, agents)
+        server.lines(agents)
 
 
 def _play(loaded: Any, arguments: argparse.Namespace) -> int:
@@ -124,7 +133,7 @@ def _play(loaded: Any, arguments: argparse.Namespace) -> int:
     from vicinal.runner.api import draw, run_async
     from vicinal.runner.show.progress import Progress
 
-    errors = Console(stderr=True)
+    errors = Console(stderr=True, emoji=False)
     stepped = {"virtual": "in one process, over a virtual network", "lockstep": "in one process, in lockstep"}
     together = next((text for mode, text in stepped.items() if getattr(arguments, mode)), None)
     with Progress(errors, loaded.agents, quiet=arguments.quiet, together=together) as progress:
@@ -197,7 +206,7 @@ def print_judged(result: Any, arguments: argparse.Namespace, called: Path | None
 
             from vicinal.runner.show.table import print_result
 
-            print_result(result, Console(), agents=arguments.agents, called=called)
+            print_result(result, Console(emoji=False), agents=arguments.agents, called=called)
         standard_streams.flush()
     if not result.kept_promise:
         return say(f"the promise was not kept: {result.verdict}", EXIT_FAILED)

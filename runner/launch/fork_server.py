@@ -40,6 +40,7 @@ class ForkServer:
         # Where the user stands there may be scenario files, with everybody's utilities: nothing to name to
         # an agent.
         environment = {name: value for name, value in os.environ.items() if name not in ("PWD", "OLDPWD")}
+        self._lines: list[socket.socket] = []
         self.control, theirs = socket.socketpair()
         with theirs:
             self.process = subprocess.Popen(
@@ -57,6 +58,13 @@ class ForkServer:
         order = {"played": played, "files": resource.getrlimit(resource.RLIMIT_NOFILE)}
         with contextlib.suppress(ConnectionError):  # it has ended, which whoever listens to it will say
             self.control.sendall(json.dumps(order).encode() + b"\n")
+
+    def lines(self, count: int) -> list[socket.socket]:
+        """The runner's ends of the lines to so many hosts; those that are not there yet are forked."""
+        pairs = {host: socket.socketpair() for host in range(len(self._lines), count)}
+        self._lines += [mine for mine, _ in pairs.values()]
+        self.fork({host: theirs for host, (_, theirs) in pairs.items()})
+        return self._lines
 
     def fork(self, hosts: Mapping[int, socket.socket]) -> None:
         """Have hosts forked, each with its end of a line to the runner; these are closed here."""
@@ -77,6 +85,14 @@ class ForkServer:
             await asyncio.sleep(_LOOK_EVERY)
         return code
 
+    def dismiss(self) -> None:
+        """End one that no launch has taken, and its hosts."""
+        for line in (*self._lines, self.control):
+            line.close()
+        if not self._lines:  # otherwise it has to see its hosts out
+            self.process.kill()
+        self.process.wait()
+
 
 def take() -> ForkServer:
     """The one that was started ahead, or a new one."""
@@ -91,7 +107,4 @@ def ahead() -> Iterator[ForkServer]:
         yield _ahead[-1]
     finally:
         while _ahead:
-            unused = _ahead.pop()
-            unused.control.close()
-            unused.process.kill()
-            unused.process.wait()
+            _ahead.pop().dismiss()

@@ -17,7 +17,7 @@ from vicinal.broker.embedded import EmbeddedBroker, PortInUse
 from vicinal.broker.mqtt import module_of
 from vicinal.broker.transport import BrokerError
 from vicinal.mechanisms.registry import life_of
-from vicinal.node.process.host import PROTOCOL
+from vicinal.node.protocol.imports import PROTOCOL
 from vicinal.runner.errors import RunFailed, UserError
 from vicinal.runner.judge.components import Roll
 from vicinal.runner.launch import open_files

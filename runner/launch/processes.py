@@ -62,12 +62,10 @@ class Hosts:
 
     async def start(self) -> None:
         """Start the fork server; the hosts follow by themselves and wait for ``send``."""
-        pairs = [socket.socketpair() for _ in range(self._count)]
         self._server = fork_server.take()
         self._server.prepare(self._played)
-        self._server.fork({host: theirs for host, (_, theirs) in enumerate(pairs)})
         # A second descriptor of the server's: others cannot be sent through a stream.
-        for index, mine in enumerate([self._server.control.dup(), *(mine for mine, _ in pairs)]):
+        for index, mine in enumerate([self._server.control.dup(), *self._server.lines(self._count)]):
             reader, writer = await asyncio.open_connection(sock=mine, limit=_LINE_LIMIT)
             self._writers.append(writer)
             listen = self._listen_to_server(reader) if index == 0 else self._listen(index - 1, reader)

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from vicinal.broker import access
 from vicinal.broker.transport import Address
-from vicinal.node.process.host import PROTOCOL
+from vicinal.node.protocol.imports import PROTOCOL
 from vicinal.runner.commands.compose.faults import PROXY_PORT, harm_of, reach_of
 from vicinal.runner.launch.parties import parties_of
 from vicinal.runner.launch.processes import distribute

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.broker import access
 from vicinal.broker.transport import BrokerError
-from vicinal.node.process.host import PROTOCOL
+from vicinal.node.protocol.imports import PROTOCOL
 from vicinal.runner import api
 from vicinal.runner.commands import observe
 from vicinal.runner.commands.workers import brokers
