@@ -63,7 +63,7 @@ def main(arguments: argparse.Namespace) -> int:
 
     loaded = given.scenario(arguments)
     access = Access.read(arguments.access)
-    errors = Console(stderr=True)
+    errors = Console(stderr=True, emoji=False)
     with Progress(errors, loaded.agents, quiet=arguments.quiet, every=LINE_EVERY) as progress:
         options = Options(
             arguments.out,

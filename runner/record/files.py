@@ -22,7 +22,8 @@ def complete(path: str | os.PathLike[str]) -> Iterator[Path]:
         OSError: if it cannot.
     """
     path = Path(path)
-    temporary = path.with_name(f".{path.name}.tmp")
+    # pyarrow takes a relative path like ``run-12:30/a`` for a URL, and ``~/a`` for the home folder.
+    temporary = path.absolute().with_name(f".{path.name}.tmp")
     try:
         yield temporary
         os.replace(temporary, path)

@@ -224,7 +224,7 @@ def merge(run_dir: str | os.PathLike[str]) -> Path | None:
     rows = 0
     for path in parts:
         try:
-            rows += pq.read_metadata(path).num_rows
+            rows += pq.read_metadata(path.absolute()).num_rows
         except (OSError, ValueError):
             broken.add(str(path))
     if not rows or rows > MERGE_ROWS:
@@ -273,7 +273,7 @@ def _read(files: Sequence[Path]) -> Record:
     unreadable: list[str] = []
     for path in files:
         try:
-            table = pq.ParquetFile(path).read()
+            table = pq.ParquetFile(Path(path).absolute()).read()
         except (OSError, ValueError):
             table = None
         if table is None or table.column_names != list(SCHEMA):

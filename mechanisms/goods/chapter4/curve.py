@@ -90,7 +90,7 @@ def load(path: Path) -> Curve:
     import pyarrow.parquet as pq
 
     try:
-        table = pq.read_table(path)
+        table = pq.ParquetFile(path.absolute()).read()
         about: dict[str, Any] = json.loads((table.schema.metadata or {})[_KEY])
         if about.pop("format") != FORMAT:
             raise ValueError(f"expected format {FORMAT}")

@@ -37,7 +37,7 @@ class Chapter4:
         """Every curve, and what agents agree on."""
         from rich.console import Console
 
-        errors = Console(stderr=True)
+        errors = Console(stderr=True, emoji=False)
         seeds = seeds_of(wish.seeds or "0")
         only = [over_broker.PANEL] if wish.over else cases(seeds, quick=wish.quick)
         record_agreed(wish.out, [] if wish.over else table_one({*SEEDS, *seeds}))

@@ -91,7 +91,7 @@ def main(arguments: argparse.Namespace) -> int:
     else:
         from rich.console import Console
 
-        show(found, Console())
+        show(found, Console(emoji=False))
     return 1 if found.failed else 0
 
 

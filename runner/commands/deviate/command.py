@@ -101,7 +101,7 @@ def main(arguments: argparse.Namespace) -> int:
     loaded = given.load(arguments.scenario, arguments.overrides, arguments.seed)
     extend_path([str(loaded.path.parent.resolve()), str(Path.cwd())])
     wish = wished(loaded, arguments)
-    errors = Console(stderr=True)
+    errors = Console(stderr=True, emoji=False)
     drawn = loaded.spec.record.plot and drawable(errors)
     run = directory.new_run_id(f"deviate-{loaded.spec.name}")
     out = directory.create(arguments.out, run)
@@ -120,7 +120,7 @@ def main(arguments: argparse.Namespace) -> int:
         plain = {**report.as_dict(), "directory": str(out)}
         sys.stdout.write(json.dumps(plain, allow_nan=False, ensure_ascii=False) + "\n")
     else:
-        show(report, out, Console())
+        show(report, out, Console(emoji=False))
     return 0 if report.held_peaks_at_honesty else 1
 
 

@@ -108,9 +108,9 @@ def _print(findings: list[Finding]) -> None:
     from rich.console import Console
     from rich.table import Table
 
-    console = Console()
+    console = Console(emoji=False)
     if not console.is_terminal:
-        console = Console(width=max(console.width, 110))
+        console = Console(width=max(console.width, 110), emoji=False)
     plain = (console.encoding or "").lower() not in ("utf-8", "utf8")
     table = Table(box=None, show_header=False, pad_edge=False)
     for _ in range(4):

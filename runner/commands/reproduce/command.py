@@ -44,7 +44,7 @@ def main(arguments: argparse.Namespace) -> int:
     name, known = arguments.what, families.reproductions()
     if name not in known:
         raise UserError(f"{name}: expected one of {', '.join(known)}{did_you_mean(name, known)}")
-    found, errors = families.reproduction(name), Console(stderr=True)
+    found, errors = families.reproduction(name), Console(stderr=True, emoji=False)
 
     def told(text: str) -> None:
         errors.print(text, markup=False, highlight=False)
@@ -91,7 +91,7 @@ def main(arguments: argparse.Namespace) -> int:
         }
         sys.stdout.write(json.dumps(plain, allow_nan=False, ensure_ascii=False) + "\n")
     else:
-        show(claims, drawn, Console())
+        show(claims, drawn, Console(emoji=False))
     return 1 if any(claim.verdict == "differs" and not claim.known for claim in claims) else 0
 
 

@@ -37,7 +37,7 @@ def main(arguments: argparse.Namespace) -> int:
     if arguments.overrides and not scenarios:
         raise UserError(f"--set {arguments.overrides[0]}: needs a scenario to change")
     started, tally = time.monotonic(), Tally()
-    with Count(Console(stderr=True), "seeds", len(seeds), quiet=arguments.quiet) as count:
+    with Count(Console(stderr=True, emoji=False), "seeds", len(seeds), quiet=arguments.quiet) as count:
         for verdict in sweep(seeds, arguments.jobs, scenarios):
             tally.add(verdict)
             count.advance(f"{len(tally.failed)} failed" if tally.failed else "")

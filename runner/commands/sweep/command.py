@@ -98,7 +98,7 @@ def main(arguments: argparse.Namespace) -> int:
     metrics = metrics_of(arguments, loaded.family.measures)
     what = identity(plan, loaded)
     out: Path = arguments.out or Path("runs") / name_of(loaded, what, grid, seeds)
-    errors = Console(stderr=True)
+    errors = Console(stderr=True, emoji=False)
     drawn = loaded.spec.record.plot and drawable(errors)
     alike = not grids.seeds_matter(plan.source, plan.overrides, grid, seeds)
     if alike:
@@ -216,7 +216,7 @@ def _report(
     if arguments.json:
         sys.stdout.write(json.dumps(plain, allow_nan=False, ensure_ascii=False) + "\n")
     else:
-        show(plain, summary, keys, metrics, rows, Console())
+        show(plain, summary, keys, metrics, rows, Console(emoji=False))
     return 1 if plain["failed"] or plain["broken"] else 0
 
 
