@@ -22,3 +22,5 @@ def main() -> int:
     except KeyboardInterrupt:
         sys.stderr.write("vicinal: interrupted\n")
         return 130
+    finally:
+        gc.freeze()  # the interpreter would look through all objects on its way out, several times
