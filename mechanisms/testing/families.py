@@ -17,6 +17,8 @@ if TYPE_CHECKING:
 
 # A lie that pays this part of the payoffs' size is one that pays.
 PAYS = 1e-6
+# Rounds in which a liar shows that it can play. What is judged is its gain at the honest equilibrium.
+LYING = 30
 
 
 def check_family(scenario: str | Path | LoadedScenario, *, storms: int = 10) -> Report:
@@ -121,19 +123,21 @@ def _storms(loaded: LoadedScenario, storms: int) -> Finding:
 
 def _lies(loaded: LoadedScenario) -> Finding:
     """At the equilibrium nobody gains by a bundled lie while the others keep their messages."""
-    from vicinal.runner.commands.deviate.experiment import Wish, experiment
+    from vicinal.runner.commands.deviate.experiment import Wish, experiment, honestly
     from vicinal.runner.commands.deviate.play import Stage
 
     lies = loaded.family.lies
     if lies is None or loaded.spec.synchrony.mode == "free":
         return Finding("no lie pays", None, PAYS, "no payoffs" if lies is None else "lies are told in rounds")
     worst, agent = Worst(), loaded.agents[0]
+    stage = Stage.of(loaded)
+    honest = honestly(stage, (agent,))
     kinds: Mapping[str, Any] = lies.strategies
     for name, kind in kinds.items():
         sizes = tuple(
             sorted({*kind.sizes[:1], *kind.sizes[-1:], *([] if kind.honest is None else [kind.honest])})
         )
-        report = experiment(Stage.of(loaded), Wish((agent,), name, sizes))
+        report = experiment(stage, Wish((agent,), name, sizes, rounds=LYING), known=honest)
         gain, _, size = report.best_held
         worst.see(gain / report.scale, f"{agent} gains {gain:.3g} by {name} {size:g}")
     return worst.finding("no lie pays", PAYS)

@@ -50,7 +50,7 @@ def paid(payoff, strategy):
 def held(place):
     """The honest run of a place and its agent against the others' last messages."""
     agent = PLACES[place][2]
-    ended, found = lab._honestly(stage(place), Wish((agent,), "scale", (1.0,)))
+    ended, found = lab.honestly(stage(place), (agent,))
     return ended, found[agent]
 
 

@@ -121,19 +121,25 @@ class Report:
         }
 
 
-def experiment(stage: Stage, wish: Wish, told: Callable[[str], None] = lambda text: None) -> Report:
+def experiment(
+    stage: Stage,
+    wish: Wish,
+    told: Callable[[str], None] = lambda text: None,
+    known: tuple[Outcome, Mapping[str, Payoff]] | None = None,
+) -> Report:
     """Play honestly, then once for every size.
 
     Args:
         stage: the scenario and where it is played.
         wish: what is to be tried.
         told: called with a line when a run has ended.
+        known: what ``honestly`` returned for these deviators, if it has been played before.
     Raises:
         ValueError: if a size is out of the strategy's range.
         RunFailed: if honest play does not come to rest, or an agent cannot go on.
     """
     strategies = {size: build(_spec(stage, wish, size)) for size in wish.sizes}
-    honest, held = _honestly(stage, wish)
+    honest, held = known or honestly(stage, wish.agents)
     told(f"honest: {honest.how}")
     plain = {i: _paid(payoff, Strategy(0.0)) for i, payoff in held.items()}
     bound = wish.rounds if wish.rounds is not None else TIMES * honest.rounds + EXTRA
@@ -185,7 +191,7 @@ def _spec(stage: Stage, wish: Wish, size: float) -> dict[str, Any]:
     return {"name": name, "size": size, "seed": wish.seed}
 
 
-def _honestly(stage: Stage, wish: Wish) -> tuple[Outcome, Mapping[str, Payoff]]:
+def honestly(stage: Stage, agents: tuple[str, ...]) -> tuple[Outcome, Mapping[str, Payoff]]:
     """The honest run, and what every deviator is paid while the others keep the messages that it ended with.
 
     It is played in lockstep whatever the others are: its result is the same, bit for bit.
@@ -194,7 +200,7 @@ def _honestly(stage: Stage, wish: Wish) -> tuple[Outcome, Mapping[str, Payoff]]:
     ended, results = play(here, here.parts(stage.loaded.spec.stopping.max_rounds), protocol_of)
     if not ended.rest:
         raise RunFailed(f"honest play: {ended.how}; without an equilibrium there is nothing to compare with")
-    return ended, here.lies.held(here.loaded.game(), results, wish.agents)
+    return ended, here.lies.held(here.loaded.game(), results, agents)
 
 
 def _paid(payoff: Payoff, strategy: Strategy) -> float:
