@@ -11,6 +11,7 @@ import tempfile
 from collections import Counter
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
+from functools import lru_cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -94,6 +95,18 @@ class Delivery:
     kind: str
 
 
+_topic = lru_cache(maxsize=4096)(topics.Topic.parse)
+
+
+@lru_cache(maxsize=128)  # one payload reaches every listener
+def _heads(payload: bytes) -> tuple[tuple[int, str], ...]:
+    """Round and kind of the messages in it, or -1 and what is wrong with it."""
+    try:
+        return tuple((message.round, message.kind) for message in codec.decode_all(payload)[0])
+    except codec.Malformed as error:
+        return ((-1, error.kind),)
+
+
 @dataclass(slots=True)
 class Trace:
     """All that happened in a virtual network, in order.
@@ -109,16 +122,9 @@ class Trace:
 
     def delivered(self, now: float, dst: AgentId, topic: str, payload: bytes) -> None:
         """See ``vicinal.runner.virtual.simulated_agent.Watcher``."""
-        where = topics.Topic.parse(topic)
-        if where.channel == topics.STATUS:
-            self.deliveries.append(Delivery(now, where.src, dst, -1, "status"))
-        else:
-            try:
-                messages, _ = codec.decode_all(payload)
-            except codec.Malformed as error:
-                self.deliveries.append(Delivery(now, where.src, dst, -1, error.kind))
-            else:
-                self.deliveries += [Delivery(now, where.src, dst, m.round, m.kind) for m in messages]
+        where = _topic(topic)
+        for round_, kind in ((-1, "status"),) if where.channel == topics.STATUS else _heads(payload):
+            self.deliveries.append(Delivery(now, where.src, dst, round_, kind))
 
     def stepped(self, now: float, agent: Agent) -> None:
         """See ``vicinal.runner.virtual.simulated_agent.Watcher``."""

@@ -47,7 +47,7 @@ def made(monkeypatch: pytest.MonkeyPatch) -> list[Chaos]:
 
 async def undisturbed(scenario: str, tmp_path: Path) -> Any:
     return outcome(
-        await run_async(scenario, overrides=PLAIN, plot=False, virtual=True, out=tmp_path / "virtual")
+        await run_async(scenario, overrides=PLAIN, plot=False, lockstep=True, out=tmp_path / "calm")
     )
 
 

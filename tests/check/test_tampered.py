@@ -44,7 +44,7 @@ def recorded(tmp_path_factory):
     def of(name, overrides=()):
         if (name, overrides) not in made:
             out = tmp_path_factory.mktemp("runs") / "run"
-            assert run(name, virtual=True, plot=False, out=out, overrides=overrides).kept_promise
+            assert run(name, lockstep=True, plot=False, out=out, overrides=overrides).kept_promise
             made[name, overrides] = out
         return made[name, overrides]
 

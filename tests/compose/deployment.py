@@ -69,7 +69,7 @@ class Deployment:
             command = [self.rewritten(service, word) for word in definition["command"]]
             words = {
                 "python": [sys.executable],
-                "vicinal": [sys.executable, "-P", "-m", "vicinal.runner.commands.cli"],
+                "vicinal": [sys.executable, "-P", "-m", "vicinal"],
             }
             command = [*words[command[0]], *command[1:]]
         with (folder / "out").open("a") as out, (folder / "err").open("a") as err:

@@ -263,7 +263,7 @@ def test_a_class_of_the_user_s_goes_to_every_container_that_needs_it(compose, tm
         sys.executable,
         "-P",
         "-m",
-        "vicinal.runner.commands.cli",
+        "vicinal",
         "show",
         project.out / "secrets" / "scenario.json",
     ]

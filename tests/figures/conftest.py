@@ -43,8 +43,13 @@ KINDS = {
 
 @pytest.fixture(scope="session")
 def runs(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Path]:
-    """Kind -> its run directory; nobody may change one."""
+    """Kind -> its run directory, played when it is first asked for; nobody may change one."""
     folder = tmp_path_factory.mktemp("figures")
-    for kind, (scenario, overrides, options) in KINDS.items():
-        run(scenario, overrides=overrides, out=folder / kind, **{"plot": False, **options})
-    return {kind: folder / kind for kind in KINDS}
+
+    class Runs(dict):
+        def __missing__(self, kind):
+            scenario, overrides, options = KINDS[kind]
+            run(scenario, overrides=overrides, out=folder / kind, **{"plot": False, **options})
+            return self.setdefault(kind, folder / kind)
+
+    return Runs()

@@ -33,7 +33,7 @@ def law(result, name):
 
 @pytest.mark.parametrize("mechanism", ["private-goods", "summary"])
 def test_a_negative_share_that_nobody_asked_for_is_named(mechanism):
-    found = run("ring-12", overrides=four("", mechanism), virtual=True, plot=False)
+    found = run("ring-12", overrides=four("", mechanism), lockstep=True, plot=False)
     assert found.kept_promise
     assert found.allocation["a0"][0] == pytest.approx(-5.0, abs=1e-5)
     said = law(found, "negative share")
@@ -43,7 +43,7 @@ def test_a_negative_share_that_nobody_asked_for_is_named(mechanism):
 
 @pytest.mark.parametrize("mechanism", ["private-goods", "summary"])
 def test_with_a_floor_shares_are_those_of_the_constrained_planner(mechanism):
-    found = run("ring-12", overrides=four(", floor=0.0", mechanism), virtual=True, plot=False)
+    found = run("ring-12", overrides=four(", floor=0.0", mechanism), lockstep=True, plot=False)
     assert found.kept_promise
     shares = [found.allocation[i][0] for i in AGENTS]
     assert shares == pytest.approx([0.0, 4 / 3, 4 / 3, 4 / 3], abs=1e-6)
@@ -55,7 +55,7 @@ def test_with_a_floor_shares_are_those_of_the_constrained_planner(mechanism):
 
 def test_a_battery_has_bounds_of_its_own_and_the_others_keep_theirs():
     bounds = ", floor=0.0, floors={a0=-2.0}, ceilings={a1=1.5}"
-    found = run("ring-12", overrides=four(bounds), virtual=True, plot=False)
+    found = run("ring-12", overrides=four(bounds), lockstep=True, plot=False)
     assert found.kept_promise
     shares = [found.allocation[i][0] for i in AGENTS]
     assert shares == pytest.approx([-2.0, 1.5, 2.25, 2.25], abs=1e-6)
@@ -125,4 +125,4 @@ def test_bounds_are_refused_where_nothing_is_proved():
     # Everybody is at a bound: prices are not determined, and play may go on for ever.
     everybody = ", floor=0.0, floors={a0=-5.0}, ceilings={a1=3.0, a2=3.0, a3=3.0}"
     with pytest.raises(UserError, match="every share of good 0 is at its floor or ceiling"):
-        run("ring-12", overrides=four(everybody), virtual=True, plot=False)
+        run("ring-12", overrides=four(everybody), lockstep=True, plot=False)

@@ -28,8 +28,9 @@ from vicinal.mechanisms.goods.private_goods import PrivateGoods
 from vicinal.mechanisms.goods.protocol import allocate
 from vicinal.mechanisms.goods.public_goods import PublicGoods
 from vicinal.mechanisms.learning import OWN, Cournot, Exponential, KPeriod
+from vicinal.mechanisms.registry import block_of
 from vicinal.node.protocol import Heard
-from vicinal.node.protocol.lockstep import run
+from vicinal.node.protocol.lockstep import play, run
 from vicinal.node.utilities import LogCosh, Quadratic
 
 OWN_CLASS = "tests.node.dynamics_of_a_user:Halfway"
@@ -471,9 +472,10 @@ def rounds_to(graph, seed, dynamics, tolerance=1e-5):
     network, agents = routes(graph), sorted(graph)
     started, nash = [], {}
 
-    def observe(round_, says):
-        if not all("play" in say.kind for say in says.values()):
+    def observe(round_, spoken):
+        if "play" not in spoken.kind:
             return
+        says = spoken.says
         if not started:
             started.append(round_)
             xi, delta = (says[agents[0]].record[fact] for fact in ("xi", "delta"))
@@ -486,7 +488,7 @@ def rounds_to(graph, seed, dynamics, tolerance=1e-5):
             raise Arrived(round_ - started[0])
 
     with pytest.raises(Arrived) as arrived:
-        played(graph, utilities, contract, observe)
+        play(block_of(parts(graph, utilities, contract)), observe)
     return arrived.value.args[0]
 
 

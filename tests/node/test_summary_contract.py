@@ -93,7 +93,7 @@ class Network:
         some = self.terms[self.agents[0]]
         self.delta, self.limit, self.amplification = some.delta, some.limit, some.amplification
         self.tree = spanning_tree(graph)
-        self.diameter = nx.diameter(self.tree)
+        self.diameter = nx.diameter(self.tree, usebounds=True)
         self.literal = Literal(
             self.tree,
             {i: u.value for i, u in utilities.items()},

@@ -54,7 +54,7 @@ def served() -> Iterator[Callable[..., str]]:
             sys.executable,
             "-P",
             "-m",
-            "vicinal.runner.commands.cli",
+            "vicinal",
             "page",
             "--port",
             "0",

@@ -26,7 +26,7 @@ def test_page_of_a_run_stays_until_ctrl_c_and_the_exit_code_is_that_of_the_run(t
         sys.executable,
         "-P",
         "-m",
-        "vicinal.runner.commands.cli",
+        "vicinal",
         "run",
         "star-9",
         "--virtual",

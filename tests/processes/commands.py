@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 FEW_SECONDS = 6.0
+NO_PLOT = "--set=record.plot=false"  # a picture takes as long as a small run
 # A run that would take hours: the proof's parameters for curvatures between 1/1000 and 1000.
 ENDLESS = (
     "--set=mechanism.parameters=proof",
@@ -47,7 +48,7 @@ class Command:
         self._out, self._err = folder / "stdout", folder / "stderr"
         with self._out.open("wb") as out, self._err.open("wb") as err:
             self._process = subprocess.Popen(
-                [sys.executable, "-P", "-m", "vicinal.runner.commands.cli", *map(str, arguments)],
+                [sys.executable, "-P", "-m", "vicinal", *map(str, arguments)],
                 stdin=subprocess.DEVNULL,
                 stdout=out,
                 stderr=err,

@@ -45,7 +45,7 @@ class Process:
         return {
             "vicinal.node": "node",
             "vicinal.runner.record.recorder": "recorder",
-            "vicinal.runner.commands.cli": "runner",
+            "vicinal": "runner",
         }.get(module, "other")
 
 

@@ -36,7 +36,7 @@ async def test_link_is_cut_and_healed_while_a_run_goes_on(spy, tmp_path, capsys)
         assert await vicinal("heal") == 0
         result = await live.result()
     assert [kind for kind, _ in events()] == ["cut", "heal"]
-    assert outcome(result) == outcome(await run_async("star-9", virtual=True, plot=False))
+    assert outcome(result) == outcome(await run_async("star-9", lockstep=True, plot=False))
     assert await vicinal("cut", "a00", "a02") == 2
     assert "has ended; expected a run that goes on" in capsys.readouterr().err
 

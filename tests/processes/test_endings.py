@@ -14,7 +14,7 @@ import pytest
 
 import tests
 from tests.processes import table
-from tests.processes.commands import ENDLESS
+from tests.processes.commands import ENDLESS, NO_PLOT
 from tests.processes.live import Live, outcome
 from vicinal.broker.embedded import EmbeddedBroker
 from vicinal.broker.mqtt import make_transport
@@ -77,6 +77,8 @@ def test_ctrl_c_ends_everything_in_order(endless):
     # Its message is true: nothing has to be waited for.
     assert not table.family()
     assert_readable(out)
+    assert json.loads((out / "failed.json").read_text())["error"]
+    assert not (out / "result.json").exists()
 
 
 def test_impatient_ctrl_c_does_not_cut_the_clean_up_short(endless):
@@ -100,14 +102,6 @@ def test_sigterm_ends_everything_in_order(endless):
     assert "SIGTERM" in finished.err
     assert not table.family()
     assert_readable(out)
-
-
-def test_interrupted_run_leaves_the_reason_beside_its_record(endless):
-    command, out, _ = endless
-    command.press_ctrl_c()
-    command.wait(command.few_seconds)
-    assert json.loads((out / "failed.json").read_text())["error"]
-    assert not (out / "result.json").exists()
 
 
 def test_killed_runner_takes_everything_with_it(endless):
@@ -152,7 +146,7 @@ def test_nohup_is_respected(vicinal, tmp_path):
     out = tmp_path / "run"
     previous = signal.signal(signal.SIGHUP, signal.SIG_IGN)
     try:
-        command = vicinal.start("run", "star-9", "--quiet", "--out", out)
+        command = vicinal.start("run", "star-9", "--quiet", NO_PLOT, "--out", out)
     finally:
         signal.signal(signal.SIGHUP, previous)
     command.until(lambda: table.by_role().get("host"), "the run has begun")
@@ -193,7 +187,7 @@ def test_killed_fork_server_ends_everything(endless):
 
 
 async def test_killed_recorder_costs_the_record_and_nothing_else(spy, tmp_path):
-    expected = outcome(await run_async("star-9", virtual=True, plot=False, out=tmp_path / "virtual"))
+    expected = outcome(await run_async("star-9", lockstep=True, plot=False, out=tmp_path / "calm"))
     spy.hold("a00", 20, tmp_path)
     async with Live("star-9") as run:
         await run.until_playing(9)
@@ -209,7 +203,7 @@ async def test_killed_recorder_costs_the_record_and_nothing_else(spy, tmp_path):
 def test_killed_recorder_is_a_warning_on_the_command_line(vicinal, tmp_path):
     # One agent stands still until it is woken here: the run does not end before its recorder.
     still = '--set=faults.event=[{kind="pause", at=0, agents=["a00"], lasts=1000.0}]'
-    command = vicinal.start("run", "star-9", "--quiet", "--json", "--out", tmp_path / "run", still)
+    command = vicinal.start("run", "star-9", "--quiet", "--json", "--out", tmp_path / "run", NO_PLOT, still)
     command.until(lambda: table.stopped(table.by_role().get("host", ())), "one agent stands still")
     roles = command.until_roles(host=9, recorder=1)
     os.kill(roles["recorder"][0], signal.SIGKILL)

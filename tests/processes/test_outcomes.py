@@ -8,6 +8,7 @@ import json
 
 import pytest
 
+from tests.processes.commands import NO_PLOT
 from tests.processes.live import Live, outcome
 from vicinal.broker.embedded import find_server
 from vicinal.broker.transport import BrokerError
@@ -46,7 +47,9 @@ def by_command(request, vicinal_of_module):
     """A scenario, and what ``vicinal run --json`` made of it."""
     name, *overrides = SCENARIOS[request.param]
     options = [f"--set={override}" for override in overrides]
-    return load_scenario(name, overrides), vicinal_of_module("run", name, "--json", "--quiet", *options)
+    return load_scenario(name, overrides), vicinal_of_module(
+        "run", name, "--json", "--quiet", NO_PLOT, *options
+    )
 
 
 def sequential(loaded):
@@ -150,7 +153,7 @@ def by_function(tmp_path_factory):
     folder = tmp_path_factory.mktemp("runs")
 
     async def awaited():
-        return await run_async("star-9", out=folder / "second")
+        return await run_async("star-9", out=folder / "second", plot=False)
 
     return folder, run("star-9", out=folder / "first"), asyncio.run(awaited())
 

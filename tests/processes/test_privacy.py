@@ -117,10 +117,11 @@ async def test_private_data_stays_in_its_own_process(spy, scenario, secrets):
         assert {**owners, **others}.keys() == table.family().keys()  # nobody is left out
         whose = {pattern: agent for agent, secret in secrets.items() for pattern in secret.patterns()}
         any_of = re.compile(b"|".join(map(re.escape, whose)))
-        for pid in (*owners, *others):
-            found = {whose[pattern] for pattern in any_of.findall(memory(pid))}
-            # Its own is found: the search would have found the others'.
-            assert found == ({owners[pid]} if pid in owners else set()), owners.get(pid) or others[pid]
+        memories = {pid: memory(pid) for pid in (*owners, *others)}
+    for pid, content in memories.items():
+        found = {whose[pattern] for pattern in any_of.findall(content)}
+        # Its own is found: the search would have found the others'.
+        assert found == ({owners[pid]} if pid in owners else set()), owners.get(pid) or others[pid]
 
 
 async def test_no_agent_is_started_with_private_data_or_has_it_open(spy, scenario, secrets):

@@ -53,7 +53,7 @@ async def test_store_of_another_run_is_refused_by_name_and_left_as_it_is(spy, tm
         await live.until(lambda: any("killed by signal" in text for text in live.warnings), "the kill")
         assert contents() == before
         result = await live.result()
-    expected = await run_async("ring-12", overrides=PLAIN, virtual=True, plot=False, out=tmp_path / "calm")
+    expected = await run_async("ring-12", overrides=PLAIN, lockstep=True, plot=False, out=tmp_path / "calm")
     assert outcome(result) == outcome(expected)
     (text,) = [text for text in live.warnings if "a03" in text and "killed by signal" not in text]
     assert text.startswith("agent a03 is no longer durable: ")
@@ -131,7 +131,7 @@ async def test_broker_that_cannot_write_its_store_moves_and_the_run_goes_on(spy,
         f"the broker cannot write its store in {memory}: {REASON}; "
         f"it was started again with an empty one in {disk}"
     )
-    expected = await run_async("ring-12", overrides=PLAIN, virtual=True, plot=False, out=tmp_path / "calm")
+    expected = await run_async("ring-12", overrides=PLAIN, lockstep=True, plot=False, out=tmp_path / "calm")
     assert outcome(result) == outcome(expected)
     assert list(memory.iterdir()) == []
 

@@ -9,6 +9,7 @@ import re
 import numpy as np
 import pytest
 
+from tests.processes.commands import NO_PLOT
 from tests.runner.user_run import write
 from vicinal.runner import RunFailed, run_async
 from vicinal.runner.record import parquet as record
@@ -19,7 +20,7 @@ def test_agents_find_the_class_beside_the_scenario_and_play_as_in_virtual_time(v
     path = write(tmp_path)
     tuned = "--set=mechanism.parameters=tuned"
     runs = [
-        vicinal("run", path, "--quiet", "--json", "--out", tmp_path / f"run-{k}", tuned, *options)
+        vicinal("run", path, "--quiet", "--json", NO_PLOT, "--out", tmp_path / f"run-{k}", tuned, *options)
         for k, options in enumerate(([], ["--virtual"]))
     ]
     assert [finished.code for finished in runs] == [0, 0], runs[0].err
@@ -30,7 +31,7 @@ def test_agents_find_the_class_beside_the_scenario_and_play_as_in_virtual_time(v
     path.unlink()
     for module in tmp_path.glob("fragile_*.py"):
         module.unlink()
-    again = vicinal("run", tmp_path / "run-0" / "resolved.json", "--virtual", "--quiet", "--json")
+    again = vicinal("run", tmp_path / "run-0" / "resolved.json", "--virtual", "--quiet", "--json", NO_PLOT)
     assert again.code == 0, again.err
     assert again.json()["allocation"] == virtual["allocation"]
 

@@ -26,7 +26,7 @@ def vicinal(*arguments, out=subprocess.PIPE, err=subprocess.PIPE, unbuffered=Fal
     environment = {**os.environ, "PYTHONUNBUFFERED": "1" if unbuffered else ""}
     with contextlib.ExitStack() as stack:
         out, err = (stack.enter_context(s.open("w")) if isinstance(s, Path) else s for s in (out, err))
-        command = [sys.executable, "-m", "vicinal.runner.commands.cli", *arguments]
+        command = [sys.executable, "-m", "vicinal", *arguments]
         return subprocess.run(
             command, stdout=out, stderr=err, env=environment, text=True, timeout=60, check=False
         )

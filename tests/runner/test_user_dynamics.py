@@ -47,7 +47,7 @@ def write(folder, attribute="Thirds"):
 
 def test_a_dynamic_beside_the_scenario_is_played_and_kept_with_the_record(tmp_path):
     path, name = write(tmp_path)
-    result = run(path, virtual=True, out=tmp_path / "run")
+    result = run(path, virtual=True, plot=False, out=tmp_path / "run")
     assert result.kept_promise
     assert result.allocation_error <= 1e-6
     assert (tmp_path / "run" / f"{name}.py").read_text() == CODE
@@ -56,7 +56,7 @@ def test_a_dynamic_beside_the_scenario_is_played_and_kept_with_the_record(tmp_pa
 def test_it_plays_other_rounds_than_cournot(tmp_path):
     path, _ = write(tmp_path)
     results = [
-        run(path, virtual=True, out=tmp_path / str(k), overrides=overrides)
+        run(path, virtual=True, plot=False, out=tmp_path / str(k), overrides=overrides)
         for k, overrides in enumerate(([], ["learning.dynamics=cournot"]))
     ]
     assert results[0].play_rounds > results[1].play_rounds

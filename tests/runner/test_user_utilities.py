@@ -18,14 +18,14 @@ from vicinal.topologies import load_scenario
 
 
 def test_a_class_beside_the_scenario_is_played_and_its_optimum_reached(tmp_path):
-    result = run(write(tmp_path), virtual=True, out=tmp_path / "run")
+    result = run(write(tmp_path), virtual=True, plot=False, out=tmp_path / "run")
     assert result.kept_promise
     assert result.multiplier == pytest.approx([10.0])
     assert result.allocation_error <= 1e-6
 
 
 def test_the_class_is_kept_with_the_record(tmp_path):
-    run(write(tmp_path), virtual=True, out=tmp_path / "run")
+    run(write(tmp_path), virtual=True, plot=False, out=tmp_path / "run")
     (module,) = tmp_path.glob("fragile_*.py")
     assert (tmp_path / "run" / module.name).read_text() == module.read_text()
 
@@ -46,7 +46,7 @@ CASES = {
 def test_a_utility_that_breaks_its_word_ends_the_run_with_all_that_was_recorded(tmp_path, agent):
     out = tmp_path / "run"
     with pytest.raises(RunFailed) as caught:
-        run(write(tmp_path, agent), virtual=True, out=out)
+        run(write(tmp_path, agent), virtual=True, plot=False, out=out)
     found = re.match(BEFORE + CASES[agent], str(caught.value))
     assert found, str(caught.value)
     assert json.loads((out / "failed.json").read_text())["error"] == str(caught.value)
@@ -64,7 +64,7 @@ def test_a_value_that_only_the_judge_asks_for_ends_the_run_with_a_message_too(tm
     out = tmp_path / "run"
     text = r"^the agents are done, but there is no optimum .*: agent a1: \S+Fragile: value\(-4\S*\) is nan"
     with pytest.raises(RunFailed, match=text):
-        run(write(tmp_path, 'edge = -1.0, press = 0.0, code = "blind"'), virtual=True, out=out)
+        run(write(tmp_path, 'edge = -1.0, press = 0.0, code = "blind"'), virtual=True, plot=False, out=out)
     assert len(record.read(out)) > 0
 
 

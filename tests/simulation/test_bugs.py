@@ -12,7 +12,6 @@ from vicinal.mechanisms.goods import protocol as allocating
 from vicinal.node.consensus.counters import NEVER
 from vicinal.node.driver.agent import Agent
 from vicinal.node.protocol import Say
-from vicinal.runner.commands.simulate.cases import draw
 from vicinal.runner.commands.simulate.instances import instance
 from vicinal.runner.commands.simulate.simulate import simulate
 from vicinal.topologies.faults import Crash
@@ -43,7 +42,7 @@ def first_failure(driver, first=0, free=False):
         (bugs.OneRound, 13, "liveness: "),
         (bugs.AcknowledgesReceipt, 20, "liveness: "),
         (bugs.MixesEpochs, 51, ""),
-        (bugs.SpeaksFirst, 16, ""),
+        (bugs.SpeaksFirst, 27, ""),
         (bugs.Raises, 11, "escaped: KeyError"),
     ],
     ids=lambda value: getattr(value, "__name__", "-"),
@@ -78,7 +77,7 @@ def test_a_mistake_that_matters_in_one_round_only_fails_where_every_round_has_lo
 
 @pytest.mark.parametrize(
     ("driver", "first", "said"),
-    [(bugs.Trusting, 230, ""), (bugs.Silent, 30, "liveness: "), (bugs.SpeaksFirst, 220, "")],
+    [(bugs.Trusting, 230, ""), (bugs.Silent, 123, "liveness: "), (bugs.SpeaksFirst, 220, "")],
     ids=lambda value: getattr(value, "__name__", "-"),
 )
 def test_a_mistake_of_free_mode_fails_on_some_seed_and_the_right_driver_does_not(driver, first, said):
@@ -128,13 +127,13 @@ def test_a_lockstep_run_that_fails_is_a_violation_and_no_accident(monkeypatch):
     ("driver", "first", "said"),
     [
         (bugs.KeepsOldWords, 4, ""),
-        (bugs.ForgetsWhoDidNotJoin, 775, ""),
-        (bugs.NeverTakesBack, 401, "liveness: "),
+        (bugs.ForgetsWhoDidNotJoin, 790, ""),
+        (bugs.NeverTakesBack, 449, "liveness: "),
     ],
     ids=lambda value: getattr(value, "__name__", "-"),
 )
 def test_a_driver_that_mistakes_who_is_there_fails_and_the_right_one_does_not(driver, first, said):
-    cases = (case for case in map(draw, range(first, first + SEEDS)) if case.members)
+    cases = (case for case in cases_of(range(first, first + SEEDS), 10) if case.members)
     case, verdict = next(
         ((case, v) for case in cases if (v := simulate(case, make_agent=driver)).violations), (None, None)
     )

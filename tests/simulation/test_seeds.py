@@ -78,26 +78,26 @@ def test_a_trace_does_not_depend_on_the_hash_seed_of_the_process():
 
 
 def test_jobs_change_the_order_of_verdicts_and_nothing_else():
-    seeds = [case.seed for case in islice(cases_of(range(30), 10), 6)]
+    seeds = [case.seed for case in islice(cases_of(range(11, 60), 10, free=False), 6)]
     alone = {v.seed: v.trace for v in sweep(seeds, 1)}
     assert {v.seed: v.trace for v in sweep(seeds, 2)} == alone
 
 
 def test_a_failing_seed_says_everything_drawn_and_how_to_replay_it():
-    case = draw(0)
+    case = draw(4)
     verdict = replace(simulate(case), violations=["something"])
     text = failure(verdict)
-    assert "seed 0 FAILED" in text
+    assert "seed 4 FAILED" in text
     assert "  ! something" in text
     for key in case.describe():
         assert f"  {key}: " in text or not case.describe()[key]
-    assert "again: vicinal simulate --seeds 0 --trace" in text
+    assert "again: vicinal simulate --seeds 4 --trace" in text
     assert verdict.trace in text
     assert replay(3, ["ring-12"], ["seed=4"]) == "vicinal simulate ring-12 --seeds 3 --trace --set 'seed=4'"
 
 
 def test_the_command_prints_one_object_with_json(capsys):
-    assert cli.main(["simulate", "--seeds", "0-1", "--json"]) == 0
+    assert cli.main(["simulate", "--seeds", "20-21", "--json"]) == 0
     said = json.loads(capsys.readouterr().out)
     assert (said["seeds"], said["failed"]) == (2, [])
 
@@ -149,8 +149,6 @@ def test_seeds_are_a_range_with_both_ends():
 def test_memory_lost_after_somebody_has_left_is_survived():
     played = instance("er-31", "private-goods", 5)
     lost = Amnesia(kind="amnesia", at=0.02, agents=(sorted(played.parts)[0],), down=1.0)
-    drawn = next(
-        case for case in map(draw, range(100)) if not (case.members or case.instance.free or case.slow)
-    )
+    drawn = next(case for case in cases_of(range(100), 100, free=False) if not (case.members or case.slow))
     case = replace(drawn, instance=played, events=[], finale=[lost], store="none", spares=False)
     assert simulate(case).violations == []
