@@ -13,6 +13,7 @@ from vicinal.mechanisms.apex.market import WEIGHT, settle
 from vicinal.mechanisms.apex.place_menu import Menu
 from vicinal.mechanisms.apex.transport import decompose
 from vicinal.mechanisms.apex.units import UNIT
+from vicinal.node.protocol.shapes import ID, integer, many, row
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -47,25 +48,10 @@ class Wishes:
 
     def part_fits(self, part: Any, agents: int) -> bool:
         """So many wishes of different agents."""
-        return (
-            type(part) is tuple
-            and len(part) == agents
-            and all(type(wish) is tuple and len(wish) == 3 and self._fits(*wish) for wish in part)
-            and len({wish[0] for wish in part}) == agents
-        )
+        wishes = many(row(ID, integer(0, 1), many(integer(0, UNIT), 1, self._width)), agents, agents)
+        return wishes(part) and len({wish[0] for wish in part}) == agents
 
     whole_fits = part_fits
-
-    def _fits(self, agent: Any, side: Any, row: Any) -> bool:
-        return (
-            type(agent) is str
-            and 0 < len(agent) <= 64
-            and type(side) is int
-            and side in (0, 1)
-            and type(row) is tuple
-            and 0 < len(row) <= self._width
-            and all(type(u) is int and 0 <= u <= UNIT for u in row)
-        )
 
 
 class Seat:

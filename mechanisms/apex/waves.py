@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from vicinal.mechanisms.apex.units import beginning, following
 from vicinal.node.protocol import Heard, Say
+from vicinal.node.protocol.shapes import COUNT, ID, integer, row
 
 if TYPE_CHECKING:
     from collections.abc import Generator, Mapping, Sequence
@@ -234,13 +235,7 @@ def _aloud(schedule: Schedule, step: int, tree: Gathered, player: Player, body: 
 
 
 def _alarming(alarm: Any, rounds: int) -> bool:
-    if type(alarm) is not tuple or [*map(type, alarm)] != [int, int, str, str]:
-        return False
-    return (
-        -1 <= alarm[0] < rounds
-        and alarm[1] in (FALSE, ALTERED, APART)
-        and all(0 < len(a) <= 64 for a in alarm[2:])
-    )
+    return row(integer(-1, rounds - 1), COUNT, ID, ID)(alarm) and alarm[1] in (FALSE, ALTERED, APART)
 
 
 def _told(schedule: Schedule, step: int, tree: Gathered, player: Player, part: Any, src: AgentId) -> bool:

@@ -19,6 +19,7 @@ from vicinal.mechanisms.dynamic.terms import NoEquilibrium, doubtful, playing
 from vicinal.node.consensus.sealed import sealed
 from vicinal.node.consensus.survey import survey
 from vicinal.node.protocol import Say
+from vicinal.node.protocol.shapes import TEXT, exactly, row, text
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Mapping
@@ -30,6 +31,8 @@ if TYPE_CHECKING:
 
     # (prescriptions of the own types (K, A), own type, stage from 0) -> pmf over the own actions
     Choice = Callable[[Array, int, int], Array]
+
+_ACTION = row(exactly(int), text(16, 16))  # with the fingerprint of the beliefs
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,7 +119,7 @@ def play(part: Part, resume: Any = None, choice: Choice | None = None) -> Genera
             pmf = gamma[mine][state.kind] if choice is None else choice(gamma[mine], state.kind, stage)
             value = (draws.action(secret, stage, pmf), known)
         context = part.context(f"stage {stage}")
-        exchange = sealed(me, value, players, state.diameter, secret, context, _is_action)
+        exchange = sealed(me, value, players, state.diameter, secret, context, _ACTION)
         say = next(exchange)
         # Not `yield from`: a snapshot counts only if the outermost generator yields it.
         say.snapshot, say.record = astuple(state), _measured(state, mine)
@@ -187,7 +190,7 @@ def _close(me: AgentId, known: str, record: Mapping[str, float]) -> Generator[Sa
     Raises:
         ValueError: naming both.
     """
-    heard = yield Say(known, kind="closing", accepts=lambda body, src: type(body) is str, record=record)
+    heard = yield Say(known, kind="closing", accepts=TEXT, record=record)
     for j, theirs in heard.said.items():
         if theirs != known:
             raise ValueError(
@@ -230,11 +233,3 @@ def _profile(values: Mapping[AgentId, Any], game: TypedGame, stage: int, known: 
                 f"stage {stage + 1}: agent {i} played action {action}; expected 0 to {actions - 1}"
             )
     return tuple(values[i][0] for i in game.agents)
-
-
-def _is_action(value: Any) -> bool:
-    match value:
-        case (int(action), str(known)):
-            return type(action) is int and len(known) == 16
-        case _:
-            return False

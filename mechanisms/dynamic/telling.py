@@ -10,6 +10,7 @@ from vicinal.mechanisms.dynamic.book import Book, More
 from vicinal.mechanisms.dynamic.recursion import Table
 from vicinal.mechanisms.dynamic.simplex import grid
 from vicinal.node.protocol import Heard, Say
+from vicinal.node.protocol.shapes import many, real, row
 
 if TYPE_CHECKING:
     from collections.abc import Generator
@@ -101,9 +102,4 @@ def _accepts(solver: Solver) -> Any:
 
 def _points(more: tuple[Any, ...], types: tuple[int, ...]) -> bool:
     """Whether those are grid points of everybody's."""
-    return len(more) == len(types) and all(
-        type(own) is tuple
-        and len(own) <= (MOST if k == 2 else 0)
-        and all(type(p) is float and 0.0 <= p <= 1.0 for p in own)
-        for own, k in zip(more, types, strict=True)
-    )
+    return row(*(many(real(0.0, 1.0), 0, MOST if k == 2 else 0) for k in types))(more)

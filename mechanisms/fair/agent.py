@@ -14,6 +14,7 @@ from vicinal.mechanisms.fair.terms import beliefs_of, posted, setting_of, shared
 from vicinal.node.consensus.survey import survey
 from vicinal.node.protocol import Say
 from vicinal.node.protocol.errors import TooFew
+from vicinal.node.protocol.shapes import optional, reals
 
 if TYPE_CHECKING:
     from collections.abc import Generator
@@ -108,10 +109,7 @@ def agreeing(part: Part, routes: Routes, solver: ModuleType) -> Generator[Say, H
     first, size = routes.agents[0], solver.size(len(setting.types), agents)
     table: tuple[float, ...] | None = solver.solve(setting, beliefs, agents) if part.agent == first else None
 
-    def accepts(body: Any, src: str) -> bool:
-        return body is None or (
-            type(body) is tuple and len(body) == size and all(type(t) is float for t in body)
-        )
+    accepts = optional(reals(size))
 
     for _ in range(routes.diameter):
         heard = yield Say(table, kind="taxes", accepts=accepts)

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal.node.consensus.sealed import sealed, surveyed
 from vicinal.node.protocol import Heard, Say
 from vicinal.node.protocol.errors import AgentError
+from vicinal.node.protocol.shapes import integer, real, row
 
 if TYPE_CHECKING:
     from collections.abc import Generator, Mapping
@@ -62,14 +63,7 @@ def reporting(
     """
     types, most = len(part.contract["types"]), float(part.contract.get("nudge", 0.0))
 
-    def is_kind(value: Any) -> bool:
-        return type(value) is int and 0 <= value < types
-
-    def accepts(value: Any) -> bool:
-        if not most:
-            return is_kind(value)
-        pair = type(value) is tuple and len(value) == 2
-        return pair and is_kind(value[0]) and type(value[1]) is float and abs(value[1]) <= most
+    accepts = row(integer(0, types - 1), real(-most, most)) if most else integer(0, types - 1)
 
     value, secret = (kind, nudge) if most else kind, part.utility["secret"]
     context = part.context("types")

@@ -12,6 +12,7 @@ from vicinal.node.consensus.extremes import minimum
 from vicinal.node.consensus.flooding import set_flooding
 from vicinal.node.consensus.survey import survey
 from vicinal.node.protocol import Heard, Say
+from vicinal.node.protocol.shapes import POSITIVE, TEXT, many, row
 
 if TYPE_CHECKING:
     from collections.abc import Generator, Mapping
@@ -21,6 +22,8 @@ if TYPE_CHECKING:
 
 # Said by who holds no link that anybody reports.
 NOTHING = sys.float_info.max
+_LINKS = many(TEXT)
+_TESTIMONY = row(many(row(TEXT, _LINKS)), many(row(TEXT, POSITIVE)))  # who needs which links; supplies
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,7 +83,7 @@ def _report(part: Part, wanted: Mapping[str, str], diameter: int) -> Generator[S
     holds = part.utility["holds"]
 
     def accepts(told: Any, src: str) -> bool:
-        return type(told) is tuple and len(set(told)) == len(told) and all(link in holds for link in told)
+        return _LINKS(told) and len(set(told)) == len(told) and all(link in holds for link in told)
 
     heard = yield Say(
         None,
@@ -101,7 +104,7 @@ def _witness(
     """Mechanism 2: everybody's reports about everybody, and all supplies, are flooded to all."""
     said = tuple(sorted(reports.items())) if part.utility["needs"] else ()
     every = yield from set_flooding(
-        part.agent, (said, tuple(part.utility["holds"].items())), part.hears, diameter, accepts=_accepts
+        part.agent, (said, tuple(part.utility["holds"].items())), part.hears, diameter, accepts=_TESTIMONY
     )
     supplies = {link: supply for _, held in every.values() for link, supply in held}
     tables = {i: {k: frozenset(links) for k, links in told} for i, (told, _) in every.items()}
@@ -109,25 +112,3 @@ def _witness(
     served = [i for i, table in tables.items() if i in table and table[i] <= supplies.keys()]
     tables = {i: {k: tables[i].get(k, frozenset()) for k in served} for i in served}
     return by_witnesses(supplies, tables).get(part.agent, 0.0)
-
-
-def _accepts(value: Any) -> bool:
-    match value:
-        case (tuple() as told, tuple() as held):
-            return all(
-                type(row) is tuple
-                and len(row) == 2
-                and type(row[0]) is str
-                and type(row[1]) is tuple
-                and all(type(link) is str for link in row[1])
-                for row in told
-            ) and all(
-                type(row) is tuple
-                and len(row) == 2
-                and type(row[0]) is str
-                and type(row[1]) is float
-                and row[1] > 0
-                for row in held
-            )
-        case _:
-            return False

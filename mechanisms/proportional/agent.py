@@ -18,6 +18,7 @@ from vicinal.mechanisms.proportional.posting import FalsePosition
 from vicinal.node.consensus.counters import counters
 from vicinal.node.protocol import Heard, Say, together
 from vicinal.node.protocol.errors import TooFew
+from vicinal.node.protocol.shapes import COUNT, TEXT, real, row, text
 
 if TYPE_CHECKING:
     from collections.abc import Generator
@@ -32,6 +33,9 @@ DIAMETER = 2
 # A straight valuation turns the last bit of a price into R of an amount, and those of N players into N of a
 # price. Below that players would never be at rest.
 ROUNDING = 2.0**-50
+_MONEY = real(0.0, LARGEST)
+_INTRODUCTION = row(TEXT, _MONEY)
+_ANSWER = row(_MONEY, COUNT, COUNT, _MONEY, text(0, 64))
 
 
 @dataclass(frozen=True, slots=True)
@@ -184,28 +188,14 @@ def is_silence(body: Any, src: AgentId) -> bool:
 
 def is_money(body: Any, src: AgentId) -> bool:
     """Whether it is an amount of money that may be bid."""
-    return _money(body)
+    return _MONEY(body)
 
 
 def is_introduction(body: Any, src: AgentId) -> bool:
     """Whether a player says who it is: a consumer also what she would pay at most for a first unit."""
-    match body:
-        case ("consumer", float(price)):
-            return 0.0 < price <= LARGEST
-        case ("supplier", float(price)):
-            return price == 0.0
-        case _:
-            return False
+    return _INTRODUCTION(body) and body[0] == ("consumer" if body[1] else "supplier")
 
 
 def is_answer(body: Any, src: AgentId) -> bool:
     """Whether it is what a resource agent says."""
-    match body:
-        case (float(total), int(consumers), int(suppliers), float(price), str(turn)):
-            return _money(total) and _money(price) and consumers >= 0 and suppliers >= 0 and len(turn) <= 64
-        case _:
-            return False
-
-
-def _money(value: Any) -> bool:
-    return type(value) is float and 0.0 <= value <= LARGEST
+    return _ANSWER(body)

@@ -8,6 +8,7 @@ from itertools import pairwise
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from vicinal.node.protocol import AgentId, Heard, Say
+from vicinal.node.protocol.shapes import IDS
 
 if TYPE_CHECKING:
     from collections.abc import Generator, Mapping
@@ -143,8 +144,4 @@ def roles(me: AgentId, tree: Gathered) -> Generator[Say, Heard, Place]:
 
 
 def _ascending(ids: Any) -> bool:
-    return (
-        type(ids) is tuple
-        and all(type(j) is str and 0 < len(j) <= 64 for j in ids)
-        and all(a < b for a, b in pairwise(ids))
-    )
+    return IDS(ids) and all(a < b for a, b in pairwise(ids))

@@ -7,6 +7,7 @@ import tempfile
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from vicinal.mechanisms.testing import malformed
 from vicinal.mechanisms.testing.report import Finding, Report, Worst
 
 if TYPE_CHECKING:
@@ -45,7 +46,8 @@ def check_family(scenario: str | Path | LoadedScenario, *, storms: int = 10) -> 
             plot=False,
             out=f"{folder}/r",
         )
-    findings += [_written(result), _shown(result), *_laws(result), _storms(loaded, storms), _lies(loaded)]
+    findings += [_written(result), _shown(result), *_laws(result), _checks(loaded)]
+    findings += [_storms(loaded, storms), _lies(loaded)]
     return Report(f"{loaded.spec.mechanism.name} on {loaded.spec.name}", tuple(findings))
 
 
@@ -107,6 +109,13 @@ def _laws(result: Result) -> Iterator[Finding]:
             number = law.number if law.number is not None else 1.0
             allowed = (law.tolerance or 0.0) if law.flaw is None else -1.0
             yield Finding(f"law: {law.name}", number, allowed, law.flaw or law.reason)
+
+
+def _checks(loaded: LoadedScenario) -> Finding:
+    """Whatever a neighbour says is accepted or refused."""
+    if loaded.spec.synchrony.mode == "free":
+        return Finding(malformed.LAW, None, 0.0, "words are changed in rounds")
+    return malformed.answered(loaded.parts("malformed"))
 
 
 def _storms(loaded: LoadedScenario, storms: int) -> Finding:

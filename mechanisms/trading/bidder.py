@@ -17,6 +17,7 @@ from vicinal.mechanisms.trading.bids import (
     split,
 )
 from vicinal.mechanisms.trading.strategies import claimed
+from vicinal.node.protocol.shapes import AMOUNT, FLAG, POSITIVE, TEXT, many, row
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping
@@ -26,6 +27,7 @@ if TYPE_CHECKING:
 
 # Next price, price paid, the bids below the highest as one, supply, whether all had what they asked for free.
 Grant = tuple[float, float, float, float, bool]
+_GRANTS = many(row(TEXT, AMOUNT, AMOUNT, AMOUNT, POSITIVE, FLAG))
 
 
 class _Round(NamedTuple):
@@ -107,16 +109,7 @@ class Bidder:
     def accepts(self, body: Any, src: str) -> bool:
         """Whether a neighbour says well-formed prices: of all links that this agent wants of it, and of none
         that somebody else holds."""
-        if type(body) is not tuple or not all(
-            type(grant) is tuple
-            and len(grant) == 6
-            and type(grant[0]) is str
-            and self._links.get(grant[0], src) == src
-            and all(type(number) is float and number >= 0.0 for number in grant[1:5])
-            and grant[4] > 0.0
-            and type(grant[5]) is bool
-            for grant in body
-        ):
+        if not _GRANTS(body) or any(self._links.get(grant[0], src) != src for grant in body):
             return False
         return {link for link, holder in self._links.items() if holder == src} <= {grant[0] for grant in body}
 

@@ -12,9 +12,10 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.node.consensus.survey import MOST_AGENTS, is_id
+from vicinal.node.consensus.survey import MOST_AGENTS
 from vicinal.node.protocol import Say
 from vicinal.node.protocol.block import Says, Spoken, all_or_none
+from vicinal.node.protocol.shapes import IDS
 
 if TYPE_CHECKING:
     from collections.abc import Generator, Sequence
@@ -98,7 +99,7 @@ class _Roll:
         """Whether a body is what ``census`` says."""
         match body:
             case (tuple() as ids, (bytes(bits), int(largest))) if 0 <= largest <= MOST_AGENTS:
-                if ids is not self._checked and not all(map(is_id, ids)):
+                if ids is not self._checked and not IDS(ids):
                     return False
                 self._checked = ids
                 return int.from_bytes(bits, "little").bit_length() <= len(ids)

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from vicinal.node.consensus.survey import is_id
 from vicinal.node.protocol import AgentId, Heard, Say
 from vicinal.node.protocol.errors import AgentError
+from vicinal.node.protocol.shapes import IDS
 
 if TYPE_CHECKING:
     from collections.abc import Generator
@@ -42,7 +42,7 @@ def confirm_diameter(me: AgentId, diameter: int) -> Generator[Say, Heard, int]:
         raise ValueError(f"expected a diameter >= 1, got {diameter}")
     known, fresh = {me}, (me,)
     for round_ in range(1, diameter + 2):
-        heard = yield Say(fresh, kind="confirm-diameter", accepts=_accepts)
+        heard = yield Say(fresh, kind="confirm-diameter", accepts=IDS)
         fresh = tuple(sorted({r for ids in heard.said.values() for r in ids} - known))
         known.update(fresh)
         if fresh and round_ > diameter:
@@ -51,7 +51,3 @@ def confirm_diameter(me: AgentId, diameter: int) -> Generator[Say, Heard, int]:
                 "away; expected the diameter or more"
             )
     return len(known)
-
-
-def _accepts(body: object, src: AgentId) -> bool:
-    return type(body) is tuple and all(map(is_id, body))

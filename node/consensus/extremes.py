@@ -5,7 +5,8 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Generator
 
-from vicinal.node.protocol import AgentId, Heard, Say
+from vicinal.node.protocol import Heard, Say
+from vicinal.node.protocol.shapes import reals
 
 Numbers = tuple[float, ...]
 Pick = Callable[[float, float], float]
@@ -33,8 +34,7 @@ def _flood(values: Numbers, rounds: int, pick: Pick, kind: str) -> Generator[Say
     """
     width = len(values)
 
-    def accepts(body: object, src: AgentId) -> bool:
-        return type(body) is tuple and len(body) == width and all(type(v) is float for v in body)
+    accepts = reals(width)
 
     best = tuple(float(v) + 0.0 for v in values)  # no -0.0, which equals 0.0 but has other bits
     if not all(map(math.isfinite, best)):

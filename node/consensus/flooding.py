@@ -6,6 +6,7 @@ import math
 from typing import TYPE_CHECKING, Any
 
 from vicinal.node.protocol import Accepts, AgentId, Heard, Say
+from vicinal.node.protocol.shapes import ID, exactly, integer, many, reals, row
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Mapping, Sequence
@@ -117,36 +118,10 @@ def exact_sum(values: Mapping[AgentId, Numbers]) -> Numbers:
 def _like(value: Any) -> Callable[[Any], bool]:
     if type(value) is not tuple or not all(type(v) is float and math.isfinite(v) for v in value):
         raise ValueError(f"expected a tuple of finite floats, or a check of one's own, got {value!r:.100}")
-    width = len(value)
 
-    def accepts(body: Any) -> bool:
-        return type(body) is tuple and len(body) == width and all(type(v) is float for v in body)
-
-    return accepts
+    return reals(len(value))
 
 
 def _body(accepts: Callable[[Any], bool]) -> Accepts:
-    def well_formed(body: Any, src: AgentId) -> bool:
-        match body:
-            case (int() as life, tuple() as entries, tuple() as marks):
-                return (
-                    type(life) is int
-                    and all(
-                        type(e) is tuple and len(e) == 3 and _mark(e[:2]) and accepts(e[2]) for e in entries
-                    )
-                    and all(type(m) is tuple and _mark(m) for m in marks)
-                )
-            case _:
-                return False
-
-    return well_formed
-
-
-def _mark(mark: tuple[Any, ...]) -> bool:
-    return (
-        len(mark) == 2
-        and type(mark[0]) is str
-        and 0 < len(mark[0]) <= 64
-        and type(mark[1]) is int
-        and 0 <= mark[1] < 2**63
-    )
+    mark = ID, integer(0, 2**63 - 1)
+    return row(exactly(int), many(row(*mark, accepts)), many(row(*mark)))

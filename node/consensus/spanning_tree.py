@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass, fields
+from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 
 from vicinal.node.protocol import Accepts, AgentId, Heard, Say
+from vicinal.node.protocol.shapes import COUNT, ID, REAL, integer, many, optional, reals, row, text
 
 if TYPE_CHECKING:
     from collections.abc import Generator, Mapping, Sequence
@@ -281,53 +283,9 @@ def exactly(first: Numbers, second: Numbers) -> Numbers:
     return tuple(partials)
 
 
+@lru_cache(maxsize=64)  # all agents of a process share it
 def _accepts(sums: int, maxima: int, largest: int, most: int) -> Accepts:
-    def numbers(body: Any, low: int, high: int) -> bool:
-        return type(body) is tuple and low <= len(body) <= high and all(type(v) is float for v in body)
-
-    def lists(body: Any, count: int, low: int, high: int) -> bool:
-        return type(body) is tuple and len(body) == count and all(numbers(v, low, high) for v in body)
-
-    def account(body: Any) -> bool:
-        return (
-            type(body) is tuple
-            and len(body) == 6
-            and lists(body[0], sums, 0, _MOST)
-            and numbers(body[1], maxima, maxima)
-            and lists(body[2], largest, 1, most)
-            and all(_count(v) for v in body[3:])
-        )
-
-    def accepts(body: Any, src: AgentId) -> bool:
-        if type(body) is not tuple or len(body) != 5:
-            return False
-        root, hops, parent, ready, down = body
-        return (
-            _name(root)
-            and root != ""
-            and _count(hops)
-            and _name(parent)
-            and parent != ""
-            and (ready is None or account(ready))
-            and (
-                down is None
-                or (
-                    type(down) is tuple
-                    and len(down) == 3
-                    and account(down[0])
-                    and _name(down[1])
-                    and type(down[2]) is int
-                    and 0 <= down[2] < 2**62
-                )
-            )
-        )
-
-    return accepts
-
-
-def _count(value: Any) -> bool:
-    return type(value) is int and 0 <= value < 2**31
-
-
-def _name(value: Any) -> bool:
-    return type(value) is str and len(value) <= 64
+    partials, ranked = many(many(REAL, 0, _MOST), sums, sums), many(many(REAL, 1, most), largest, largest)
+    account = row(partials, reals(maxima), ranked, COUNT, COUNT, COUNT)
+    down = row(account, text(0, 64), integer(0, 2**62 - 1))
+    return row(ID, COUNT, ID, optional(account), optional(down))  # root, hops, parent, ready, down

@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from vicinal.node.protocol import AgentId, Heard, Routes, Say
+from vicinal.node.protocol.shapes import IDS, integer, row
 
 if TYPE_CHECKING:
     from collections.abc import Generator
@@ -17,6 +18,7 @@ if TYPE_CHECKING:
 # A neighbour that invents agents in each of its words must not fill the memory. Nobody has a network of so
 # many: it would need as many processes or, in one, tens of gigabytes.
 MOST_AGENTS = 1 << 20
+_NEWS = row(IDS, integer(0, 2**64))  # who has been heard of; the largest distance
 
 
 def survey(me: AgentId) -> Generator[Say, Heard, Routes]:
@@ -43,7 +45,7 @@ def survey(me: AgentId) -> Generator[Say, Heard, Routes]:
     round_ = 0
     while not (complete and round_ >= 2 * largest + 2):
         round_ += 1
-        heard = yield Say((fresh, largest), kind="survey", accepts=_accepts)
+        heard = yield Say((fresh, largest), kind="survey", accepts=_NEWS)
         found: dict[AgentId, AgentId] = {}
         for j, (ids, theirs) in heard.said.items():  # ascending: the smallest id wins a tie
             for r in ids:
@@ -64,16 +66,3 @@ def survey(me: AgentId) -> Generator[Say, Heard, Routes]:
             complete, largest = True, max(largest, round_ - 1)
         fresh = tuple(found)
     return Routes(me, tuple(sorted(distance)), distance, hop, echo, largest)
-
-
-def is_id(value: object) -> bool:
-    """Whether a neighbour's word may name an agent."""
-    return type(value) is str and 0 < len(value) <= 64
-
-
-def _accepts(body: object, src: AgentId) -> bool:
-    match body:
-        case (tuple() as ids, int(largest)):
-            return largest >= 0 and all(map(is_id, ids))
-        case _:
-            return False

@@ -8,12 +8,14 @@ from typing import TYPE_CHECKING
 from vicinal.node.consensus.average import Averaged, finite_input, measured
 from vicinal.node.protocol import AgentId, Heard, Say
 from vicinal.node.protocol.errors import AgentError
+from vicinal.node.protocol.shapes import COUNT, ID, REAL, row
 
 if TYPE_CHECKING:
     from collections.abc import Generator, Iterable, Mapping, Sequence
 
 
 Snapshot = tuple[float, int, float, bool]
+_DEGREE = row(COUNT, ID)
 
 
 class NotRobust(AgentError):
@@ -41,7 +43,7 @@ def degree_condition(
     """
     least = (len(neighbours), me)
     for _ in range(rounds):
-        heard = yield Say(least, kind="trimmed-degrees", accepts=_accepts_degree)
+        heard = yield Say(least, kind="trimmed-degrees", accepts=_DEGREE)
         least = min([least, *heard.said.values()])
     degree, weakest = least
     if liars > 0 and degree < 2 * liars + 1:
@@ -85,7 +87,7 @@ def trimmed(
         heard = yield Say(
             now,
             kind="trimmed",
-            accepts=lambda body, src: type(body) is float,
+            accepts=REAL,
             report=now if tolerance is None else quiet,
             record=measured(now, residual, facts if rounds == 0 else None),
             snapshot=(now, rounds, residual, quiet),
@@ -113,11 +115,3 @@ def trim(own: float, heard: Iterable[float], liars: int) -> list[float]:
     low = min(liars, sum(value < own for value in values))
     high = min(liars, sum(value > own for value in values))
     return values[low : len(values) - high]
-
-
-def _accepts_degree(body: object, src: AgentId) -> bool:
-    match body:
-        case (int(degree), str(agent)):
-            return type(degree) is int and 0 <= degree < 2**31 and 0 < len(agent) <= 64
-        case _:
-            return False

@@ -84,7 +84,8 @@ def _read(payload: bytes) -> Status:
     said = codec.unpack(payload)
     match {"words": 0, **said} if type(said) is dict else said:  # version 0.1.0 does not tell how many
         case {
-            "state": ("join" | "up" | "done" | "gone" | "down" | "quit") as state,
+            # A literal alone would be compared with an array, too, which raises.
+            "state": str("join" | "up" | "done" | "gone" | "down" | "quit") as state,
             "incarnation": incarnation,
             "epoch": epoch,
             "digest": str(digest),

@@ -75,7 +75,7 @@ def read(payload: bytes, agent: str) -> tuple[str, dict[str, Any]]:
         Malformed: and nothing else, whatever the bytes are; kind ``report`` if they are not of this form.
     """
     match codec.unpack(payload):
-        case (2, str(what), {**content}) if _finite(content) and _sound(what, content, agent):
+        case (int(2), str(what), {**content}) if _finite(content) and _sound(what, content, agent):
             return what, {str(name): value for name, value in content.items()}
     raise Malformed("report", f"{agent}: not a report of version {VERSION}")
 

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal.broker.codec import COUNT_LIMIT, Malformed, finite, unpack
+from vicinal.node.protocol.shapes import integer
 
 if TYPE_CHECKING:
     from numpy.typing import NDArray
@@ -19,6 +20,7 @@ MAX_COLUMNS = 64
 _NAME = re.compile(r"[A-Za-z][A-Za-z0-9_.-]{0,63}\Z")
 # Rounds travel as float64, which counts exactly up to here.
 _MAX_ROUND = 2.0**53
+_OURS = integer(BATCH_VERSION, BATCH_VERSION)
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,7 +89,7 @@ def decode_batch(payload: bytes, agent: str) -> Batch:
             (wrong fields, types or names), ``shape`` (arrays that do not fit together), ``not-finite``.
     """
     fields = unpack(payload)
-    if type(fields) is not tuple or len(fields) != 11 or fields[0] != BATCH_VERSION:
+    if type(fields) is not tuple or len(fields) != 11 or not _OURS(fields[0]):
         raise Malformed("header", f"{agent}: not a telemetry batch of version {BATCH_VERSION}")
     _, *counts, last, columns, rounds, times, values = fields
     if not (

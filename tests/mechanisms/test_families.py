@@ -10,7 +10,8 @@ from types import SimpleNamespace
 import pytest
 
 from vicinal.mechanisms import families
-from vicinal.mechanisms.testing import check_family
+from vicinal.mechanisms.testing import check_family, malformed
+from vicinal.node.protocol import Part, Say
 from vicinal.runner.commands.cli import main
 from vicinal.topologies import ScenarioError, bundled, load_scenario
 
@@ -118,6 +119,19 @@ def test_an_agent_s_module_that_imports_what_agents_must_not_is_refused(beside):
     beside.write_text(beside.read_text().replace("convoy:", "heavy:"))
     with pytest.raises(ScenarioError, match=r"agents play heavy_agent:convoy, which imports pydantic"):
         load_scenario(beside)
+
+
+def careless(part, resume=None):
+    yield Say(("link",), kind="wishes", accepts=lambda body, src: type(body) is tuple and bool(set(body)))
+
+
+def test_a_check_of_words_that_raises_is_found_with_the_word():
+    rules = {"life": f"{__name__}:careless"}
+    parts = {i: Part(i, "run", (j,), (j,), {}, rules) for i, j in ("ab", "ba")}
+    found = malformed.answered(parts)
+    assert found.number == 2  # a dict and an array
+    assert found.reason.startswith("agent a, round 0 (wishes): TypeError")
+    assert found.reason.endswith("when b says ({},)")
 
 
 class Entry:

@@ -29,6 +29,7 @@ from vicinal.mechanisms.network.prices.multicast_taker import left_idle
 from vicinal.mechanisms.network.prices.newton import Path
 from vicinal.mechanisms.network.prices.ring_model import Bend, Capacity, minimise
 from vicinal.mechanisms.network.prices.taker import Taker
+from vicinal.node.protocol.shapes import AMOUNT, POSITIVE, TEXT, many, row
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -39,6 +40,8 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentId
 
 ReceiverPrices = dict[str, dict["AgentId", float]]  # link -> receiver -> mu
+_RECEIVER = row(TEXT, POSITIVE, AMOUNT, AMOUNT, AMOUNT, POSITIVE, AMOUNT)
+_REPORT = row(POSITIVE, many(row(TEXT, _RECEIVER)))
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,30 +93,11 @@ class Report:
     def accepts(name: str, packed: Any) -> bool:
         """Whether a value may be a packed report."""
         return (
-            type(packed) is tuple
-            and len(packed) == 2
-            and type(packed[0]) is float
-            and 0.0 < packed[0] < math.inf
-            and type(packed[1]) is tuple
-            and all(
-                type(row) is tuple and len(row) == 2 and type(row[0]) is str and _receiver(row[1])
-                for row in packed[1]
-            )
-            and len({row[1][0] for row in packed[1]}) > 1
-            and len({row[0] for row in packed[1]}) == len(packed[1])
+            _REPORT(packed)
+            and all(receiver[4] in (0.0, 1.0) for _, receiver in packed[1])
+            and len({receiver[0] for _, receiver in packed[1]}) > 1
+            and len(dict(packed[1])) == len(packed[1])
         )
-
-
-def _receiver(packed: Any) -> bool:
-    return (
-        type(packed) is tuple
-        and len(packed) == 7
-        and type(packed[0]) is str
-        and all(type(v) is float and 0.0 <= v < math.inf for v in packed[1:])
-        and packed[1] > 0.0
-        and packed[4] in (0.0, 1.0)
-        and packed[5] > 0.0
-    )
 
 
 class RingPath(Path[Report, ReceiverPrices]):

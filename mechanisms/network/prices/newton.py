@@ -32,6 +32,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
 
 from vicinal.mechanisms.network.prices.active_set import minimise
+from vicinal.node.protocol.shapes import FLAG, REAL, TEXT, many, row
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -41,6 +42,7 @@ LEAST_PART = 0.05
 GAIN = 0.1
 # Roundings of D that are no reason to reject a point.
 ROUNDINGS = 8.0 * sys.float_info.epsilon
+_SUMMARY = row(REAL, REAL, REAL, many(row(TEXT, REAL, REAL)), FLAG)
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,21 +79,10 @@ class Summary:
     def accepts(name: str, packed: Any) -> bool:
         """Whether a value may be the packed summary of the link or row of that name."""
         return (
-            type(packed) is tuple
-            and len(packed) == 5
-            and all(type(v) is float for v in packed[:3])
-            and type(packed[4]) is bool
+            _SUMMARY(packed)
             and (packed[0] >= 0.0 or packed[4])
-            and type(packed[3]) is tuple
-            and all(
-                type(row) is tuple
-                and len(row) == 3
-                and type(row[0]) is str
-                and name <= row[0]
-                and all(type(v) is float and (v >= 0.0 or name < row[0]) for v in row[1:])
-                for row in packed[3]
-            )
-            and any(row[0] == name for row in packed[3])
+            and all(name < other or (name == other and a >= 0.0 and b >= 0.0) for other, a, b in packed[3])
+            and any(other == name for other, _, _ in packed[3])
         )
 
 

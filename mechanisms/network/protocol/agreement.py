@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from vicinal.node.protocol import AgentId, Heard, Say
+from vicinal.node.protocol.shapes import many, reals, row, text
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Mapping
@@ -40,23 +41,10 @@ def agreement(
     best = tuple(v + 0.0 for v in values)  # no -0.0, which equals 0.0 but has other bits
     fresh = tuple(held.items())
 
+    shape = row(reals(width), many(row(text(1, LONGEST), lambda packed: True)))
+
     def accepts(body: Any, src: AgentId) -> bool:
-        return (
-            type(body) is tuple
-            and len(body) == 2
-            and type(body[0]) is tuple
-            and len(body[0]) == width
-            and all(type(v) is float for v in body[0])
-            and type(body[1]) is tuple
-            and all(
-                type(item) is tuple
-                and len(item) == 2
-                and type(item[0]) is str
-                and 0 < len(item[0]) <= LONGEST
-                and summary(*item)
-                for item in body[1]
-            )
-        )
+        return shape(body) and all(summary(*item) for item in body[1])
 
     for _ in range(rounds):
         heard = yield Say((best, fresh), kind="agreement", accepts=accepts)

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal.mechanisms.network.protocol.tables import nothing
 from vicinal.node.consensus.spanning_tree import LARGEST, exactly
 from vicinal.node.protocol import Accepts, AgentId, Heard, Say
+from vicinal.node.protocol.shapes import TEXT, many, real, row
 
 if TYPE_CHECKING:
     from collections.abc import Generator, Mapping, Sequence
@@ -116,27 +117,13 @@ def sums_on_trees(
 
 
 def _accepts(branches: Mapping[str, Branch], width: int) -> Accepts:
-    def partials(body: Any) -> bool:
-        return (
-            type(body) is tuple
-            and len(body) == width
-            and all(
-                type(term) is tuple
-                and len(term) <= _MOST
-                and all(type(v) is float and abs(v) <= 2.0 * LARGEST for v in term)
-                for term in body
-            )
-        )
+    partials = many(real(-2.0 * LARGEST, 2.0 * LARGEST), 0, _MOST)
+    shape = many(row(TEXT, many(partials, width, width)))
 
     def accepts(told: Any, src: AgentId) -> bool:
-        return type(told) is tuple and all(
-            type(part) is tuple
-            and len(part) == 2
-            and type(part[0]) is str
-            and part[0] in branches
-            and (src == branches[part[0]].parent or src in branches[part[0]].children)
-            and partials(part[1])
-            for part in told
+        return shape(told) and all(
+            name in branches and (src == branches[name].parent or src in branches[name].children)
+            for name, _ in told
         )
 
     return accepts

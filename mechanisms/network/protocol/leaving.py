@@ -9,12 +9,13 @@ at all: a link with one user, members that cannot hear one another any more. The
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.network.protocol.exchange import Absent, Unreachable, Wires, measure
 from vicinal.mechanisms.network.protocol.facts import own_of
 from vicinal.node.consensus.flooding import set_flooding
 from vicinal.node.protocol.errors import TooFew
+from vicinal.node.protocol.shapes import IDS, text
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Generator
@@ -53,7 +54,7 @@ def wired(part: Part, own: Own, routes: Routes, way: str) -> Generator[Say, Hear
         return own, wires
     # Where the others go on without whoever is silent, absence does not show that somebody has left.
     known = part.absent if part.on_down == "wait" else ()
-    told = yield from set_flooding(part.agent, known, part.hears, routes.diameter, accepts=_ids)
+    told = yield from set_flooding(part.agent, known, part.hears, routes.diameter, accepts=IDS)
     left = {j for absent in told.values() for j in absent}
     reason = ""
     try:
@@ -97,15 +98,7 @@ def _none(part: Part, routes: Routes, reason: str) -> Generator[Say, Heard, None
         TooFew: at every agent, with the reason of the first that has one, ids ascending.
     """
     whose = f"agent {part.agent}: {reason}"[:LONGEST] if reason else ""
-    told = yield from set_flooding(part.agent, whose, part.hears, routes.diameter, accepts=_text)
+    told = yield from set_flooding(part.agent, whose, part.hears, routes.diameter, accepts=text(0, LONGEST))
     for said in told.values():
         if said:
             raise TooFew(f"those that are left cannot play: {said}")
-
-
-def _ids(value: Any) -> bool:
-    return type(value) is tuple and all(type(j) is str and 0 < len(j) <= 64 for j in value)
-
-
-def _text(value: Any) -> bool:
-    return type(value) is str and len(value) <= LONGEST

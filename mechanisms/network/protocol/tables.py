@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from vicinal.node.protocol import Accepts, AgentId, Heard, Say
+from vicinal.node.protocol.shapes import AMOUNT, TEXT, many, row
 
 if TYPE_CHECKING:
     from collections.abc import Generator, Mapping, Sequence
@@ -18,6 +19,7 @@ QUOTED = {"unicast": 3, "multicast": 4, "linear": 2}
 GROUP_QUOTED = 5
 WIDTHS = {mechanism: width + 2 for mechanism, width in QUOTED.items()}
 GROUP_WIDTH = GROUP_QUOTED + 2
+_TABLES = many(row(TEXT, many(row(TEXT, many(AMOUNT)))))  # of each link who quotes what
 
 
 @dataclass(frozen=True, slots=True)
@@ -147,28 +149,12 @@ def nothing(body: object, src: AgentId) -> bool:
 def _accepts(channels: Mapping[str, Channel], widths: Mapping[str, int]) -> Accepts:
     members = {name: frozenset(c.members) for name, c in channels.items()}
 
-    def entry(name: str, body: Any) -> bool:
-        if type(body) is not tuple or len(body) != 2:
-            return False
-        i, quote = body
-        return (
-            type(i) is str
-            and i in members[name]
-            and type(quote) is tuple
-            and len(quote) == widths[name]
-            and all(type(v) is float and v >= 0.0 for v in quote)
-        )
-
     def accepts(told: Any, src: AgentId) -> bool:
-        return type(told) is tuple and all(
-            type(part) is tuple
-            and len(part) == 2
-            and type(part[0]) is str
-            and part[0] in channels
-            and channels[part[0]].carries(src)
-            and type(part[1]) is tuple
-            and all(entry(part[0], body) for body in part[1])
-            for part in told
+        return _TABLES(told) and all(
+            name in channels
+            and channels[name].carries(src)
+            and all(i in members[name] and len(quote) == widths[name] for i, quote in entries)
+            for name, entries in told
         )
 
     return accepts

@@ -1,0 +1,72 @@
+"""Words of a real run with one piece changed: whoever checks them must answer, not raise."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.broker import codec
+from vicinal.mechanisms.registry import protocol_of
+from vicinal.mechanisms.testing.report import Finding, Worst
+from vicinal.node.protocol.block import one_by_one
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from vicinal.node.protocol import Accepts, AgentId, Part
+
+LAW = "checks of words answer"
+ROUNDS = 150
+# Of a longer tuple only so many pieces are changed.
+PIECES = 8
+# One of each type that a message can carry, and some at the edges of theirs.
+ODD: tuple[Any, ...] = (None, True, -1, 2**63, -1.0, 0.0, 1e308, "", "?" * 65, b"", (), {}, np.zeros(2))
+
+
+def answered(parts: Mapping[AgentId, Part]) -> Finding:
+    """No ``accepts`` raises, which would let a neighbour end its agent with one message."""
+    worst = Worst()
+    for where, accepts, word, src in _words(parts):
+        for wrong in changed(word):
+            try:
+                bool(accepts(wrong, src))
+            except Exception as error:  # of the family's code: the finding
+                worst.count(f"{where}: {type(error).__name__}: {error}, when {src} says {wrong!r:.200}")
+    return worst.finding(LAW, 0.0)
+
+
+def _words(parts: Mapping[AgentId, Part]) -> Iterator[tuple[str, Accepts, Any, AgentId]]:
+    """The first word of each kind and form: who reads it when and by which check, and who says it."""
+    hears = {i: part.hears for i, part in parts.items()}
+    block = one_by_one({i: protocol_of(part) for i, part in parts.items()}, hears)
+    spoken, seen = next(block), set()
+    for round_ in range(ROUNDS):
+        for i, say in spoken.says.items():
+            for j in hears[i]:
+                heard = (say.accepts, spoken.says[j].body), (say.accepts_told, spoken.says[j].to.get(i))
+                for told, (accepts, word) in enumerate(heard):
+                    if accepts is not None and (form := (say.kind, told, _form(word))) not in seen:
+                        seen.add(form)
+                        arrived = codec.unpack(codec.pack(word))
+                        yield f"agent {i}, round {round_} ({say.kind})", accepts, arrived, j
+        try:
+            spoken = block.send({})
+        except StopIteration:
+            return
+
+
+def _form(word: Any) -> object:
+    return frozenset(map(_form, word[:PIECES])) if type(word) is tuple else type(word)
+
+
+def changed(word: Any) -> Iterator[Any]:
+    """The word with one piece replaced, left out or repeated, at every depth."""
+    yield from ODD
+    if type(word) is dict:
+        for key, piece in word.items():
+            yield from ({**word, key: wrong} for wrong in changed(piece))
+    if type(word) is tuple:
+        yield from (word[:-1], (*word, *word[-1:]))
+        for k, piece in enumerate(word[:PIECES]):
+            yield from ((*word[:k], wrong, *word[k + 1 :]) for wrong in changed(piece))
