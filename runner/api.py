@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-import shutil
 import threading
 import time
 from collections.abc import Callable
@@ -182,22 +181,12 @@ async def _carry(
         "hosts": chosen.hosts,
         "own_broker": broker is None,
     }
-    try:
+    with directory.traced(run_dir, chosen.warn):
         directory.describe(run_dir, loaded, run_id, asked)
         directory.announce(run_dir)
         if lockstep or chosen.virtual:
             return await _play_here(loaded, run_id, run_dir, chosen, lockstep=lockstep)
         return await _play(loaded, run_id, run_dir, broker, chosen)
-    except UserError:
-        shutil.rmtree(run_dir)  # nothing has run: the same command must work once its mistake is mended
-        raise
-    except BaseException as error:
-        # Whatever it was, it is raised again; the record says that the run did not end.
-        try:
-            directory.write_json(run_dir / "failed.json", {"error": _why(error)})
-        except OSError as unwritten:  # of a disk that is full, say; the error itself counts
-            chosen.warn(f"not on file: {unwritten}")
-        raise
 
 
 def broker_of(loaded: LoadedScenario, chosen: Options) -> Address | None:
@@ -228,12 +217,6 @@ def broker_of(loaded: LoadedScenario, chosen: Options) -> Address | None:
     # Agents' processes stand in another folder.
     ca, cert, key = (path and os.path.abspath(path) for path in (address.ca, address.cert, address.key))
     return replace(address, ca=ca, cert=cert, key=key)
-
-
-def _why(error: BaseException) -> str:
-    if isinstance(error, asyncio.CancelledError | KeyboardInterrupt):
-        return "ended from outside before it was done: Ctrl-C, a signal, or a caller that cancelled it"
-    return str(error) or type(error).__name__
 
 
 def _check_place(chosen: Options) -> None:

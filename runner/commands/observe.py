@@ -7,7 +7,6 @@ that may read and not write, and holds it against the scenario like ``vicinal ru
 from __future__ import annotations
 
 import asyncio
-import shutil
 import time
 from contextlib import AsyncExitStack, suppress
 from dataclasses import dataclass
@@ -133,7 +132,9 @@ async def observe(loaded: LoadedScenario, access: Access, options: Options) -> R
         directory.describe(run_dir, loaded, access.run, {options.mode: True})
         look = {"client": access.client, "broker": access.place, "observer": access.observer}
         directory.announce(run_dir, **(look if access.observer is not None else {}))
-        ended = await _heard(loaded, access, address, run_dir, options)
+        with directory.traced(run_dir, options.warn):
+            reports, seconds = await _hear(loaded, access, address, run_dir, options)
+        ended = Ended(access.run, options.mode, reports, seconds, run_dir=str(run_dir))
         try:
             return await asyncio.to_thread(
                 api.finish, loaded, ended, foreseen, api.Options(warn=options.warn)
@@ -142,22 +143,6 @@ async def observe(loaded: LoadedScenario, access: Access, options: Options) -> R
             raise RunFailed(f"what the agents report cannot be judged: {error!r}") from error
     finally:
         directory.conclude(run_dir)
-
-
-async def _heard(
-    loaded: LoadedScenario, access: Access, address: Address, run_dir: Path, options: Options
-) -> Ended:
-    """Hear the run to its end; a failure leaves its trace in the run's directory."""
-    try:
-        reports, seconds = await _hear(loaded, access, address, run_dir, options)
-        return Ended(access.run, options.mode, reports, seconds, run_dir=str(run_dir))
-    except UserError:
-        shutil.rmtree(run_dir)  # nothing was heard: the same command must work once its mistake is mended
-        raise
-    except BaseException as error:
-        # Whatever it was, it is raised again; the record says that the run did not end.
-        directory.write_json(run_dir / "failed.json", {"error": str(error) or type(error).__name__})
-        raise
 
 
 async def _hear(

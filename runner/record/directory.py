@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import json
 import os
@@ -19,6 +20,8 @@ from vicinal.runner.errors import UserError
 from vicinal.topologies.nearest import nearest
 
 if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
     from vicinal.topologies import LoadedScenario
 
 # What files there are in a run's directory, and what is in them. 2: with accounts.jsonl.
@@ -110,6 +113,25 @@ def announce(directory: Path, **content: Any) -> None:
         os.replace(path.with_suffix(".tmp"), path)
     except OSError as error:
         raise UserError(f"run directory {directory} cannot be written: {error.strerror or error}") from None
+
+
+@contextlib.contextmanager
+def traced(directory: Path, warn: Callable[[str], None]) -> Iterator[None]:
+    """Whatever ends the run in this block is written into ``failed.json``, and raised again."""
+    try:
+        yield
+    except UserError:
+        shutil.rmtree(directory)  # nothing has run: the same command must work once its mistake is mended
+        raise
+    except BaseException as error:
+        why = str(error) or type(error).__name__
+        if isinstance(error, asyncio.CancelledError | KeyboardInterrupt):
+            why = "ended from outside before it was done: Ctrl-C, a signal, or a caller that cancelled it"
+        try:
+            write_json(directory / "failed.json", {"error": why})
+        except OSError as unwritten:  # of a disk that is full, say; the error itself counts
+            warn(f"not on file: {unwritten}")
+        raise
 
 
 def conclude(directory: Path) -> None:
