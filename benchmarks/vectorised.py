@@ -11,6 +11,7 @@ over slots are taken one by one in that order, as the generators take theirs.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from functools import reduce
 from typing import Any
 
 import numpy as np
@@ -79,7 +80,7 @@ def minimum(wiring: Wiring, x: Array, loss: float, draws: int, draw: Draw, limit
     held, rounds = np.tile(x, (draws, 1)), _Rounds(draws)
     for round_ in range(1, limit):
         heard = np.where(wiring.arriving(draws, loss, draw), held[:, wiring.other], np.inf)
-        held = np.minimum(held, heard.min(axis=2))
+        held = reduce(np.minimum, np.moveaxis(heard, 2, 0), held)  # NumPy is slow along a short last axis
         if rounds.note(round_, (held == x.min()).all(axis=1)):
             return rounds.found
     raise RuntimeError(f"no minimum within {limit} rounds")
@@ -126,9 +127,8 @@ def flow(
     """Rounds of flow updating until every own estimate, x less all flows, is within the tolerance."""
     rounds, shape = _Rounds(draws), (draws, *wiring.there.shape)
     flows, estimates = np.zeros(shape), np.zeros(shape)
-    known = np.zeros(shape, bool)
+    known, own = np.zeros(shape, bool), np.tile(x, (draws, 1))
     for round_ in range(1, limit):
-        own = x - _sum(np.zeros((draws, len(x))), flows)
         average = _sum(own, np.where(known, estimates, 0.0)) / (1 + known.sum(axis=2))
         flows = np.where(known, flows + average[:, :, None] - estimates, flows)
         estimates = np.where(known, average[:, :, None], estimates)
@@ -137,7 +137,7 @@ def flow(
         flows = np.where(arrives & known[:, wiring.other, wiring.back], -told, flows)
         estimates = np.where(arrives, average[:, wiring.other], estimates)
         known = known | arrives
-        after = x - _sum(np.zeros((draws, len(x))), flows)
-        if rounds.note(round_, (np.abs(after - mean) <= tolerance).all(axis=1)):
+        own = x - _sum(np.zeros((draws, len(x))), flows)
+        if rounds.note(round_, (np.abs(own - mean) <= tolerance).all(axis=1)):
             return rounds.found
     raise RuntimeError(f"not within {tolerance} after {limit} rounds")

@@ -13,7 +13,7 @@ from typing import Any
 import networkx as nx
 import numpy as np
 
-from vicinal.node.protocol import Heard
+from vicinal.node.protocol import Heard, Say
 from vicinal.node.protocol.part import Part
 from vicinal.node.protocol.routes import Routes
 
@@ -222,6 +222,19 @@ class Transcript:
     heard: dict[str, list[Heard]] = field(default_factory=dict)
 
 
+def copied(value: Any) -> Any:
+    """A deep copy, sooner: most of what is said cannot change."""
+    if type(value) in (str, int, float, bool, type(None)):
+        return value
+    if type(value) is tuple:
+        return tuple(map(copied, value))
+    if type(value) is dict:
+        return {key: copied(item) for key, item in value.items()}
+    if type(value) in (Say, Heard):
+        return type(value)(*[copied(getattr(value, name)) for name in value.__slots__])
+    return copy.deepcopy(value)
+
+
 def step(
     protocols: dict[str, Any], listens: dict[str, tuple[str, ...]], order: list[str], rounds: int = 10_000
 ) -> Transcript:
@@ -231,14 +244,14 @@ def step(
     for k in range(1, rounds + 1):
         for i in order:
             if i in now:
-                log.said[i].append(copy.deepcopy(now[i]))
+                log.said[i].append(copied(now[i]))
         new = {}
         for i in [agent for agent in order if agent in now]:
             heard = Heard(
-                {j: copy.deepcopy(now[j].body) for j in sorted(listens[i]) if j in now},
+                {j: copied(now[j].body) for j in sorted(listens[i]) if j in now},
                 {j: now[j].to[i] for j in sorted(listens[i]) if j in now and i in now[j].to},
             )
-            log.heard[i].append(copy.deepcopy(heard))
+            log.heard[i].append(copied(heard))
             try:
                 new[i] = protocols[i].send(heard)
             except StopIteration as stop:

@@ -16,6 +16,7 @@ if TYPE_CHECKING:
 # Inherited by every process of the tests, however many parents it has lost since.
 MARKER = "VICINAL_TESTS"
 _PR_SET_CHILD_SUBREAPER = 36
+_PF_KTHREAD = 0x200000
 # After so long a condition of a test never comes true: ten times what it takes on a loaded machine.
 WAIT = 60.0
 
@@ -54,25 +55,27 @@ def adopt_orphans(yes: bool) -> None:
     ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, int(yes), 0, 0, 0)
 
 
+def _read(pid: int, name: str) -> bytes:
+    with open(f"/proc/{pid}/{name}", "rb", buffering=0) as file:
+        return file.read()
+
+
 def family() -> dict[int, Process]:
     """Every living process that descends from this one or carries the tests' marker, itself excepted."""
     table: dict[int, Process] = {}
     marked: set[int] = set()
     marker = f"{MARKER}={os.environ[MARKER]}".encode()
-    for folder in Path("/proc").iterdir():
-        if not folder.name.isdigit():
-            continue
+    for pid in map(int, filter(str.isdigit, os.listdir("/proc"))):
         with contextlib.suppress(OSError):  # it has ended meanwhile
             # The name in brackets may hold blanks and brackets of its own.
-            state, parent = (folder / "stat").read_text().rpartition(")")[2].split()[:2]
-            if state in "ZX":
+            state, parent, *_, flags = _read(pid, "stat").rpartition(b")")[2].split()[:7]
+            if state in b"ZX" or int(flags) & _PF_KTHREAD:
                 continue
-            words = (folder / "cmdline").read_bytes().decode(errors="replace").split("\0")[:-1]
+            words = _read(pid, "cmdline").decode(errors="replace").split("\0")[:-1]
             if any("multiprocessing.resource_tracker" in word for word in words):
                 continue  # of this process, since some test had a pool; it ends with it
-            pid = int(folder.name)
             table[pid] = Process(pid, int(parent), tuple(words))
-            if marker in (folder / "environ").read_bytes().split(b"\0"):
+            if marker in _read(pid, "environ").split(b"\0"):
                 marked.add(pid)
     wanted = set(marked)
     grown = {os.getpid()}

@@ -77,7 +77,7 @@ def test_ctrl_c_ends_everything_in_order(endless):
     # Its message is true: nothing has to be waited for.
     assert not table.family()
     assert_readable(out)
-    assert json.loads((out / "failed.json").read_text())["error"]
+    assert "ended from outside" in json.loads((out / "failed.json").read_text())["error"]
     assert not (out / "result.json").exists()
 
 
@@ -112,26 +112,33 @@ def test_killed_runner_takes_everything_with_it(endless):
     assert_readable(out)
 
 
-@pytest.mark.parametrize("role", ["guard", "fork-server", "recorder"])
+@pytest.mark.parametrize("role", ["guard", "fork-server", "host", "recorder"])
 def test_ctrl_c_while_the_processes_start(vicinal, tmp_path, role):
     command = vicinal.start("run", "star-9", "--quiet", "--out", tmp_path / "run", *ENDLESS)
     command.until(lambda: table.by_role().get(role), f"there is a {role}")
     command.press_ctrl_c()
     finished = command.wait(command.few_seconds)
     assert finished.code == 130
-    # The fork server is there before the run, while the scenario is read.
-    before = ["vicinal: interrupted"] if role == "fork-server" else []
+    # The fork server and its hosts are there before the run.
+    before = ["vicinal: interrupted"] if role in ("fork-server", "host") else []
     assert message(finished) in ["vicinal: ended by SIGINT; every process has been stopped", *before]
     assert not table.family()
 
 
-@pytest.mark.parametrize("role", ["guard", "fork-server", "recorder"])
+@pytest.mark.parametrize("role", ["guard", "fork-server", "host", "recorder"])
 def test_runner_killed_while_the_processes_start(vicinal, tmp_path, role):
     command = vicinal.start("run", "star-9", "--quiet", "--out", tmp_path / "run", *ENDLESS)
     command.until(lambda: table.by_role().get(role), f"there is a {role}")
     os.kill(command.pid, signal.SIGKILL)
     assert_all_end(command)
     assert command.wait().err == ""
+
+
+def test_a_run_that_is_refused_takes_the_processes_along_that_were_forked_ahead(vicinal, tmp_path):
+    finished = vicinal("run", "star-9", "--quiet", "--out", tmp_path)
+    assert finished.code == 2
+    assert "exists already" in message(finished)
+    assert not table.family()
 
 
 def test_ctrl_c_ends_a_virtual_run(vicinal, tmp_path):
@@ -149,7 +156,7 @@ def test_nohup_is_respected(vicinal, tmp_path):
         command = vicinal.start("run", "star-9", "--quiet", NO_PLOT, "--out", out)
     finally:
         signal.signal(signal.SIGHUP, previous)
-    command.until(lambda: table.by_role().get("host"), "the run has begun")
+    command.until(lambda: table.by_role().get("guard"), "the run has begun")
     os.kill(command.pid, signal.SIGHUP)
     finished = command.wait()
     assert (finished.code, finished.err) == (0, "")
