@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.broker.transport import parse_url
 from vicinal.node.utilities import UtilityError
-from vicinal.runner.errors import RunFailed, UserError
+from vicinal.runner.errors import Interrupted, RunFailed, UserError
 from vicinal.runner.judge import guarantee
 from vicinal.runner.judge.components import Roll
 from vicinal.runner.judge.facts import Ended
@@ -372,6 +372,8 @@ def draw(loaded: LoadedScenario, result: Result, warn: Warn) -> Path | None:
         return None  # said before, when the run was judged
     except (PlotUnavailable, OSError) as error:
         warn(str(error))
+    except Interrupted:
+        raise
     except Exception as error:  # a mistake in a picture must not cost a good run its result
         warn(f"no plot: {type(error).__name__}: {error}")
     return None

@@ -22,7 +22,9 @@ from vicinal.runner.commands.ending import (
     EXIT_INTERRUPTED,
     EXIT_OK,
     EXIT_USER,
+    hear_again,
     in_order,
+    insisting,
     say,
     until_signal,
 )
@@ -60,7 +62,7 @@ def main(argv: Sequence[str] | None = None) -> int:
 def _command(argv: Sequence[str] | None) -> int:
     arguments = _parser().parse_args(argv)
     try:
-        with in_order():
+        with in_order(), insisting():
             code: int = arguments.command(arguments)
         return code
     except UserError as error:
@@ -69,6 +71,9 @@ def _command(argv: Sequence[str] | None) -> int:
         return say(error, EXIT_FAILED)
     except (Interrupted, KeyboardInterrupt) as error:
         return say(str(error) or "interrupted", EXIT_INTERRUPTED)
+    finally:
+        if argv is not None:  # otherwise the process ends with the command
+            hear_again()
 
 
 def _parser() -> argparse.ArgumentParser:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import os
 import signal
 import sys
 import threading
@@ -15,6 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Coroutine, Iterator
 
 EXIT_OK, EXIT_FAILED, EXIT_USER, EXIT_INTERRUPTED = 0, 1, 2, 130
+_SIGNAL_OF = {KeyboardInterrupt: signal.SIGINT, Interrupted: signal.SIGTERM}
 
 
 def say(error: object, code: int) -> int:
@@ -41,6 +43,46 @@ def in_order() -> Iterator[None]:
         signal.signal(signal.SIGTERM, signal.SIG_DFL)
 
 
+@contextlib.contextmanager
+def insisting() -> Iterator[None]:
+    """Let an interruption come through wherever it strikes.
+
+    Python wraps what is raised while a class is made, and drops what is raised in finalizers and in some
+    callbacks of libraries. A command's first second is mostly that.
+    """
+    before, again = sys.unraisablehook, list[threading.Timer]()
+
+    def dropped(what: sys.UnraisableHookArgs) -> None:
+        if what.exc_type not in _SIGNAL_OF:
+            before(what)
+            return
+        # Later: raised in this hook, it would be dropped again.
+        again.append(threading.Timer(0.05, os.kill, (os.getpid(), _SIGNAL_OF[what.exc_type])))
+        again[-1].start()
+
+    sys.unraisablehook = dropped
+    try:
+        yield
+    except RuntimeError as error:
+        if isinstance(error.__cause__, KeyboardInterrupt | Interrupted):
+            raise error.__cause__ from None
+        raise
+    finally:
+        sys.unraisablehook = before
+        for timer in again:
+            timer.cancel()
+
+
+def _heard_before(number: int, frame: object) -> None:
+    """Ctrl-C once more, to a command that is on its way out."""
+
+
+def hear_again() -> None:
+    """Give Ctrl-C back to a program that goes on after an interrupted command."""
+    if signal.getsignal(signal.SIGINT) is _heard_before:
+        signal.signal(signal.SIGINT, signal.default_int_handler)
+
+
 async def until_signal(work: Coroutine[Any, Any, Any]) -> Any:
     """What ``work`` returns.
 
@@ -52,18 +94,26 @@ async def until_signal(work: Coroutine[Any, Any, Any]) -> Any:
     loop = asyncio.get_running_loop()
     stopped_by: list[str] = []
 
-    def stop(name: str) -> None:
+    def stop(number: int, frame: object) -> None:
         # The first request ends the run in order; a second one must not cut the clean-up short.
         if not stopped_by:
-            stopped_by.append(name)
-            task.cancel()
+            stopped_by.append(signal.Signals(number).name)
+            loop.call_soon_threadsafe(task.cancel)
 
-    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-        if signal.getsignal(number) is not signal.SIG_IGN:  # nohup means what it says
-            loop.add_signal_handler(number, stop, number.name)
+    # Not the loop's handlers: it closes the socket that they write to before it takes them back.
+    before = {
+        number: signal.signal(number, stop)
+        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+        if signal.getsignal(number) is not signal.SIG_IGN  # nohup means what it says
+    }
     try:
         return await work
     except asyncio.CancelledError:
         if not stopped_by:
             raise
+        if signal.SIGINT in before:
+            before[signal.SIGINT] = _heard_before
         raise Interrupted(f"ended by {stopped_by[0]}; every process has been stopped") from None
+    finally:
+        for number, handler in before.items():
+            signal.signal(number, handler)

@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import signal
 import subprocess
 import sys
+import threading
+
+import pytest
 
 from vicinal.runner.commands import cli
+from vicinal.runner.commands.ending import until_signal
 
 PARENT = """
 import multiprocessing, sys
@@ -44,6 +49,48 @@ def test_sigterm_ends_a_command_as_ctrl_c_does(monkeypatch, capsys):
     assert cleaned == [True]
     assert "vicinal: ended by SIGTERM" in capsys.readouterr().err
     assert signal.getsignal(signal.SIGTERM) is signal.SIG_DFL
+
+
+@pytest.fixture
+def foreground():
+    """Ctrl-C is heard, which it is not in the background of a shell."""
+    before = signal.signal(signal.SIGINT, signal.default_int_handler)
+    yield
+    signal.signal(signal.SIGINT, before)
+
+
+@pytest.mark.usefixtures("foreground")
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+@pytest.mark.parametrize("where", ["__del__", "__set_name__"])
+def test_a_signal_ends_a_command_also_where_python_drops_or_wraps_errors(number, where, monkeypatch, capsys):
+    struck = type("Struck", (), {where: lambda *_: signal.raise_signal(number)})
+
+    def command(arguments):
+        made = type("Made", (), {"field": struck()})
+        del made.field
+        threading.Event().wait(60)
+
+    monkeypatch.setattr(cli, "_show", command)
+    assert cli.main(["show", "star-9"]) == 130
+    assert capsys.readouterr().err.count("\n") == 1
+
+
+@pytest.mark.usefixtures("foreground")
+def test_a_second_ctrl_c_changes_nothing_and_the_caller_hears_the_third(monkeypatch, capsys):
+    async def work():
+        signal.raise_signal(signal.SIGINT)
+        await asyncio.Event().wait()
+
+    def command(arguments):
+        try:
+            asyncio.run(until_signal(work()))
+        finally:
+            signal.raise_signal(signal.SIGINT)
+
+    monkeypatch.setattr(cli, "_show", command)
+    assert cli.main(["show", "star-9"]) == 130
+    assert "ended by SIGINT" in capsys.readouterr().err
+    assert signal.getsignal(signal.SIGINT) is signal.default_int_handler
 
 
 def test_a_worker_ends_with_the_process_that_it_plays_for(tmp_path):
