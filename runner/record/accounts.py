@@ -24,6 +24,8 @@ _NEEDED: Mapping[str, type] = {
     "agent": str,
     "result": dict,
     "rounds": int,
+    "epoch": int,
+    "absent": dict,
     "received": int,
     "heard_from": dict,
     "rejected": dict,

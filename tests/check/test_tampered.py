@@ -288,3 +288,11 @@ def test_an_estimate_beyond_all_inputs_fails_feasibility_alone(recorded, tmp_pat
     assert not failed(forged)
     tampering.measurement(forged, "estimate", lambda rounds: {(rounds[3], "a05"): 1e6})
     assert failed(forged) == (FEASIBILITY,)
+
+
+def test_the_result_of_one_who_left_before_the_others_began_again_is_not_judged(tmp_path):
+    events = 'faults.event=[{kind="leave", at=60.0, agents=["a07"]}, {kind="join", at=61.0, agents=["a09"]}]'
+    run("leaving-er-12", overrides=[events], virtual=True, plot=False, out=tmp_path / "run")
+    assert len((tmp_path / "run" / "accounts.jsonl").read_text().splitlines()) == 12
+    assert "a07" not in gather(tmp_path / "run").agents
+    assert not failed(tmp_path / "run")

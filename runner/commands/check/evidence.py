@@ -144,6 +144,14 @@ def _reports(directory: Path, loaded: LoadedScenario) -> tuple[dict[str, dict[st
     if spec.recovery.on_down != "continue" and not any(event.kind == "leave" for event in events):
         return accounts.read(directory, loaded.agents), loaded
     reports = accounts.read(directory, loaded.agents, some=True)
+    # Who had a result before it left has an account, too: of a computation that the others have given up.
+    behind = {
+        j
+        for report in reports.values()
+        for j in report["absent"]
+        if j in reports and reports[j]["epoch"] < report["epoch"]
+    }
+    reports = {i: report for i, report in reports.items() if i not in behind}
     if len(reports) == len(loaded.agents):
         return reports, loaded
     graph = loaded.graph.subgraph(reports).copy()
