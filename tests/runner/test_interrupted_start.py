@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import subprocess
 import sys
 from types import ModuleType
 
@@ -20,3 +21,9 @@ def test_ctrl_c_before_the_command_line_is_there_is_one_line_and_its_exit_code(m
     monkeypatch.setitem(sys.modules, name, Importing(name))
     assert main() == 130
     assert capsys.readouterr().err == "vicinal: interrupted\n"
+
+
+def test_ctrl_c_while_a_dataclass_is_made_has_the_same_exit_code(tmp_path):
+    (tmp_path / "argparse.py").write_text("exec('raise KeyboardInterrupt')")
+    done = subprocess.run([sys.executable, "-m", "vicinal"], cwd=tmp_path, capture_output=True, text=True)
+    assert (done.returncode, done.stderr) == (130, "vicinal: interrupted\n")
