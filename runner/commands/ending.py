@@ -45,7 +45,7 @@ def in_order() -> Iterator[None]:
 
 @contextlib.contextmanager
 def insisting() -> Iterator[None]:
-    """Let an interruption come through wherever it strikes.
+    """Let an interruption come through that Python wraps or drops.
 
     Python wraps what is raised while a class is made, and drops what is raised in finalizers and in some
     callbacks of libraries. A command's first second is mostly that.
