@@ -83,8 +83,8 @@ def _check_nodes(nodes: list[str], key: str) -> None:
         for node in nodes
         if not LEVEL.match(node)
     ]
-    if len(nodes) < 3:
-        problems.append(Problem(key, f"got {len(nodes)} agents", "at least 3; the mechanism needs them"))
+    if len(nodes) < 2:
+        problems.append(Problem(key, f"got {len(nodes)} agents", "at least 2"))
     if problems:
         raise Invalid(*problems)
 

@@ -36,7 +36,7 @@ class Explicit(Section):
     """Agents and edges one by one. Edge [i, j] of a directed graph means "i listens to j"."""
 
     nodes: Annotated[tuple[AgentId, ...], Field(strict=False)] = Field(
-        description=f"a list of at least 3 different agent ids, each {ID_RULE}"
+        description=f"a list of at least 2 different agent ids, each {ID_RULE}"
     )
     edges: Annotated[tuple[Edge, ...], Field(strict=False)] = Field(
         description="a list of pairs [i, j] of different agent ids"
@@ -275,6 +275,9 @@ class Scenario(Section):
     name: AgentId | None = Field(default=None, description=f"a name of {ID_RULE}; without it the file's name")
     title: str = Field(default="", description="one line of text")
     seed: int = Field(default=0, ge=0, description="a whole number >= 0")
+    defaults: Literal[1, 2] = Field(
+        default=2, description="2 for defaults derived from the problem, or 1 for those of version 0.1"
+    )
     topology: Topology = Field(
         description="a table with `generator`, with `nodes` and `edges`, with `file`, "
         "or, of a network, with `links`"

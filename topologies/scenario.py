@@ -34,6 +34,11 @@ if TYPE_CHECKING:
 
     from vicinal.node.protocol.part import Part
 
+# Optional keys that every resolved scenario contains. They distinguish it from a hand-written JSON file.
+_RESOLVED_KEYS = frozenset(
+    {"title", "seed", "learning", "synchrony", "stopping", "broker", "recovery", "record"}
+)
+
 
 @dataclass(frozen=True)
 class LoadedScenario:
@@ -170,6 +175,8 @@ class LoadedScenario:
         spelt = self.environment.spelt(spec, self.utilities)
         plain = spec.model_dump(mode="json", exclude_none=True, exclude={"topology", "utilities", *spelt})
         edges = [[a, b] for a, b in self.graph.edges if self.directed or a < b]
+        if spec.defaults == 1:
+            del plain["defaults"]  # version 0.1 had no such key, and its runs must keep their hash
         if spec.record.agents == Record().agents:
             del plain["record"]["agents"]  # runs recorded before there was such a key keep their hash
         if spec.recovery.on_down == "wait":
@@ -296,6 +303,8 @@ def read(path: Path) -> tuple[str, dict[str, Any]]:
         raise ScenarioError(f"{path}: nested too deeply; expected a table of sections") from None
     if not isinstance(data, dict):
         raise ScenarioError(f"{path}: holds {type(data).__name__}; expected a table of sections")
+    if path.suffix.lower() == ".json" and data.keys() >= _RESOLVED_KEYS:
+        data.setdefault("defaults", 1)  # a resolved scenario without this key was written by version 0.1
     return text, data
 
 

@@ -51,6 +51,7 @@ MEANINGS: dict[str, dict[str, str]] = {
         "name": "the name of the scenario, part of the run's id",
         "title": "what the table of a run is headed with",
         "seed": "everything random that has no seed of its own comes from it",
+        "defaults": "the edition of the default settings; a stored run keeps the edition it was made with",
         "topology": "who listens to whom",
         "environment": "what is to be shared",
         "utilities": "what everybody wants",

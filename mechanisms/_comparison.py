@@ -1,0 +1,41 @@
+"""The numerical comparison that all judges share: independent of units, and safe at zero."""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+if TYPE_CHECKING:
+    from numpy.typing import ArrayLike
+
+
+def relative(error: float, *scales: float) -> float:
+    """Return ``|error|`` as a fraction of the largest of ``scales``.
+
+    Include a scale that comes from the problem and does not vanish with the outcome, such as a capacity.
+    Never pass a constant: it would carry a unit.
+
+    Returns:
+        0 if the error is 0, even if all scales are 0. Infinity if a nonzero error has no scale, or if any
+        argument is not finite, so that the value fails every tolerance.
+    """
+    if not all(map(math.isfinite, (error, *scales))):
+        return math.inf
+    if error == 0.0:
+        return 0.0
+    scale = max(map(abs, scales), default=0.0)
+    return float(abs(error) / scale) if scale > 0.0 else math.inf
+
+
+def relative_difference(actual: ArrayLike, expected: ArrayLike, *scales: float) -> float:
+    """Return the largest difference between two arrays, relative to ``expected`` and ``scales``.
+
+    ``actual`` does not contribute to the scale, so a wrong value cannot widen its own tolerance. The result
+    is infinite if the shapes differ.
+    """
+    got, due = np.asarray(actual, dtype=np.float64), np.asarray(expected, dtype=np.float64)
+    if got.shape != due.shape or not (np.isfinite(got).all() and np.isfinite(due).all()):
+        return math.inf
+    return relative(float(np.abs(got - due).max(initial=0.0)), float(np.abs(due).max(initial=0.0)), *scales)

@@ -1,0 +1,23 @@
+"""The comparison that all judges share."""
+
+import math
+
+import pytest
+
+from vicinal.mechanisms._comparison import relative, relative_difference
+
+
+@pytest.mark.parametrize("unit", [1e-6, 1.0, 1e9])
+def test_the_comparison_is_independent_of_the_unit(unit):
+    assert relative_difference([unit, 3 * unit], [unit, 4 * unit]) == pytest.approx(0.25)
+
+
+def test_zero_equals_zero_and_nothing_else():
+    assert relative(0.0, 0.0) == 0.0
+    assert relative(1e-300, 0.0) == math.inf
+    assert relative_difference([1e-15], [0.0], 10.0) == pytest.approx(1e-16, abs=0)
+
+
+@pytest.mark.parametrize("actual", [[math.nan, 1.0], [math.inf, 1.0], [1.0], 1.0])
+def test_a_malformed_value_fails_every_tolerance(actual):
+    assert relative_difference(actual, [1.0, 1.0]) == math.inf
