@@ -283,6 +283,8 @@ class Family:
         lives: ``rounds`` and, if it can, ``free`` -> ``module:function`` of (part, resume), which agents
             play. Its result has ``agents``, ``diameter``, ``play_rounds`` and ``satisfied``.
         agreed: keys of results that are the same at all agents of a part of the network.
+        diagnostics: fields of an agent's result that describe the search and not its outcome.
+            ``vicinal check`` must recompute all other fields.
         takes_learning: whether [learning] belongs to it.
         leaving: after what the others go on: ``leave`` (for good, and said so), ``silence``.
         lies: absent where there is no payoff.
@@ -296,6 +298,7 @@ class Family:
     section: ClassVar[type[Section]]
     lives: ClassVar[Mapping[str, str]]
     agreed: ClassVar[tuple[str, ...]] = ("play_rounds",)
+    diagnostics: ClassVar[frozenset[str]] = frozenset()
     takes_learning: ClassVar[bool] = False
     leaving: ClassVar[frozenset[str]] = frozenset({"leave", "silence"})
     lies: ClassVar[Lies | None] = None
