@@ -24,9 +24,9 @@ TRIES = 200
 # Expected agents without any edge above which no draw is tried: all have one with probability ~ exp(-20).
 HOPELESS = 20.0
 
-Agents = Annotated[int, Field(ge=3, le=262144, description="a number of agents, 3 to 262144")]
+Agents = Annotated[int, Field(ge=2, le=262144, description="a number of agents, 2 to 262144")]
 # For generators whose work grows with the square of the number of agents.
-FewAgents = Annotated[int, Field(ge=3, le=4096, description="a number of agents, 3 to 4096")]
+FewAgents = Annotated[int, Field(ge=2, le=4096, description="a number of agents, 2 to 4096")]
 Side = Annotated[int, Field(ge=1, le=256, description="a whole number from 1 to 256")]
 Seed = Annotated[int | None, Field(ge=0, description="a whole number >= 0; without it the scenario's seed")]
 Probability = Annotated[float, Field(gt=0, le=1, description="a probability in (0, 1]")]

@@ -41,7 +41,7 @@ def build_graph(
         from that or says less, and ``notes``: what was merged, dropped or understood in a graph file.
     Raises:
         Invalid: naming the key, what was seen and what is expected, if the graph cannot be made, has fewer
-            than 3 agents, an id used twice or malformed, an edge to nowhere, a self-loop, an edge given
+            than 2 agents, an id used twice or malformed, an edge to nowhere, a self-loop, an edge given
             twice, or is not (strongly) connected.
     """
     if isinstance(topology, Explicit):
@@ -84,7 +84,7 @@ def _check_nodes(nodes: list[str], key: str) -> None:
         if not LEVEL.match(node)
     ]
     if len(nodes) < 2:
-        problems.append(Problem(key, f"got {len(nodes)} agents", "at least 2"))
+        problems.append(Problem(key, f"got {counted(len(nodes), 'agent')}", "at least 2"))
     if problems:
         raise Invalid(*problems)
 

@@ -36,6 +36,7 @@ class Result(Facts):
         stopped_unsatisfied: agents that were not at rest when they stopped.
         numbers: what its family says of the outcome, as ``Family.judge`` tells; each is an attribute, too.
         nodes: agent -> the node that it is in the graph of a program; empty if the run had no such graph.
+        stalled: why the agents stopped for lack of progress; None if they did not.
     """
 
     mechanism: str
@@ -43,6 +44,7 @@ class Result(Facts):
     stopped_unsatisfied: int
     numbers: dict[str, Any]
     nodes: dict[str, Any] = field(default_factory=dict, compare=False)
+    stalled: str | None = None
 
     def __repr__(self) -> str:
         """One line with the verdict; ``as_dict`` has everything."""
@@ -120,6 +122,7 @@ class Result(Facts):
             play_rounds=int(first.get("play_rounds", 0)),
             stopped_unsatisfied=0,
             numbers=dict(numbers),
+            stalled=first.get("stalled"),
         )
 
     def __getattr__(self, name: str) -> Any:
@@ -151,7 +154,7 @@ class Result(Facts):
     @property
     def kept_promise(self) -> bool:
         """Whether every agent was at rest and has a result, and no law is broken."""
-        return not self.stopped_unsatisfied and not self.stranded and not self._broken
+        return not (self.stopped_unsatisfied or self.stalled or self.stranded or self._broken)
 
     @property
     def _broken(self) -> list[Law]:
@@ -165,6 +168,8 @@ class Result(Facts):
         broken = [
             f"{law.name} {law.text}, {law.flaw or f'promised {law.tolerance:.3g}'}" for law in self._broken
         ]
+        if self.stalled:
+            broken.insert(0, f"stalled: {self.stalled}")
         return "; ".join([*broken, f"{self.stopped_unsatisfied} agents stopped unsatisfied"]) + self.trouble
 
     def as_dict(self) -> dict[str, Any]:
@@ -208,6 +213,8 @@ def judge(
     if played is None:
         played = max(int(r["play_rounds"]) for r in results.values()) if "play_rounds" in first else 0
     unsatisfied = sum(not r["satisfied"] for r in results.values())
+    # A judge may know a more specific reason than the agents do.
+    reasons = (numbers.pop("stalled", None), *(r.get("stalled") for r in results.values()))
     return Result(
         **facts,
         mechanism=family.name,
@@ -215,6 +222,7 @@ def judge(
         stopped_unsatisfied=unsatisfied,
         numbers=numbers,
         nodes=loaded.nodes,
+        stalled=next(filter(None, reasons), None),
     )
 
 

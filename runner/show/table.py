@@ -175,6 +175,7 @@ def _network(result: Result) -> list[Row]:
             f"{rest} converged{'; rounds of the stopping rule' if free else ''}",
             not result.stopped_unsatisfied,
         ),
+        *([Row("stalled", "no progress", result.stalled, False)] if result.stalled else []),
         Row("messages", f"{result.messages:,}", f"{result.messages / max(1, result.rounds):,.0f} a {unit}"),
         Row("bytes", "none", "in lockstep nothing is encoded")
         if result.mode == "lockstep"

@@ -79,7 +79,7 @@ def test_a_directed_file_can_be_read_as_undirected(tmp_path: Path) -> None:
         ("g.gml", "graph [ node", "could not be read"),
         ("g.gexf", "<x/>", "could not be read"),
         ("g.net", "", "could not be read|got 0 agents"),
-        ("g.edgelist", "a\nb\n", "got 2 agents"),
+        ("g.edgelist", "a\n", "got 1 agent"),
         ("g.edgelist", "a b\nb c\nc a\nd\n", "no path between a and {d}"),
         ("g.adjlist", "a b\nc d\n", "no path between a and {c, d}"),
         ("g.json", "{}", "could not be read"),
@@ -168,3 +168,20 @@ def test_random_trees_are_trees_and_directed_rings_strongly_connected(
 def test_generated_ids_ascend_as_text_and_as_numbers(n: int) -> None:
     assert agent_ids(n) == sorted(agent_ids(n))
     assert len(set(agent_ids(n))) == n
+
+
+@pytest.mark.parametrize(
+    "keys",
+    [
+        *({"generator": name} for name in ("binary-tree", "random-tree", "ring", "path", "star", "complete")),
+        {"generator": "directed-ring"},
+        {"generator": "tree", "branching": 3},
+        {"generator": "erdos-renyi", "p": 0.5},
+        {"generator": "scale-free", "links": 1},
+    ],
+    ids=lambda keys: keys["generator"],
+)
+def test_generators_connect_two_agents(keys: dict[str, object]) -> None:
+    overrides = {"topology": {**keys, "agents": 2}, "mechanism.primitive": "maximum"}
+    loaded = load_scenario("consensus-ratio-er-31", overrides | {"stopping": {}, "synchrony": {}})
+    assert list(loaded.graph.edges) == [("a00", "a01"), ("a01", "a00")]

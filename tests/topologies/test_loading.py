@@ -147,7 +147,25 @@ def test_the_hash_follows_the_meaning_not_the_spelling(write: Callable[..., Path
 
 def test_the_hash_of_the_main_job_does_not_change_unnoticed() -> None:
     # A new value means that a recorded run of the main job cannot be compared with a new one.
-    assert load_scenario("binary-tree-31").hash[:16] == "901f42f60dc09a85"
+    assert load_scenario("binary-tree-31", "defaults=1").hash[:16] == "901f42f60dc09a85"
+
+
+def test_a_resolved_scenario_keeps_its_edition_of_defaults(tmp_path: Path) -> None:
+    path, hashes = tmp_path / "resolved.json", set()
+    for edition in (1, 2):
+        loaded = load_scenario("star-9", {"defaults": edition})
+        assert ("defaults" in loaded.resolved()) == (edition == 2)
+        path.write_text(json.dumps(loaded.resolved()))
+        again = load_scenario(path)
+        assert (again.spec.defaults, again.hash, again.rules) == (edition, loaded.hash, loaded.rules)
+        hashes.add(again.hash)
+    assert len(hashes) == 2
+
+
+def test_a_hand_written_scenario_has_the_current_defaults(tmp_path: Path) -> None:
+    path = tmp_path / "mine.json"
+    path.write_text('{"topology": {"generator": "ring", "agents": 3}, "environment": {"capacities": [3]}}')
+    assert load_scenario(path).spec.defaults == load_scenario("star-9").spec.defaults == 2
 
 
 def test_a_name_defaults_to_that_of_the_file(write: Callable[..., Path]) -> None:

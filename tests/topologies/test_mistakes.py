@@ -33,7 +33,7 @@ MISTAKES = {
         EDGES, '[["a", "b"], ["b", "a"], ["d", "b"], ["c", "b"], ["b", "c"]]\ndirected = true',
         "topology.edges", "nothing that {d} says ever reaches a", "a strongly connected graph",
     ),
-    "two agents": (NODES, 'nodes = ["a", "b"]', "topology.nodes", "got 2 agents", "at least 3"),
+    "one agent": (NODES, 'nodes = ["a"]', "topology.nodes", "got 1 agent", "at least 2"),
     "duplicate id": (NODES, 'nodes = ["a", "b", "b"]', "topology.nodes", '"b" is given 2 times', "ids that differ"),
     "malformed id": (NODES, 'nodes = ["a/x", "b"]', "topology.nodes[0]", 'got "a/x"', "1 to 64 of the characters"),
     "edge to nowhere": ('["c", "d"]]', '["c", "z"]]', "topology.edges[2]", '["c", "z"], but "z" is not', "known ids"),
@@ -108,7 +108,7 @@ def test_a_mistake_in_the_file_is_named(
 
 
 OVERRIDES = {
-    "topology.agents=2": ("topology.agents: got 2 (from --set topology.agents)", "3 to 262144"),
+    "topology.agents=1": ("topology.agents: got 1 (from --set topology.agents)", "2 to 262144"),
     'topology.agents="31"': ('topology.agents: got "31"', "a number of agents"),
     "topology.agents=31.0": ("topology.agents: got 31.0", "a number of agents"),
     "topology.generator=binry-tree": ('topology.generator: got "binry-tree"', "did you mean binary-tree?"),
@@ -136,7 +136,7 @@ OVERRIDES = {
         "topology.neighbours: got 5",
         "fewer than",
     ),
-    'topology={generator="grid", rows=1, columns=2}': ("topology: got 2 agents", "at least 3"),
+    'topology={generator="grid", rows=1, columns=1}': ("topology: got 1 agent", "at least 2"),
     "seed=-1": ("seed: got -1", "a whole number >= 0"),
     "name=a/b": ('name: got "a/b"', "1 to 64 of the characters"),
     "utilities.theta={uniform=[-13.0, -12.6]}": (
