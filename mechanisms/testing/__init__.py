@@ -11,6 +11,7 @@ Every check is seeded and needs no network. docs/conformance.md has a worked exa
 
 from __future__ import annotations
 
+from vicinal.mechanisms.testing.alterations import Alteration, undetected_alterations
 from vicinal.mechanisms.testing.dynamics import check_learning
 from vicinal.mechanisms.testing.families import check_family
 from vicinal.mechanisms.testing.mechanisms import check_mechanism
@@ -20,6 +21,7 @@ from vicinal.mechanisms.testing.report import BrokenLaw, Finding, Report
 from vicinal.mechanisms.testing.valuations import check_utility
 
 __all__ = [
+    "Alteration",
     "BrokenLaw",
     "Common",
     "Contraction",
@@ -31,4 +33,5 @@ __all__ = [
     "check_learning",
     "check_mechanism",
     "check_utility",
+    "undetected_alterations",
 ]

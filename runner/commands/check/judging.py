@@ -21,9 +21,10 @@ from vicinal.mechanisms.laws import (
     measured,
 )
 from vicinal.runner.commands.check.evidence import gather
+from vicinal.runner.errors import RunFailed
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Callable, Iterator, Mapping, Sequence
     from pathlib import Path
 
     from vicinal.runner.commands.check.evidence import Evidence
@@ -110,12 +111,27 @@ def lines_of(evidence: Evidence) -> list[Line]:
     Raises:
         UserError: as ``judge``.
     """
-    family = evidence.loaded.family
-    own = [law for law in family.checked(evidence) if law.verdict != "shown"]
-    there = {law.name for law in own}
-    own += [inapplicable(name, why) for name, why in family.lacks.items() if name not in there]
-    stop = stop_round(evidence, lambda result: bool(result.get("satisfied")))
-    return [*own, stop, distributed(evidence)]
+    return list(_account_lines(evidence))
+
+
+def _account_lines(evidence: Evidence) -> Iterator[Line]:
+    """Yield the lines that judge the agents' accounts, cheapest first."""
+    yield stop_round(evidence, lambda result: bool(result.get("satisfied")))
+    yield distributed(evidence)
+    if any(result.get("agents") != len(evidence.agents) for result in evidence.results.values()) and (
+        evidence.loaded is evidence.whole
+    ):
+        yield measured("accounts", 1.0, 0.0, "the accounts cannot be judged", "agents are miscounted")
+        return
+    family, there = evidence.loaded.family, set()
+    try:
+        for law in family.checked(evidence):
+            if law.verdict != "shown":
+                there.add(law.name)
+                yield law
+    except (RunFailed, LookupError, TypeError, ValueError, ArithmeticError) as error:
+        yield measured("accounts", 1.0, 0.0, "the accounts cannot be judged", repr(error))
+    yield from (inapplicable(name, why) for name, why in family.lacks.items() if name not in there)
 
 
 def stop_round(evidence: Evidence, satisfied: Callable[[dict[str, Any]], bool]) -> Law:

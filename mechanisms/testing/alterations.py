@@ -1,0 +1,134 @@
+"""Alter the outcome of a recorded run, one field at a time, and find what ``vicinal check`` misses."""
+
+from __future__ import annotations
+
+import copy
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterator, Mapping
+
+    from vicinal.mechanisms.family import Results
+    from vicinal.runner.commands.check.evidence import Evidence
+
+# A field whose numbers are all below this fraction of the outcome's largest number holds rounding errors.
+_NEGLIGIBLE = 1e-6
+
+_Keys = tuple[str | int, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Alteration:
+    """A change to one entry of the agents' results.
+
+    Attributes:
+        keys: the field's name, followed by the keys and indices that lead to the entry.
+        values: the new value for each agent whose result changes.
+    """
+
+    keys: _Keys
+    values: Mapping[str, Any]
+
+    def __str__(self) -> str:
+        (agent, value), *others = self.values.items()
+        entry = str(self.keys[0]) + "".join(f"[{key!r}]" for key in self.keys[1:])
+        return f"{entry} = {value!r} at {agent}" + (f" and likewise at {len(others)} more" if others else "")
+
+
+def undetected_alterations(
+    directory: str | Path, *, fields: Collection[str] | None = None, shift: float = 1e-2
+) -> list[Alteration]:
+    """Return the alterations of a run's outcome that ``vicinal check`` lets pass.
+
+    Each field is zeroed and shifted, at one agent and at all agents. In a nested field, the first and the
+    last entry are altered. The files are not modified, and ``result.json`` is ignored: a faulty agent would
+    have put the same wrong value there.
+
+    Args:
+        directory: a run that passes ``vicinal check``, with amounts and money of order 1.
+        fields: the fields to alter. By default, all that are not in ``Family.diagnostics``.
+        shift: the change of a float, as a fraction of the field's largest value. Integers change by 1.
+    Raises:
+        ValueError: if the unaltered run fails, or no agent reports one of ``fields``.
+    """
+    from vicinal.runner.commands.check.evidence import gather
+
+    evidence = gather(Path(directory))
+    if failed := _first_failure(evidence):
+        raise ValueError(f"{directory}: the unaltered run fails the check {failed!r}; use a run that passes")
+    results = evidence.results
+    reported = {name for result in results.values() for name in result}
+    if unknown := set(fields or ()) - reported:
+        raise ValueError(f"no agent reports {sorted(unknown)}; expected some of {sorted(reported)}")
+    outcome = reported - evidence.loaded.family.diagnostics
+    largest = max(_magnitude(results, name) for name in outcome) or 1.0
+    alterations: list[Alteration] = []
+    for name in sorted(outcome if fields is None else fields):
+        size = _magnitude(results, name)
+        step = shift * (size if size > _NEGLIGIBLE * largest else largest)
+        alterations += _alterations(results, name, step)
+    return [one for one in alterations if not _first_failure(_apply(one, evidence))]
+
+
+def _first_failure(evidence: Evidence) -> str | None:
+    from vicinal.runner.commands.check.judging import _account_lines
+
+    return next((line.name for line in _account_lines(evidence) if line.verdict == "fail"), None)
+
+
+def _entries(value: Any, keys: _Keys) -> Iterator[tuple[_Keys, Any]]:
+    """Yield every scalar in a nested value, with the keys that lead to it."""
+    if isinstance(value, dict | list):
+        for key, item in value.items() if isinstance(value, dict) else enumerate(value):
+            yield from _entries(item, (*keys, key))
+    elif value is not None:
+        yield keys, value
+
+
+def _magnitude(results: Results, name: str) -> float:
+    values = (value for result in results.values() for _, value in _entries(result.get(name), ()))
+    return max((abs(value) for value in values if isinstance(value, float)), default=0.0)
+
+
+def _alterations(results: Results, name: str, step: float) -> Iterator[Alteration]:
+    entries: dict[_Keys, dict[str, Any]] = {}
+    for agent, result in results.items():
+        for keys, value in _entries(result.get(name), (name,)):
+            entries.setdefault(keys, {})[agent] = value
+    ordered = list(entries)
+    for keys in ordered[:1] + ordered[1:][-1:]:
+        shifted = {agent: _shift(value, step) for agent, value in entries[keys].items()}
+        zeroed = {
+            agent: type(value)(0)
+            for agent, value in entries[keys].items()
+            if (type(value) is int and value) or (type(value) is float and abs(value) >= step)
+        }
+        # Judges often read a common value from the first agent only, so one change goes to the last.
+        for values, pick in ((shifted, max), (zeroed, min)):
+            if values:
+                yield Alteration(keys, values)
+            if len(values) > 1:
+                yield Alteration(keys, {pick(values): values[pick(values)]})
+
+
+def _shift(value: Any, step: float) -> Any:
+    match value:
+        case bool():
+            return not value
+        case int():
+            return value + 1
+        case str():
+            return value + "0"
+    return value + step
+
+
+def _apply(alteration: Alteration, evidence: Evidence) -> Evidence:
+    accounts = copy.deepcopy(evidence.accounts)
+    for agent, value in alteration.values.items():
+        container = accounts[agent]["result"]
+        for key in alteration.keys[:-1]:
+            container = container[key]
+        container[alteration.keys[-1]] = value
+    return replace(evidence, accounts=accounts)
