@@ -2,15 +2,22 @@
 
 from __future__ import annotations
 
+import hashlib
+import inspect
 import json
+import pkgutil
+import re
 import shutil
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
+from pydantic import BaseModel
 
 from vicinal.runner.commands.cli import main
+from vicinal.runner.commands.sweep import figure
+from vicinal.topologies import load_scenario
 
 HERE = Path(__file__).parent
 COMMITS = sorted(path for path in HERE.iterdir() if (path / "program.py").is_file())
@@ -69,13 +76,94 @@ def test_a_run_s_result_reads_as_its_numbers_are(run):
     assert opened.result.kept_promise
 
 
-@pytest.mark.parametrize("commit", COMMITS, ids=lambda path: path.name)
-def test_a_sweep_goes_on_from_what_it_has(commit, tmp_path, capsys):
-    directory = shutil.copytree(commit / "sweep", tmp_path / "sweep")
+def bind_old_calls(target, parameters):
+    """Raise TypeError unless the shortest and the longest old call bind, by position and by keyword."""
+    signature, names = inspect.signature(target), [name for name, _, _ in parameters]
+    for used in ([p for p in parameters if p[2]], parameters):
+        for positional in (("POSITIONAL_ONLY",), ("POSITIONAL_ONLY", "POSITIONAL_OR_KEYWORD")):
+            bound = signature.bind(
+                *[name for name, kind, _ in used if kind in positional],
+                **{name: name for name, kind, _ in used if kind not in positional},
+            )
+            for name, value in bound.arguments.items():
+                if name in names and isinstance(value, str) and value != name:
+                    raise TypeError(f"the argument {value} now binds to {name}")
+
+
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")
+@pytest.mark.parametrize("file", sorted(HERE.glob("*/signatures.json")), ids=lambda path: path.parent.name)
+def test_released_calls_still_bind(file):
+    broken = {}
+    for name, parameters in json.loads(file.read_text()).items():
+        try:
+            target = pkgutil.resolve_name(name)
+            # A model that pydantic had not built yet was recorded without parameters.
+            unbuilt = not parameters and inspect.isclass(target) and issubclass(target, BaseModel)
+            if parameters is not None and not unbuilt:
+                bind_old_calls(target, parameters)
+        except (ImportError, AttributeError, TypeError) as error:
+            broken[name] = str(error)
+    assert broken == {}
+
+
+@pytest.mark.parametrize("changed", [lambda a: 0, lambda a, b: 0, lambda b=0, a=0: 0, lambda a, *, b=0: 0])
+def test_an_incompatible_signature_is_detected(changed):
+    with pytest.raises(TypeError):
+        bind_old_calls(changed, [["a", "POSITIONAL_OR_KEYWORD", True], ["b", "POSITIONAL_OR_KEYWORD", False]])
+
+
+@pytest.fixture(params=COMMITS, ids=lambda path: path.name)
+def sweep(request, tmp_path, monkeypatch):
+    """A copy of a released sweep of star-9."""
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(figure, "draw", lambda *arguments: None)
+    return shutil.copytree(request.param / "sweep", tmp_path / "sweep")
+
+
+def resume(directory, scenario, *options):
+    """Repeat the command that made a sweep, and return its exit code."""
     plan = json.loads((directory / "sweep.json").read_text())
-    before = (directory / "cells.jsonl").read_text()
-    grid = [f"--grid={key}={','.join(map(str, values))}" for key, values in plan["grid"].items()]
-    seeds = f"{plan['seeds'][0]}-{plan['seeds'][-1]}"
-    asked = ["--seeds", seeds, "--lockstep", "--out", str(directory), "--json"]
-    assert main(["sweep", "star-9", *grid, *asked]) == 0
-    assert (directory / "cells.jsonl").read_text() == before  # nothing was played again
+    grid = [f"--grid={key}={','.join(values)}" for key, values in plan["grid"].items()]
+    mode = ["--lockstep"] if plan["mode"] == "lockstep" else []
+    seeds = f"--seeds={plan['seeds'][0]}-{plan['seeds'][-1]}"
+    return main(["sweep", scenario, *grid, *mode, seeds, "--jobs=1", "--json", *options])
+
+
+def reworded(title, capacity=9.0):
+    """Write star-9 with another comment and the given title to the working directory."""
+    text = re.sub(r"(?m)^title = .*", f'title = "{title}"', load_scenario("star-9").text)
+    Path("star-9.toml").write_text("# Another comment\n" + text.replace("[9.0]", f"[{capacity}]"))
+    return "./star-9.toml"
+
+
+def test_a_sweep_plays_only_its_missing_runs_with_its_own_defaults(sweep):
+    before = (sweep / "cells.jsonl").read_text()
+    for last in (3, 4):  # the second command reads the upgraded manifest
+        assert resume(sweep, "star-9", f"--out={sweep}", f"--seeds=0-{last}") == 0
+    after = (sweep / "cells.jsonl").read_text()
+    assert after.startswith(before)
+    assert after.count("\n") == 10
+    for entry in map(json.loads, after.removeprefix(before).splitlines()):
+        overrides = ["defaults=1", *map("=".join, entry["cell"])]
+        assert entry["row"]["hash"] == load_scenario("star-9", overrides, entry["seed"]).hash
+
+
+def test_a_sweep_is_found_again_after_its_bundled_scenario_is_reworded(sweep):
+    plan = json.loads((sweep / "sweep.json").read_text())
+    named = {key: plan[key] for key in ("version", "scenario", "modules", "overrides", "mode")}
+    digest = hashlib.sha256(json.dumps([named, plan["grid"], plan["seeds"]], sort_keys=True).encode())
+    directory = shutil.copytree(sweep, Path("runs", f"sweep-star-9-{digest.hexdigest()[:8]}"))
+    for title in ("One title", "Another title"):
+        assert resume(directory, reworded(title)) == 0
+    assert list(Path("runs").iterdir()) == [directory]
+    assert (directory / "cells.jsonl").read_text().count("\n") == 2 * len(plan["seeds"])
+
+
+@pytest.mark.parametrize("bundled", [True, False])
+def test_a_sweep_accepts_new_comments_and_refuses_new_values(sweep, bundled):
+    if not bundled:  # a user's file, whose former text is unknown
+        plan = json.loads((sweep / "sweep.json").read_text())
+        (sweep / "sweep.json").write_text(json.dumps({**plan, "scenario": "0" * 64}))
+    title, options = "9 agents on a star share one good", (f"--out={sweep}", "--seeds=0")
+    assert resume(sweep, reworded(title, capacity=8.0), *options) == 2
+    assert resume(sweep, reworded(title), *options) == 0

@@ -98,14 +98,50 @@ def test_the_same_command_finds_its_directory_again(tmp_path, capsys, monkeypatc
     assert len(list((tmp_path / "runs").iterdir())) == 2
 
 
-def test_a_later_version_goes_on_with_an_unfinished_sweep(tmp_path, capsys, played):
-    out = tmp_path / "out"
-    called(capsys, *SMALL, "--seeds", "0-1", "--out", out)
-    plan = json.loads((out / "sweep.json").read_text())
-    del plan["format"]
-    (out / "sweep.json").write_text(json.dumps({**plan, "version": "0.1.0"}))
-    code, _, _ = called(capsys, *SMALL, "--seeds", "0-2", "--out", out)
-    assert (code, len(played)) == (0, 3)
+def test_comments_and_title_may_change_but_values_may_not(tmp_path, capsys, monkeypatch, played):
+    monkeypatch.chdir(tmp_path)
+    file, body = (
+        Path("mine.toml"),
+        '[topology]\ngenerator = "star"\nagents = 4\n[environment]\ncapacities = [9.0]\n',
+    )
+    command = ("sweep", file, "--seeds", "0", "--lockstep")
+    for head in ('title = "One"\n', '# A comment\ntitle = "Two"\n'):
+        file.write_text(head + body)
+        assert called(capsys, *command)[0] == 0
+    (out,) = Path("runs").iterdir()
+    assert len(played) == 1
+    assert json.loads((out / "sweep.json").read_text())["defaults"] == 2
+    file.write_text(body.replace("9.0", "8.0"))
+    code, _, errors = called(capsys, *command, "--out", out)
+    assert code == 2
+    assert "another scenario" in errors
+
+
+def test_a_table_does_not_overwrite_an_axis_inside_it(tmp_path, capsys, played):
+    grid = ("--grid", "topology.agents=4,6", "--grid", 'topology={generator="star",agents=5}')
+    command = (*SMALL, *grid, "--seeds", "0", "--lockstep", "--out", tmp_path)
+    _, _, errors = called(capsys, *command)
+    assert pq.read_table(tmp_path / "sweep.parquet")["agents"].to_pylist() == [4, 6]
+    assert "--set topology.agents=7 has no effect" in errors
+    # Rows of format 1 had the table's value. They are played again, once.
+    cells = tmp_path / "cells.jsonl"
+    cells.write_text(cells.read_text().replace('"format": 2, ', ""))
+    for _ in range(2):
+        called(capsys, *command)
+        assert len(played) == 4
+
+
+def test_a_network_sweep_of_format_1_keeps_counting_steps(tmp_path, capsys):
+    command = ("sweep", "network-corn-5", "--lockstep", "--out", tmp_path)
+    called(capsys, *command, "--seeds", "0")
+    (new,) = pq.read_table(tmp_path / "sweep.parquet").to_pylist()
+    assert new["play_rounds"] > new["steps"]
+    manifest = json.loads((tmp_path / "sweep.json").read_text())
+    (tmp_path / "sweep.json").write_text(json.dumps({**manifest, "format": 1, "scenario": manifest["text"]}))
+    _, _, errors = called(capsys, *command, "--seeds", "1")
+    (old,) = pq.read_table(tmp_path / "sweep.parquet").to_pylist()
+    assert old["play_rounds"] == old["steps"]
+    assert "play_rounds counts steps" in errors
 
 
 def test_a_damaged_line_is_named_and_left(tmp_path, capsys, played):

@@ -25,7 +25,8 @@ Row = dict[str, Any]
 # metric -> what it is. Each is a column of the result, null where a run has no such thing.
 METRICS = {
     "rounds": "all rounds, survey and agreement included",
-    "play_rounds": "rounds of play (steps of a network mechanism, rounds of a consensus primitive)",
+    "play_rounds": "rounds of play, as in the result of a run",
+    "steps": "networks: steps of the mechanism, each of several rounds",
     "messages": "first copies received",
     "bytes": "payloads of these; null in lockstep",
     "published": "messages published",
@@ -35,7 +36,7 @@ METRICS = {
     "diameter": "of the graph, or of the spanning tree",
     "distance": "allocation error relative to the largest share; consensus: error",
     "price_error": "relative to the largest price",
-    "welfare": "sum of v_i(x_i)",
+    "welfare": "as in the result of a run",
     "welfare_missing": "what the optimum has more",
     "tax_sum": "sum of taxes",
     "tax_scale": "sum of |tax|",
@@ -56,11 +57,20 @@ class Plan:
         source: the scenario's path or name.
         overrides: of all cells.
         lockstep: whether to play without a network.
+        defaults: the edition of the default settings of a stored sweep; None: that of the scenario.
+        counts_steps: whether ``play_rounds`` holds the steps of a network mechanism, as in version 0.1.
     """
 
     source: str
     overrides: tuple[str, ...]
     lockstep: bool
+    defaults: int | None = None
+    counts_steps: bool = False
+
+    @property
+    def settings(self) -> tuple[str, ...]:
+        """The overrides, preceded by the edition of the defaults."""
+        return self.overrides if self.defaults is None else (f"defaults={self.defaults}", *self.overrides)
 
 
 def work(plan: Plan, cell: Cell, stopped: Callable[[], bool] = lambda: False) -> Row:
@@ -75,10 +85,12 @@ def work(plan: Plan, cell: Cell, stopped: Callable[[], bool] = lambda: False) ->
     row: Row = {**dict.fromkeys(METRICS), **dict.fromkeys(COLUMNS)}
     began = time.process_time()
     try:
-        loaded = load_scenario(plan.source, [*plan.overrides, *cell.overrides], cell.seed)
+        loaded = load_scenario(plan.source, [*plan.settings, *cell.overrides], cell.seed)
         row["hash"] = loaded.hash
         guarantee.require(loaded, lambda text: None)
         row |= _measured(_play(plan, loaded, stopped))
+        if plan.counts_steps and row["steps"] is not None:
+            row["play_rounds"] = row["steps"]
     except Interrupted:
         raise
     except Exception as error:
@@ -126,7 +138,8 @@ def _measured(result: Result) -> Row:
         "virtual_seconds": result.seconds if virtual else None,
         "kept": result.kept_promise,
         "verdict": result.verdict,
-        "play_rounds": result.numbers.get("steps", result.play_rounds),
+        "play_rounds": result.play_rounds,
+        "steps": result.numbers.get("steps"),
         "distance": result.numbers.get("allocation_error", result.numbers.get("error", _off(result))),
         "bound": result.numbers.get("contraction_bound"),
     }

@@ -79,8 +79,9 @@ def main(arguments: argparse.Namespace) -> int:
 
     from vicinal.runner.commands.simulate.command import seeds_of
     from vicinal.runner.commands.sweep import grid as grids
+    from vicinal.runner.commands.sweep._resuming import default_directory, resumed_identity, resumed_plan
     from vicinal.runner.commands.sweep.cell import Plan
-    from vicinal.runner.commands.sweep.finished_cells import FinishedCells, identity, name_of
+    from vicinal.runner.commands.sweep.finished_cells import FinishedCells
     from vicinal.runner.show.figures.canvas import drawable
     from vicinal.topologies import ScenarioError
 
@@ -91,18 +92,23 @@ def main(arguments: argparse.Namespace) -> int:
     grid = grids.read_grid(arguments.grid, arguments.scenario, arguments.overrides)
     cells = grids.cells(grid, seeds)
     plan = Plan(arguments.scenario, tuple(arguments.overrides), arguments.lockstep)
+    plan = resumed_plan(plan, arguments.out)
     try:
-        loaded = grids.check(plan.source, plan.overrides, grid, seeds[0])
+        loaded = grids.check(plan.source, plan.settings, grid, seeds[0])
     except ScenarioError as error:
         raise UserError(str(error)) from None
     metrics = metrics_of(arguments, loaded.family.measures)
-    what = identity(plan, loaded)
-    out: Path = arguments.out or Path("runs") / name_of(loaded, what, grid, seeds)
+    out: Path = arguments.out or default_directory(Path("runs"), plan, loaded, grid, seeds)
+    plan = resumed_plan(plan, out)
+    what = resumed_identity(out, plan, loaded)
     errors = Console(stderr=True, emoji=False)
     drawn = loaded.spec.record.plot and drawable(errors)
-    alike = not grids.seeds_matter(plan.source, plan.overrides, grid, seeds)
-    if alike:
-        errors.print(f"warning: {ALIKE}", markup=False, highlight=False, soft_wrap=True)
+    alike = not grids.seeds_matter(plan.source, plan.settings, grid, seeds)
+    warnings = [*grids._overwritten(plan.overrides, grid), *([ALIKE] if alike else [])]
+    if plan.counts_steps and loaded.family.name in ("unicast", "multicast", "linear"):
+        warnings.append(f"{out} was begun by version 0.1, so its column play_rounds counts steps")
+    for warning in warnings:
+        errors.print(f"warning: {warning}", markup=False, highlight=False, soft_wrap=True)
     with FinishedCells(out, what, grid, seeds) as journal:
         left = [
             cell

@@ -10,8 +10,10 @@ from __future__ import annotations
 import contextlib
 import fcntl
 import hashlib
+import itertools
 import json
 import os
+import tomllib
 from importlib.metadata import version
 from typing import TYPE_CHECKING, Any
 
@@ -21,7 +23,7 @@ from vicinal.runner.errors import UserError
 from vicinal.runner.record.files import complete
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
+    from collections.abc import Iterable, Iterator, Mapping, Sequence
     from pathlib import Path
 
     from vicinal.runner.commands.sweep.cell import Plan, Row
@@ -29,17 +31,23 @@ if TYPE_CHECKING:
     from vicinal.topologies import LoadedScenario
 
 MANIFEST, CELLS, RESULT = "sweep.json", "cells.jsonl", "sweep.parquet"
-# Of these files. A later version goes on with a sweep of an earlier one as long as it is the same.
-FORMAT = 1
+# Format 1 identified a scenario by its text and recorded no defaults. It is upgraded when a sweep resumes.
+FORMAT = 2
+_COMPARED = ("scenario", "modules", "overrides", "mode")
 _COUNTS = ("rounds", "play_rounds", "messages", "bytes", "published", "retransmissions", "restarts", "agents")
 
 
 def identity(plan: Plan, loaded: LoadedScenario) -> dict[str, Any]:
     """What must be equal for cells to be comparable: not the grid and the seeds, which may grow."""
     modules = {path.name: _digest(path.read_bytes()) for path in loaded.own_modules}
+    content = (json.loads if loaded.path.suffix.lower() == ".json" else tomllib.loads)(loaded.text)
+    content.pop("title", None)
     return {
         "format": FORMAT,
-        "scenario": _digest(loaded.text.encode()),
+        "scenario": _digest(json.dumps(content, default=str).encode()),
+        "text": _digest(loaded.text.encode()),  # identifies a sweep of format 1
+        "defaults": plan.defaults or loaded.spec.defaults,
+        "counts_steps": plan.counts_steps,
         "modules": modules,
         "overrides": list(plan.overrides),
         "mode": "lockstep" if plan.lockstep else "virtual",
@@ -49,13 +57,50 @@ def identity(plan: Plan, loaded: LoadedScenario) -> dict[str, Any]:
 def name_of(loaded: LoadedScenario, what: Mapping[str, Any], grid: Grid, seeds: Sequence[int]) -> str:
     """A directory's name that the same command finds again, in every version that goes on with its files."""
     # 0.1.0, whose files are of format 1, has named them after its own number.
-    named = {key: value for key, value in what.items() if key != "format"} | {"version": "0.1.0"}
+    named = {key: value for key, value in what.items() if key in _COMPARED} | {"version": "0.1.0"}
     content = json.dumps([named, grid, list(seeds)], sort_keys=True)
     return f"sweep-{loaded.spec.name}-{_digest(content.encode())[:8]}"
 
 
 def _digest(data: bytes) -> str:
     return hashlib.sha256(data).hexdigest()
+
+
+def _read_manifest(path: Path) -> dict[str, Any]:
+    """Read a ``sweep.json`` of any format."""
+    try:
+        stored = {"format": 1, **json.loads(path.read_text("utf-8"))}
+        if stored["format"] not in (1, FORMAT):
+            raise UserError(f"{path}: format {stored['format']}; expected 1 or {FORMAT}: upgrade vicinal")
+        if stored["format"] == 1:
+            stored |= {"defaults": 1, "counts_steps": True, "text": stored["scenario"]}
+        if missing := {*_COMPARED, "defaults", "counts_steps", "text"} - stored.keys():
+            raise KeyError(min(missing))
+    except (OSError, ValueError, KeyError, TypeError) as error:
+        raise UserError(f"{path}: not that of a sweep ({error}); expected another --out") from None
+    return stored
+
+
+def _read_cells(lines: Iterable[bytes], path: Path) -> tuple[dict[Cell, Row], int]:
+    """Return the finished cells, and the length in bytes of the complete lines."""
+    done, length = {}, 0
+    for number, line in enumerate(lines, 1):
+        if not line.endswith(b"\n"):
+            break  # cut off by the end of its process
+        try:
+            entry = json.loads(line)
+            cell = Cell(tuple((k, v) for k, v in entry["cell"]), entry["seed"])
+            # In format 1 a table overwrote an earlier axis inside it. Such a run is played again.
+            pairs = itertools.combinations((str(key) for key, _ in cell.values), 2)
+            if "format" in entry or not any(key.startswith(f"{later}.") for key, later in pairs):
+                done[cell] = dict(entry["row"])
+        except (ValueError, KeyError, TypeError) as error:
+            raise UserError(
+                f"{path}, line {number}: not a finished cell ({type(error).__name__}: "
+                f"{error}); expected it to be as written, or deleted: then its cell is played again"
+            ) from None
+        length += len(line)
+    return done, length
 
 
 class FinishedCells:
@@ -109,37 +154,32 @@ class FinishedCells:
         self._read()
 
     def _compare(self, manifest: Path) -> None:
-        try:
-            before = {"format": 1, **json.loads(manifest.read_text("utf-8"))}
-            differs = [key for key, value in self._what.items() if before[key] != value]
-        except (ValueError, KeyError, TypeError) as error:
-            raise UserError(f"{manifest}: not that of a sweep ({error}); expected another --out") from None
+        before, hint = _read_manifest(manifest), ""
+        if before["format"] == 1 and before["text"] == self._what.get("text"):
+            before["scenario"] = self._what["scenario"]
+        differs = [key for key in _COMPARED if before[key] != self._what[key]]
+        if before["format"] == 1 and differs == ["scenario"]:
+            hint = " (if only the title has changed, resume once with the old title)"
         if differs:
             raise UserError(
-                f"{self.directory}: holds a sweep of another {' and '.join(differs)}; expected a new --out"
+                f"{self.directory}: holds a sweep of another {' and '.join(differs)}; "
+                f"expected a new --out{hint}"
             )
+        self._what |= {key: before[key] for key in ("defaults", "counts_steps", "text")}
 
     def _read(self) -> None:
         self._file.seek(0)
-        good = 0
-        for number, line in enumerate(self._file, 1):
-            if not line.endswith(b"\n"):
-                break  # cut off by the end of its process
-            try:
-                entry = json.loads(line)
-                cell = Cell(tuple((k, v) for k, v in entry["cell"]), entry["seed"])
-                self.done[cell] = dict(entry["row"])
-            except (ValueError, KeyError, TypeError) as error:
-                raise UserError(
-                    f"{self.directory / CELLS}, line {number}: not a finished cell ({type(error).__name__}: "
-                    f"{error}); expected it to be as written, or deleted: then its cell is played again"
-                ) from None
-            good += len(line)
-        self._file.truncate(good)
+        self.done, length = _read_cells(self._file, self.directory / CELLS)
+        self._file.truncate(length)
 
     def add(self, cell: Cell, row: Row) -> None:
         """Keep a finished cell: on the disk when this returns."""
-        entry = {"cell": [list(pair) for pair in cell.values], "seed": cell.seed, "row": row}
+        entry = {
+            "format": FORMAT,
+            "cell": [list(pair) for pair in cell.values],
+            "seed": cell.seed,
+            "row": row,
+        }
         self._file.write(json.dumps(entry, allow_nan=False).encode() + b"\n")
         self._file.flush()
         os.fsync(self._file.fileno())
@@ -164,7 +204,7 @@ class FinishedCells:
         schema = [("cell", pa.int64())]
         schema += [(key, kinds[type(next(iter(values[key].values())))]) for key in grid]
         schema += [("seed", pa.int64())]
-        schema += [(m, pa.int64() if m in (*_COUNTS, "diameter") else pa.float64()) for m in METRICS]
+        schema += [(m, pa.int64() if m in (*_COUNTS, "diameter", "steps") else pa.float64()) for m in METRICS]
         own = dict.fromkeys(key for row in rows for key in row if key not in dict(schema))
         schema += [(name, pa.float64()) for name in own if name not in COLUMNS]
         schema += [(name, pa.bool_() if name == "kept" else pa.string()) for name in COLUMNS]

@@ -41,8 +41,19 @@ class Cell:
 
     @property
     def overrides(self) -> tuple[str, ...]:
-        """As ``load_scenario`` takes them."""
-        return tuple(f"{key}={value}" for key, value in self.values)
+        """As ``load_scenario`` takes them. A table comes before its keys, so it cannot overwrite them."""
+        ordered = sorted(self.values, key=lambda pair: pair[0].count("."))
+        return tuple(f"{key}={value}" for key, value in ordered)
+
+
+def _overwritten(overrides: Sequence[str], grid: Grid) -> Iterator[str]:
+    """Yield a warning for each ``--set`` that an axis of the grid overwrites."""
+    for override in overrides:
+        key = ".".join(part.strip() for part in override.partition("=")[0].split("."))
+        if key in grid:
+            yield f"--set {override} has no effect: --grid {key} overwrites it"
+        elif table := next((axis for axis in grid if key.startswith(f"{axis}.")), None):
+            yield f"--set {override} has no effect: --grid {table} overwrites it; use --grid {override}"
 
 
 def read_grid(options: Sequence[str], source: str | None = None, overrides: Sequence[str] = ()) -> Grid:

@@ -1,0 +1,92 @@
+"""Match a stored sweep to the current command, and continue it with the settings it was made with."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from vicinal.runner.commands.sweep._released import RELEASED_CONTENT
+from vicinal.runner.commands.sweep.finished_cells import (
+    CELLS,
+    FORMAT,
+    MANIFEST,
+    _read_cells,
+    _read_manifest,
+    identity,
+    name_of,
+)
+from vicinal.runner.errors import UserError
+from vicinal.topologies import ScenarioError, load_scenario
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+    from pathlib import Path
+
+    from vicinal.runner.commands.sweep.cell import Plan
+    from vicinal.runner.commands.sweep.grid import Grid
+    from vicinal.topologies import LoadedScenario
+
+
+def resumed_plan(plan: Plan, directory: Path | None) -> Plan:
+    """Return ``plan`` with the settings of the sweep in ``directory``, if there is one."""
+    if directory is None or not (directory / MANIFEST).is_file():
+        return plan
+    stored = _read_manifest(directory / MANIFEST)
+    return replace(plan, defaults=stored["defaults"], counts_steps=stored["counts_steps"])
+
+
+def default_directory(
+    parent: Path, plan: Plan, loaded: LoadedScenario, grid: Grid, seeds: Sequence[int]
+) -> Path:
+    """Return the directory that this command has used before, in any version, or else a new one."""
+    current = identity(plan, loaded)
+    own = parent / name_of(loaded, current, grid, seeds)
+    if own.exists():
+        return own
+    for manifest in sorted(parent.glob(f"sweep-{loaded.spec.name}-*/{MANIFEST}")):
+        try:
+            stored = _read_manifest(manifest)
+        except UserError:
+            continue  # an unreadable neighbour must not keep a new sweep from starting
+        former_name = name_of(loaded, {**current, "scenario": stored["text"]}, grid, seeds)
+        if manifest.parent.name == former_name and _same_scenario(manifest.parent, stored, plan, loaded):
+            return manifest.parent
+    return own
+
+
+def resumed_identity(directory: Path, plan: Plan, loaded: LoadedScenario) -> dict[str, Any]:
+    """Return the sweep's ``identity``, keeping the stored ``text`` digest if the scenario is the same."""
+    current = identity(plan, loaded)
+    if (directory / MANIFEST).is_file():
+        stored = _read_manifest(directory / MANIFEST)
+        if _same_scenario(directory, stored, plan, loaded):
+            current["text"] = stored["text"]
+    return current
+
+
+def _same_scenario(directory: Path, stored: Mapping[str, Any], plan: Plan, loaded: LoadedScenario) -> bool:
+    current = identity(plan, loaded)
+    content = current["scenario"]
+    if stored["format"] == FORMAT:
+        return bool(stored["scenario"] == content)
+    # Format 1 recorded only a digest of the file's text, comments included.
+    text = str(stored["text"])
+    if text == current["text"] or RELEASED_CONTENT.get(text[:16]) == content[:16]:
+        return True
+    return _reproduces_hashes(directory / CELLS, replace(plan, defaults=1))
+
+
+def _reproduces_hashes(path: Path, plan: Plan) -> bool:
+    """Return whether the file still resolves to the scenario of every stored run, and there is such a run."""
+    if not path.is_file():
+        return False
+    with path.open("rb") as lines:
+        rows, _ = _read_cells(lines, path)
+    hashes = {cell: row["hash"] for cell, row in rows.items() if row.get("hash")}
+    try:
+        return bool(hashes) and all(
+            load_scenario(plan.source, [*plan.settings, *cell.overrides], cell.seed).hash == stored
+            for cell, stored in hashes.items()
+        )
+    except ScenarioError:
+        return False
