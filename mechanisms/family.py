@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.components import Component
     from vicinal.runner.judge.result import Result
     from vicinal.runner.record.parquet import Record
+    from vicinal.topologies._named_values import NamedValues
     from vicinal.topologies.generators import Section
     from vicinal.topologies.model import Scenario
 
@@ -174,6 +175,14 @@ class Environment:
     def shared(self, capacities: Mapping[str, float], agents: Sequence[AgentId]) -> dict[str, Any]:
         """Keys of its section which say that these agents share so much of each good (name -> amount)."""
         return {"capacities": list(capacities.values())}
+
+    def match_names(self, section: dict[str, Any], table: NamedValues) -> Mapping[AgentId, Any]:
+        """Convert values that a program gives by name into the agents' entries under ``wants``.
+
+        By default a single column is the entry itself, and several become lists in one common order.
+        ``section`` is the environment before validation, and may be changed. Raises Invalid.
+        """
+        return {i: row[0] if len(row) == 1 else row for i, row in table.match_all().items()}
 
     def graph(self, spec: Scenario, folder: Path) -> tuple[nx.DiGraph, bool] | None:
         """The communication graph and whether it is directed, where it follows from the environment; None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 import os
 import threading
 import time
@@ -41,6 +42,22 @@ LOCKSTEP_FROM = 4096
 Source = Any
 
 
+def _log_notice(text: str) -> None:
+    logging.getLogger("vicinal").warning("%s", text)
+
+
+@dataclass(frozen=True, slots=True)
+class _NoticeCollector:
+    """A ``warn`` callback that keeps each notice for the result and passes it on."""
+
+    forward: Warn
+    notices: list[str]
+
+    def __call__(self, text: str) -> None:
+        self.notices.append(text)
+        self.forward(text)
+
+
 @dataclass(frozen=True, slots=True)
 class Options:
     """How to run a scenario.
@@ -56,7 +73,7 @@ class Options:
         lockstep: run in this process, all agents in turn, without any network; the outcome is the same.
         plot: draw the convergence plot, if the scenario wants one and matplotlib is there.
         watch: called with (agent, progress) while the run goes on.
-        warn: called with what the user should know and the run survives.
+        warn: called with each notice; by default they are logged as warnings of the logger ``vicinal``.
     """
 
     out: Path | None = None
@@ -69,7 +86,7 @@ class Options:
     lockstep: bool = False
     plot: bool = True
     watch: Watch = lambda agent, progress: None
-    warn: Warn = lambda text: None
+    warn: Warn = _log_notice
 
 
 _OPTIONS = tuple(field.name for field in fields(Options))
@@ -97,7 +114,8 @@ def run(
             its sections; or a graph: of networkx, a dict of neighbours, or a list of edges.
         utilities: what every agent wants: a frame of pandas or polars, or the path of a CSV file, with a row
             an agent and the column ``agent``; or a dict, agent -> what it wants. Keys are those of the
-            scenario's table for every agent, as ``theta`` and ``sigma`` in ``[utilities.agents]``.
+            scenario's table for every agent, as ``theta`` and ``sigma`` in ``[utilities.agents]``. Named
+            values are matched by name. None: the graph's node attributes, or else a random draw.
         capacities: how much there is of each good.
         environment: further keys of ``[environment]``.
         mechanism: its name, also ``module:Class``, or the section ``[mechanism]``.
@@ -151,6 +169,7 @@ async def run_async(source: Source, **arguments: Any) -> Result:
         loaded = from_python.load(source, **changes)
         for note in loaded.notes:  # whoever loaded it before has seen them
             chosen.warn(note)
+    chosen = replace(chosen, warn=_NoticeCollector(chosen.warn, list(loaded.notes)))
     if chosen.hosts is not None and not 1 <= chosen.hosts <= len(loaded.agents):
         raise UserError(f"hosts = {chosen.hosts}: expected 1 to {len(loaded.agents)}, the number of agents")
     _check_place(chosen)
@@ -322,6 +341,10 @@ def finish(loaded: LoadedScenario, ended: Ended, foreseen: Mapping[str, Any], ch
     """
     assert ended.run_dir is not None
     run_dir, recorded = Path(ended.run_dir), None
+    collector = chosen.warn
+    if not isinstance(collector, _NoticeCollector):
+        collector = _NoticeCollector(collector, list(loaded.notes))
+        chosen = replace(chosen, warn=collector)
     try:
         # For whoever judges the run anew: ``vicinal check``.
         accounts.write(run_dir, ended.reports)
@@ -343,6 +366,7 @@ def finish(loaded: LoadedScenario, ended: Ended, foreseen: Mapping[str, Any], ch
         if isinstance(error, UtilityError):
             raise RunFailed(why) from error
         raise
+    result = replace(result, notices=collector.notices)  # the same list: it also gets the notices below
     finished = {"finished": time.strftime("%Y-%m-%dT%H:%M:%S%z")}
     try:
         directory.write_json(run_dir / "result.json", {**result.as_dict(), **finished})

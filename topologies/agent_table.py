@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -49,7 +50,7 @@ def read(table: Any, key: str) -> list[Row]:
         Invalid: if it is none of these, or does not name the agents.
     """
     if isinstance(table, Mapping):
-        return [Row("", agent, plain(said)) for agent, said in table.items()]
+        return [Row("", agent, _keep_labels(said)) for agent, said in table.items()]
     if isinstance(table, str | Path):
         return _named(_of_file(Path(table), key), key)
     if hasattr(table, "to_dicts"):  # polars
@@ -69,12 +70,28 @@ def read(table: Any, key: str) -> list[Row]:
         expected = "a frame, the path of a CSV file, or a dict with a row an agent"
         raise Invalid(Problem(key, f"got {type(table).__name__} {shown(table)}", expected))
     rows = [
-        (f"row {k}", {str(name): plain(value) for name, value in record.items() if not _missing(value)})
+        (
+            f"row {k}",
+            {str(name): _keep_labels(value) for name, value in record.items() if not _missing(value)},
+        )
         for k, record in enumerate(records)
     ]
     if index is not None and not any(str(name).casefold() == AGENT for name in table.columns):
         return [Row(place, agent, said) for (place, said), agent in zip(rows, index, strict=True)]
     return _named(rows, key)
+
+
+def _keep_labels(value: Any) -> Any:
+    """Convert as ``plain`` does, except that a pandas Series with labels becomes a dict."""
+    if isinstance(value, Mapping):
+        return {str(name): _keep_labels(item) for name, item in value.items()}
+    if hasattr(value, "iloc") and value.ndim == 1 and value.index.tolist() != list(range(len(value))):
+        if not value.index.is_unique:
+            raise Invalid(
+                Problem("Series", f"got the labels {shown(value.index.tolist())}", "labels that differ")
+            )
+        return _keep_labels(value.to_dict())
+    return plain(value)
 
 
 def _missing(value: Any) -> bool:
@@ -114,6 +131,8 @@ def _of_file(path: Path, key: str) -> list[tuple[str, dict[str, Any]]]:
         raise Invalid(Problem(key, f"{path}: {error}", "a CSV file, saved as UTF-8")) from None
     except ValueError:  # not even a header
         raise Invalid(Problem(key, f"{path}: is empty", "a header and a row an agent")) from None
+    if twice := [name for name, count in Counter(header).items() if name and count > 1]:
+        raise Invalid(Problem(key, f"{path}: got the column {shown(twice[0])} twice", "columns that differ"))
     try:
         point = decimal_point(cell for _, cells in lines for cell in cells if _NUMBER.match(cell))
     except ValueError as error:

@@ -12,6 +12,8 @@ import networkx as nx
 
 from vicinal.mechanisms import families
 from vicinal.mechanisms.family import Environment
+from vicinal.topologies._node_attributes import lacks_utilities, read_attributes
+from vicinal.topologies.agent_table import _keep_labels
 from vicinal.topologies.catalog import find
 from vicinal.topologies.errors import Invalid, Problem, ScenarioError, listed, shown
 from vicinal.topologies.files.naming import agent_ids, on_one_line
@@ -57,10 +59,12 @@ def load(
     if environment is not None and isinstance(data.setdefault("environment", {}), dict):
         data["environment"] |= plain(environment)
     origin, table = apply(data, overrides), Given()
+    notes, drawn = list[str](), False
     with reporting(path, data, origin):
         find_own(data, path.parent)
         kind = _kind(data, told=told)
         section = data["environment"]
+        unstated = utilities is None and kind is not None and lacks_utilities(data, kind)
         if capacities is not None and isinstance(section, dict):
             shared = (kind or Environment()).shared(_amounts(capacities), list(nodes or ()))
             if nodes is None and (own := sorted(shared.keys() & section.keys() - {"capacity", "capacities"})):
@@ -70,8 +74,16 @@ def load(
                     Problem("capacities", f"the scenario has {', '.join(own)} of its own", expected)
                 )
             section |= shared
+        if isinstance(source, nx.Graph) and unstated and kind is not None:
+            rows, used = read_attributes(source, kind)
+            if rows:
+                utilities = rows
+                notes.append(f"utilities were read from the node attributes {listed(used)}")
         if kind is not None and utilities is not None:
-            table = put(data, kind, utilities, nodes)
+            named = _keep_labels(capacities)
+            table = put(data, kind, utilities, nodes, list(named) if isinstance(named, dict) else None)
+        elif kind is not None and path == PLACE:
+            drawn = lacks_utilities(data, kind)
     if capacities is not None or utilities is not None:
         apply(data, overrides)  # they come last
     text = text or json.dumps(data, indent=2, default=str)
@@ -89,8 +101,22 @@ def load(
             f"{path}: utilities: nothing for {listed(missing)}; expected a row for every agent"
         )
     if nodes is not None:
-        loaded.graph.graph |= {"nodes": nodes, "notes": _left_out(source, loaded)}
+        loaded.graph.graph["nodes"] = nodes
+    if drawn:
+        notes.append(_describe_draw(source, loaded.spec.seed))
+    added = (f"{path}: {note}" for note in (*notes, *table.notes))
+    loaded.graph.graph["notes"] = (*loaded.notes, *_left_out(source, loaded), *added)
     return loaded
+
+
+def _describe_draw(source: Any, seed: int) -> str:
+    """Return the notice that utilities were drawn because none were given."""
+    notice = (
+        f"no utilities were given, so they were drawn at random (seed {seed}); pass utilities= to set them"
+    )
+    nodes = source.nodes.values() if isinstance(source, nx.Graph) else ()
+    unused = sorted({str(name) for attributes in nodes for name in attributes})
+    return f"{notice}. The node attributes {listed(unused)} were not used" if unused else notice
 
 
 def _read(source: Any) -> tuple[Path, str, dict[str, Any], dict[str, Hashable] | None]:

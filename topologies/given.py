@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, get_args, get_origin
 
 from pydantic import BaseModel
 
+from vicinal.topologies._named_values import NamedValues, match_goods
 from vicinal.topologies.agent_table import nested, read
 from vicinal.topologies.errors import Invalid, Problem, key_path, listed, shown
 from vicinal.topologies.families import FAMILIES, GIVEN, sections_of
@@ -29,16 +30,24 @@ class Given:
     Attributes:
         agents: the ids of those in it.
         places: dotted key -> row and column.
+        notes: notices for the user.
     """
 
     agents: frozenset[str] = frozenset()
     places: Mapping[str, str] = field(default_factory=dict)
+    notes: tuple[str, ...] = ()
 
 
 def put(
-    data: dict[str, Any], kind: Environment, utilities: Any, nodes: Mapping[str, Hashable] | None
+    data: dict[str, Any],
+    kind: Environment,
+    utilities: Any,
+    nodes: Mapping[str, Hashable] | None,
+    goods: Sequence[str] | None = None,
 ) -> Given:
     """Write what a table says of the agents into the sections.
+
+    Named values are matched by name; ``goods`` are the names of the capacities, if they have any.
 
     Raises:
         Invalid: naming row and agent.
@@ -52,33 +61,54 @@ def put(
         return Given()
     rows = _by_agent(read(utilities, "utilities"), nodes)
     tables = kind.takes_utilities or holds_tables(kind.section, keys[1:])
-    columns = {name for row in rows.values() if isinstance(row.said, dict) for name in row.said}
-    told: dict[str, Any] = {}
+    where = {i: f"{row.place}, agent {i}" if row.place else f"agent {i}" for i, row in rows.items()}
+    notes: list[str] = []
+    if tables:
+        told = {agent: _table_of(agent, row) for agent, row in rows.items()}
+    else:
+        told = _entries(rows)
+        named = {agent: entry for agent, entry in told.items() if isinstance(entry, dict)}
+        if named:
+            ids = {str(node): agent for agent, node in (nodes or {}).items()}
+            told |= kind.match_names(
+                data.setdefault("environment", {}), NamedValues(named, where, ids, notes)
+            )
     places: dict[str, str] = {}
     for agent, row in rows.items():
         key = key_path((*keys, agent))
-        said = row.said
-        if isinstance(said, dict):
-            try:
-                said = nested(said)
-            except ValueError as error:
-                got = f"{row.place or agent}: {error} is a column and the beginning of others"
-                raise Invalid(Problem("utilities", got, "one of them")) from None
-            if not tables:  # the cells are a list, or the only one is the value
-                said = list(said.values()) if len(columns) > 1 else next(iter(said.values()), None)
-        told[agent] = said
         if row.place and tables:
             places |= {f"{key}.{name}": f"utilities, {row.place}, column {name!r}" for name in row.said}
         if row.place:
             places[key] = f"utilities, {row.place}"
     if kind.takes_utilities:
+        match_goods(told, where, goods)
         data["utilities"] = _one_or_mixed(told)
         return Given(frozenset(told), places)
     inside = data
     for key in keys[:-1]:
         inside = inside.setdefault(key, {})
     inside[keys[-1]] = told
-    return Given(frozenset(told), places)
+    return Given(frozenset(told), places, tuple(notes))
+
+
+def _table_of(agent: str, row: Row) -> Any:
+    """Return a row with its dotted columns nested."""
+    try:
+        return nested(row.said) if isinstance(row.said, dict) else row.said
+    except ValueError as error:
+        got = f"{row.place or agent}: {error} is a column and the beginning of others"
+        raise Invalid(Problem("utilities", got, "one of them")) from None
+
+
+def _entries(rows: Mapping[str, Row]) -> dict[str, Any]:
+    """Return each agent's entry: its row, or its cell if the only column holds lists or dicts."""
+    entries = {agent: row.said for agent, row in rows.items()}
+    named = {agent: entry for agent, entry in entries.items() if isinstance(entry, dict)}
+    if len({name for entry in named.values() for name in entry}) == 1:
+        cells = {agent: next(iter(entry.values()), None) for agent, entry in named.items()}
+        if any(isinstance(cell, list | dict) for cell in cells.values()):
+            return entries | cells
+    return entries
 
 
 def _is_section(utilities: Any, nodes: Mapping[str, Hashable] | None) -> bool:
@@ -138,10 +168,15 @@ def _by_agent(rows: Sequence[Row], nodes: Mapping[str, Hashable] | None) -> dict
 
 def holds_tables(model: type[BaseModel], keys: Sequence[str]) -> bool:
     """Whether what a section says of every agent is a table with keys, and not a number or a list."""
+    return bool(_table_models(model, keys))
+
+
+def _table_models(model: type[BaseModel], keys: Sequence[str]) -> list[type[BaseModel]]:
+    """Return the models that one agent's table under these keys may have."""
     *tables, last = keys
     for name in tables:
         model = keys_of(model)[name].annotation  # type: ignore[assignment]
-    return any(_is_table(value) for value in _values(keys_of(model)[last].annotation))
+    return [found for value in _values(keys_of(model)[last].annotation) for found in _models(value)]
 
 
 def _values(annotation: Any) -> Iterator[Any]:
@@ -153,7 +188,8 @@ def _values(annotation: Any) -> Iterator[Any]:
         yield from _values(part)
 
 
-def _is_table(annotation: Any) -> bool:
+def _models(annotation: Any) -> Iterator[type[BaseModel]]:
     if isinstance(annotation, type) and issubclass(annotation, BaseModel):
-        return True
-    return any(map(_is_table, get_args(annotation)))
+        yield annotation
+    for part in get_args(annotation):
+        yield from _models(part)

@@ -8,7 +8,7 @@ import numpy as np
 
 from vicinal.mechanisms.apex import ballots, sections
 from vicinal.mechanisms.apex.units import UNIT, normalised
-from vicinal.mechanisms.family import Environment
+from vicinal.mechanisms.family import Environment, later
 from vicinal.topologies.errors import Invalid, Problem, listed
 from vicinal.topologies.nearest import did_you_mean
 from vicinal.topologies.values import Uniform
@@ -29,6 +29,7 @@ class Alternatives(Environment):
     """Alternatives of which the group chooses one for all."""
 
     kind = "alternatives"
+    match_names = later("vicinal.mechanisms.apex._named_scores:match_alternatives")
     wants = "environment.scores"
     section: ClassVar[type[Section]] = sections.AlternativesEnvironment
     mechanism = "apex-voting"
@@ -108,6 +109,7 @@ class Items(Environment):
     """Items of which everybody gets one."""
 
     kind = "items"
+    match_names = later("vicinal.mechanisms.apex._named_scores:match_items")
     wants = "environment.scores"
     section: ClassVar[type[Section]] = sections.ItemsEnvironment
     mechanism = "apex-allocation"
@@ -163,6 +165,7 @@ class Partners(Environment):
     """Two sides that are to be matched."""
 
     kind = "partners"
+    match_names = later("vicinal.mechanisms.apex._named_scores:match_partners")
     wants = "environment.scores"
     section: ClassVar[type[Section]] = sections.PartnersEnvironment
     mechanism = "apex-matching"

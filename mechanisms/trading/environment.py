@@ -24,6 +24,7 @@ if TYPE_CHECKING:
 
     from vicinal.mechanisms.family import Amounts, Game, Own
     from vicinal.mechanisms.legend import Legend
+    from vicinal.topologies._named_values import NamedValues
     from vicinal.topologies.model import Scenario
 
 Needs = dict[str, tuple[str, ...]]
@@ -168,6 +169,13 @@ class Bandwidth(Environment):
     def shared(self, capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, Any]:
         """A link for each good, which all need and the first of them holds."""
         return {"links": capacities, "hosted": True, "needs": {i: list(capacities) for i in agents}}
+
+    def match_names(self, section: dict[str, Any], table: NamedValues) -> dict[str, Any]:
+        """Read each row as link -> coefficient, or as a list if its cells are the names of links."""
+        return {
+            i: list(row.values()) if all(isinstance(cell, str) for cell in row.values()) else row
+            for i, row in table.rows.items()
+        }
 
     def graph(self, spec: Scenario, folder: Path) -> tuple[nx.DiGraph, bool]:
         """Agents and the links that they need; parts without a link in common are joined where they hold

@@ -37,6 +37,7 @@ class Result(Facts):
         numbers: what its family says of the outcome, as ``Family.judge`` tells; each is an attribute, too.
         nodes: agent -> the node that it is in the graph of a program; empty if the run had no such graph.
         stalled: why the agents stopped for lack of progress; None if they did not.
+        notices: warnings about the input and the run, in the order in which they arose.
     """
 
     mechanism: str
@@ -45,14 +46,25 @@ class Result(Facts):
     numbers: dict[str, Any]
     nodes: dict[str, Any] = field(default_factory=dict, compare=False)
     stalled: str | None = None
+    notices: list[str] = field(default_factory=list, compare=False)
 
     def __repr__(self) -> str:
         """One line with the verdict; ``as_dict`` has everything."""
         how = "promise kept" if self.kept_promise else f"PROMISE BROKEN: {self.verdict}"
         where = f"; {self.run_dir}" if self.run_dir is not None else ""
+        if negative := self._count_negative_shares():
+            where += f"; negative shares: {negative}"
+        if self.notices:
+            where += f"; notices: {len(self.notices)}"
         return (
             f"<{self.scenario or self.mechanism}: {self.agents} agents, {self.rounds} rounds, {how}{where}>"
         )
+
+    def _count_negative_shares(self) -> int:
+        """Count the shares that are negative by more than the accuracy of the run."""
+        shares = [x for q in self.quantities if q.share for own in q.values.values() for x in own]
+        accuracy = (self.numbers.get("tolerance") or 0.0) * max(map(abs, shares), default=0.0)
+        return sum(x < -accuracy for x in shares)
 
     def _repr_html_(self) -> str:
         """What a notebook shows: the tables of ``vicinal run --agents``."""

@@ -22,6 +22,7 @@ def html_of(result: Result) -> str:
         "The promise was kept." if result.kept_promise else f"The promise was not kept: {result.verdict}"
     )
     parts = [f"<p><strong>{escape(result.scenario or result.mechanism)}</strong>: {escape(verdict)}</p>"]
+    parts += [f"<p>Notice: {escape(notice)}</p>" for notice in result.notices]
     rows: list[Iterable[Any]] = []
     for title, facts in groups(result):
         rows.append((title,))

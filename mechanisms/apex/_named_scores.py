@@ -1,0 +1,29 @@
+"""Match scores that are given by name to alternatives, items and partners."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from vicinal.topologies._named_values import NamedValues
+
+
+def match_alternatives(section: dict[str, Any], table: NamedValues) -> dict[str, list[Any]]:
+    """Order the scores as ``environment.alternatives``."""
+    return table.match_declared(section, "alternatives")
+
+
+def match_items(section: dict[str, Any], table: NamedValues) -> dict[str, list[Any]]:
+    """Order the scores as ``environment.items``."""
+    return table.match_declared(section, "items")
+
+
+def match_partners(section: dict[str, Any], table: NamedValues) -> dict[str, list[Any]]:
+    """Order each agent's scores as the ids of the other side, ascending."""
+    agents = sorted(table.ids.values() or table.places)
+    first = set(agents[: len(agents) // 2])
+    if isinstance(section.get("side"), list):
+        section["side"] = [table.ids.get(str(name), str(name)) for name in section["side"]]
+        first = set(section["side"])
+    scores = table.by_agent_id()
+    return {i: scores.match(i, [j for j in agents if (j in first) != (i in first)]) for i in scores.rows}

@@ -1,0 +1,127 @@
+"""Values are matched by name, node attributes are read, and notices reach the user."""
+
+import json
+import random
+
+import networkx as nx
+import pandas as pd
+import pytest
+
+import vicinal
+from vicinal.topologies import ScenarioError
+from vicinal.topologies.from_python import load
+
+RING = nx.cycle_graph("abcd")
+NAMES = ["park", "St. Mary", "bridge", "pool"]
+SUM = {"mechanism": {"name": "consensus", "primitive": "tree"}}
+VOTE = {"mechanism": "apex-voting", "environment": {"alternatives": NAMES}}
+CASES = {
+    "vote": (VOTE, dict.fromkeys(RING, NAMES)),
+    "items": ({"mechanism": "apex-allocation", "environment": {"items": NAMES}}, dict.fromkeys(RING, NAMES)),
+    "partners": (
+        {"mechanism": "apex-matching", "environment": {"side": ["d", "a"]}},
+        {"a": "bc", "d": "bc", "b": "ad", "c": "ad"},
+    ),
+}
+
+
+def shuffled(row, rng):
+    return dict(rng.sample(list(row.items()), len(row)))
+
+
+@pytest.mark.parametrize("case", CASES)
+@pytest.mark.parametrize("seed", range(5))
+def test_the_order_of_names_and_rows_does_not_matter(case, seed, tmp_path):
+    rng, (arguments, names) = random.Random(seed), CASES[case]
+    lists = {i: rng.sample(range(100), len(names[i])) for i in RING}
+    rows = shuffled({i: shuffled(dict(zip(names[i], lists[i], strict=True)), rng) for i in RING}, rng)
+    frame = pd.DataFrame.from_dict(rows, orient="index")
+    frame.to_csv(tmp_path / "scores.csv", index_label="agent")
+    series, cells = {i: pd.Series(r) for i, r in rows.items()}, {i: {"scores": r} for i, r in rows.items()}
+    numbered = pd.DataFrame.from_dict(lists, orient="index").iloc[:, ::-1]
+    for table in (rows, frame, tmp_path / "scores.csv", series, cells, numbered):
+        assert {i: own["scores"] for i, own in load(RING, utilities=table, **arguments).own.items()} == lists
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_goods_vectors_and_undeclared_alternatives_are_matched(seed):
+    rng = random.Random(seed)
+    rows = {i: shuffled({name: rng.uniform(1, 9) for name in NAMES}, rng) for i in RING}
+    wants = {i: {"theta": -0.5, "sigma": row} for i, row in rows.items()}
+    goods = load(RING, utilities=wants, capacities=dict.fromkeys(NAMES, 4.0)).own
+    vote = load(RING, utilities=rows, mechanism="apex-voting").own
+    vectors = load(RING, utilities=rows, **SUM).own
+    for i, row in rows.items():
+        assert goods[i]["sigma"] == [row[name] for name in NAMES]
+        assert dict(zip(vote[i]["names"], vote[i]["scores"], strict=True)) == row
+        assert list(vectors[i]["value"]) == [row[name] for name in rows["a"]]
+    with pytest.raises(ScenarioError, match="appear in different orders"):
+        load(RING, utilities=wants, capacities=[4.0] * 4)
+
+
+def test_partners_are_named_by_their_nodes():
+    rows = {"São": {2: 1, 10: 9}, 2: {"São": 3}, 10: {"São": 4}}
+    loaded = load(
+        nx.cycle_graph(rows), utilities=rows, mechanism="apex-matching", environment={"side": [2, 10]}
+    )
+    assert loaded.own["Sao"]["scores"] == [9, 1]  # the id "10" sorts before "2"
+
+
+@pytest.mark.parametrize(
+    ("arguments", "change", "message"),
+    [
+        (VOTE, {"parc": 1}, "row 2, agent c: unknown name 'parc'.*did you mean park"),
+        (VOTE, {"bridge": None}, "row 2, agent c: no value for bridge"),
+        (SUM, {"park": None}, "row 2, agent c: no value for park"),
+    ],
+)
+def test_unknown_names_and_holes_are_refused(arguments, change, message):
+    rows = [{"agent": i, **dict.fromkeys(NAMES, 1), **(change if i == "c" else {})} for i in RING]
+    with pytest.raises(ScenarioError, match=message):
+        load(RING, utilities=pd.DataFrame(rows), **arguments)
+
+
+def test_a_repeated_column_is_refused(tmp_path):
+    (tmp_path / "twice.csv").write_text("agent,p,p\na,1,2\n")
+    with pytest.raises(ScenarioError, match='column "p" twice'):
+        load(RING, utilities=tmp_path / "twice.csv", **SUM)
+
+
+def with_attributes(**attributes):
+    graph = nx.complete_graph("abcd")
+    nx.set_node_attributes(graph, dict.fromkeys(graph, attributes))
+    return graph
+
+
+@pytest.mark.parametrize(
+    ("arguments", "name", "entry"),
+    [
+        ({"capacities": [8.0]}, None, {"theta": -0.5, "sigma": 3.0}),
+        ({"capacities": [8.0], "mechanism": "unicast"}, None, {"family": "log", "w": 2.0}),
+        ({"capacities": {"x": 1.0, "y": 2.0}, "mechanism": "maxmin"}, "needs", ["y"]),
+        (SUM, "value", 7.0),
+        (VOTE, "scores", dict(zip(NAMES[::-1], range(4), strict=True))),
+    ],
+)
+def test_node_attributes_are_utilities(arguments, name, entry):
+    graph = with_attributes(width=3, **({name: entry} if name else entry))
+    assert load(graph, **arguments).own == load(graph, utilities=dict.fromkeys(graph, entry), **arguments).own
+
+
+def test_a_node_without_attributes_is_refused_unless_a_draw_is_requested():
+    graph = with_attributes(theta=-0.5, sigma=3.0)
+    graph.add_edge("a", "e")
+    with pytest.raises(ScenarioError, match="nothing for e"):
+        load(graph, capacities=[8.0])
+    assert load(graph, capacities=[8.0], overrides="utilities.sigma=5.0").own["a"]["sigma"] == [5.0]
+
+
+def test_drawn_utilities_give_a_notice_in_the_log_and_on_the_result(tmp_path, caplog):
+    graph = with_attributes(family="Medici", teta=-0.5)
+    result = vicinal.run(graph, capacities=[0.01], lockstep=True, plot=False, out=tmp_path / "run")
+    assert "drawn at random" in result.notices[0]
+    assert "family, teta were not used" in result.notices[0]
+    assert [record.getMessage() for record in caplog.records if record.name == "vicinal"] == result.notices
+    assert json.loads((tmp_path / "run/result.json").read_text())["notices"] == result.notices
+    negative = sum(x < 0 for (x,) in result.allocation.values())
+    assert repr(result).endswith(f"; negative shares: {negative}; notices: 1>")

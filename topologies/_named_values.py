@@ -1,0 +1,116 @@
+"""Convert values that are given by name into the ordered lists of a scenario."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any
+
+from vicinal.topologies.errors import invalid, listed
+from vicinal.topologies.nearest import did_you_mean
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+
+@dataclass(slots=True)
+class NamedValues:
+    """The rows of a table whose columns name the entries of each agent's list.
+
+    Attributes:
+        rows: agent -> name -> value, without empty cells. Agents that gave a plain list are left out.
+        places: agent -> where its row is, for error messages. Includes every agent of the table.
+        ids: node name -> agent id.
+        notes: notices for the user, added while the rows are matched.
+        columns: all names, in order of first appearance, or ascending if they are 0, 1, ... or 1, 2, ...
+    """
+
+    rows: Mapping[str, Mapping[str, Any]]
+    places: Mapping[str, str]
+    ids: Mapping[str, str] = field(default_factory=dict)
+    notes: list[str] = field(default_factory=list)
+    columns: list[str] = field(init=False)
+
+    def __post_init__(self) -> None:
+        seen = list(dict.fromkeys(name for row in self.rows.values() for name in row))
+        self.columns = _numbered(seen, 0) or _numbered(seen, 1) or seen
+
+    @property
+    def ambiguous(self) -> bool:
+        """Whether the rows list their names in different orders."""
+        return len({tuple(row) for row in self.rows.values()}) > 1
+
+    def match(self, agent: str, names: Sequence[str]) -> list[Any]:
+        """Return one agent's values in the order of ``names``. Columns 0, 1, ... count as positions.
+
+        Raises:
+            Invalid: if the row has an unknown name or lacks a value.
+        """
+        row, place = self.rows[agent], self.places[agent]
+        if len(self.columns) == len(names) and row.keys() != set(names):
+            names = _numbered(self.columns, 0) or names
+        if unknown := sorted(row.keys() - set(names)):
+            expected = f"one of {listed(names)}{did_you_mean(unknown[0], names)}"
+            raise invalid("utilities", f"{place}: unknown name {unknown[0]!r}", expected)
+        if missing := [name for name in names if name not in row]:
+            expected = f"a value for each of {listed(names)}"
+            raise invalid("utilities", f"{place}: no value for {listed(missing)}", expected)
+        return [row[name] for name in names]
+
+    def match_all(self, names: Sequence[str] | None = None) -> dict[str, list[Any]]:
+        """Return every agent's values in the order of ``names``, by default that of the columns."""
+        matched = {agent: self.match(agent, names or self.columns) for agent in self.rows}
+        if not names and self.ambiguous:
+            if unnamed := [place for agent, place in self.places.items() if agent not in self.rows]:
+                got = f"{unnamed[0]}: values without names, and the other rows differ in their order"
+                raise invalid("utilities", got, "names in every row")
+            self.notes.append(f"values were matched by name, in the order {listed(self.columns)}")
+        return matched
+
+    def match_declared(self, section: dict[str, Any], key: str) -> dict[str, list[Any]]:
+        """Match against the names in ``section[key]``. If it names none, store the columns there."""
+        declared = section.get(key)
+        if isinstance(declared, list | tuple | dict):
+            return self.match_all([str(name) for name in declared])
+        if declared in (None, len(self.columns)):
+            section[key] = self.columns
+        return self.match_all()
+
+    def by_agent_id(self) -> NamedValues:
+        """Return the same table with node names in the columns replaced by agent ids."""
+        rows = {i: {self.ids.get(name, name): x for name, x in row.items()} for i, row in self.rows.items()}
+        for agent, row in rows.items():
+            if len(row) < len(self.rows[agent]):
+                got = f"{self.places[agent]}: an agent is named both by its node and by its id"
+                raise invalid("utilities", got, "one value for each agent")
+        return NamedValues(rows, self.places, notes=self.notes)
+
+
+def _numbered(names: Sequence[str], start: int) -> list[str]:
+    """Return the names in numeric order if they count from ``start`` (``0`` or ``x.0``), else nothing."""
+    prefix = "".join(names[0].rpartition(".")[:2]) if names else ""
+    numbered = [f"{prefix}{start + k}" for k in range(len(names))]
+    return numbered if set(numbered) == set(names) else []
+
+
+def match_goods(tables: dict[str, Any], places: Mapping[str, str], goods: Sequence[str] | None) -> None:
+    """Replace each parameter that is given as good -> value by a list, in place.
+
+    Args:
+        tables: agent -> the parameters of its utility.
+        places: as in ``NamedValues``.
+        goods: their names, in order; None if the scenario does not name them.
+    """
+    found = {
+        f"{places[agent]}, {key}": (table, key)
+        for agent, table in tables.items()
+        if isinstance(table, dict)
+        for key, value in table.items()
+        if isinstance(value, dict)
+    }
+    named = NamedValues({at: table[key] for at, (table, key) in found.items()}, {at: at for at in found})
+    matched = named.match_all(goods)
+    if not goods and named.ambiguous:
+        got = f"the goods {listed(named.columns)} appear in different orders"
+        raise invalid("utilities", got, "one order in every row, or capacities={name: amount}")
+    for at, (table, key) in found.items():
+        table[key] = matched[at]

@@ -1,0 +1,69 @@
+"""Find the agents' utilities among the node attributes of a networkx graph."""
+
+from __future__ import annotations
+
+from numbers import Real
+from typing import TYPE_CHECKING, Any
+
+from vicinal.topologies.families import GIVEN, Family
+from vicinal.topologies.given import _table_models
+from vicinal.topologies.reporting import keys_of
+
+if TYPE_CHECKING:
+    from collections.abc import Hashable, Mapping
+
+    import networkx as nx
+    from pydantic import BaseModel
+
+    from vicinal.mechanisms.family import Environment
+
+# Keys of an environment that say where the preferences come from.
+_SOURCES = frozenset({"file", "draw", "counts", "seed"})
+
+
+def lacks_utilities(data: Mapping[str, Any], kind: Environment) -> bool:
+    """Return whether the scenario neither gives the agents' preferences nor says how to draw them."""
+    if kind.wants is None:
+        return False
+    section, *keys = kind.wants.split(".")
+    if section != "environment":
+        return section not in data
+    return not data[section].keys() & {*keys[:1], *_SOURCES}
+
+
+def read_attributes(graph: nx.Graph, kind: Environment) -> tuple[dict[Hashable, Any], list[str]]:
+    """Return node -> its preferences, and the names of the attributes used. Both are empty if none fit.
+
+    Graphs carry unrelated attributes such as ``width`` or ``family``, so parameters count only if some node
+    has a complete set of them.
+    """
+    assert kind.wants is not None
+    keys, nodes = kind.wants.split(".")[1:], dict(graph.nodes(data=True))
+    models: list[type[BaseModel]]
+    if kind.takes_utilities:
+        models = [model for model in GIVEN.values() if not issubclass(model, Family)]
+    else:
+        models = _table_models(kind.section, keys)
+    if not models:
+        name = keys[-1]
+        if name == "values" and all(isinstance(own.get("value"), Real) for own in nodes.values()):
+            name = name if any(name in own for own in nodes.values()) else "value"
+        entries = {node: own[name] for node, own in nodes.items() if name in own}
+        return entries, [name] if entries else []
+    patterns = {frozenset(str(name).partition(".")[0] for name in own) for own in nodes.values()}
+    known = {key for model in models if any(_fits(model, p) for p in patterns) for key in keys_of(model)}
+    if known and kind.takes_utilities and any(str(own.get("family")) in GIVEN for own in nodes.values()):
+        known.add("family")
+    rows = {
+        node: row
+        for node, own in nodes.items()
+        if (row := {name: x for name, x in own.items() if str(name).partition(".")[0] in known})
+    }
+    return rows, sorted({name for row in rows.values() for name in row})
+
+
+def _fits(model: type[BaseModel], names: frozenset[str]) -> bool:
+    """Return whether the names include every required key of the model, and at least one parameter."""
+    fields = keys_of(model)
+    required = {key for key, info in fields.items() if info.is_required()}
+    return required <= names and bool(fields.keys() & names - {"family"})
