@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, ClassVar
 
+from vicinal.mechanisms._members_share import component_rules
 from vicinal.mechanisms.legend import Legend
 from vicinal.mechanisms.legend import Quantity as Quantity
 
@@ -55,7 +56,9 @@ class Game:
         """What is left of it to these agents; an environment may have to say more (``Environment.among``)."""
         there = set(agents)
         own = {i: own for i, own in self.own.items() if i in there}
-        return replace(self, own=own, graph=self.graph.subgraph(there))
+        return replace(
+            self, rules=component_rules(self.rules, len(own)), own=own, graph=self.graph.subgraph(there)
+        )
 
     def parts(self, run: str, **more: Any) -> dict[AgentId, Part]:
         """What each agent is told; ``more`` are further attributes of every part."""
@@ -163,6 +166,7 @@ class Environment:
         wants: dotted key of the scenario's table that says for every agent what it wants, for programs that
             bring a table with a row an agent; None: there is no such table.
         all_want: whether every agent must be in it.
+        capacity_rule: key of the rules whose number or list ``recovery.capacity = "members"`` scales.
     """
 
     kind: ClassVar[str]
@@ -171,6 +175,7 @@ class Environment:
     takes_utilities: ClassVar[bool] = False
     wants: ClassVar[str | None] = None
     all_want: ClassVar[bool] = True
+    capacity_rule: ClassVar[str | None] = None
 
     def shared(self, capacities: Mapping[str, float], agents: Sequence[AgentId]) -> dict[str, Any]:
         """Keys of its section which say that these agents share so much of each good (name -> amount)."""
@@ -205,6 +210,24 @@ class Environment:
     def among(self, game: Game, agents: Iterable[AgentId]) -> Game:
         """What is left to these agents."""
         return game.among(agents)
+
+    def why_indivisible(self, game: Game) -> str | None:
+        """Return why a component cannot play on its members' share of the capacity, or None if it can."""
+        return None if self.capacity_rule else f'environment.kind = "{self.kind}" has no common capacity'
+
+    def capacity_use(self, game: Game, results: Results) -> Mapping[str, tuple[float, float]]:
+        """Return resource -> (how much these agents use, its capacity in the whole game).
+
+        It is called for each component of a split network. By default the resources are the legend's links.
+        """
+        return {
+            link.name: (
+                math.fsum(a * results[i]["allocation"][0] for i, a in link.users.items() if i in results),
+                link.capacity,
+            )
+            for link in self.legend(game).links
+            if link.capacity is not None
+        }
 
     def optimum(self, game: Game) -> Amounts | None:
         """What a planner would choose; None: there is no such thing, or not one."""

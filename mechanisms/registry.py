@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from vicinal.mechanisms._members_share import MEMBERS_SHARE, start_protocol
 from vicinal.node.protocol.block import one_by_one
 from vicinal.node.protocol.imports import resolve
 
@@ -81,8 +82,7 @@ def protocol_of(part: Part, resume: Any = None) -> Protocol:
     Raises:
         ValueError: for an unknown mechanism.
     """
-    life: Protocol = resolve(life_of(part.contract, free=part.free))(part, resume)
-    return life
+    return start_protocol(resolve(life_of(part.contract, free=part.free)), part, resume)
 
 
 def block_of(parts: Mapping[AgentId, Part], protocol: Callable[[Part, Any], Protocol] = protocol_of) -> Block:
@@ -120,4 +120,6 @@ def longest_shared(parts: Mapping[AgentId, Part]) -> int:
 
 
 def _life(part: Part) -> str:
+    if MEMBERS_SHARE in part.contract:
+        return MEMBERS_SHARE  # has no vectorised form
     return life_of(part.contract, free=part.free).removeprefix("vicinal.mechanisms.")

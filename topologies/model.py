@@ -249,6 +249,7 @@ class Recovery(Section):
     )
     on_down: Literal["wait", "continue"] = Field(default="wait", description='"wait" or "continue"')
     grace: float = Field(default=10.0, ge=1, le=86_400, description="a number of seconds from 1 to 86400")
+    capacity: Literal["whole", "members"] | None = Field(default=None, description='"whole" or "members"')
 
     @model_validator(mode="after")
     def _belongs(self) -> Recovery:

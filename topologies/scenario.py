@@ -14,6 +14,7 @@ from urllib.parse import urlsplit
 from pydantic import ValidationError
 
 from vicinal.mechanisms import families
+from vicinal.mechanisms._members_share import MEMBERS_SHARE
 from vicinal.mechanisms.families import BadFamily
 from vicinal.mechanisms.family import Environment, Family, Game
 from vicinal.topologies import custom, faults, membership
@@ -141,7 +142,17 @@ class LoadedScenario:
 
     def contract(self) -> dict[str, Any]:
         """The public rules that every agent is told alike, as its family has them; JSON-able."""
-        return self.family.rules(self.spec)
+        rules = self.family.rules(self.spec)
+        if self.spec.recovery.capacity != "members":
+            return rules
+        return {**rules, MEMBERS_SHARE: {"key": self.environment.capacity_rule, "agents": len(self.graph)}}
+
+    def _why_indivisible(self) -> str | None:
+        """Return why ``recovery.capacity = "members"`` cannot be used, or None if it can."""
+        reason = self.environment.why_indivisible(self.game())
+        if reason is None and self.spec.synchrony.mode == "free":
+            return 'members are counted in rounds, and synchrony.mode = "free"'
+        return reason
 
     def parts(self, run: str) -> dict[str, Part]:
         """What each agent is told in run ``run``: its own utility, its own neighbours, the public rules."""
@@ -265,7 +276,10 @@ def resolve(
             custom.check_dynamics(spec.learning.dynamics, path.parent)
         family.check_graph(spec, graph, directed)
         utilities = environment.build(spec, graph, path.parent)
-    return LoadedScenario(spec, path, text, graph, directed, utilities)
+        loaded = LoadedScenario(spec, path, text, graph, directed, utilities)
+        if spec.recovery.capacity == "members" and (reason := loaded._why_indivisible()):
+            raise invalid("recovery.capacity", 'got "members"', f"no such key, because {reason}")
+    return loaded
 
 
 @contextlib.contextmanager

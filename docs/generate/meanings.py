@@ -191,6 +191,7 @@ MEANINGS: dict[str, dict[str, str]] = {
         "restart": "whether killed processes, the embedded broker too, are started again",
         "durable": "what an agent must not forget: nothing, what a process may lose, what a machine may lose",
         "on_down": "whether the others wait for an agent that is down or go on without it",
+        "capacity": "whether each component of a split network uses the whole capacity or its share",
         "grace": "how long an agent may be down before the others go on",
     },
     "Faults": {

@@ -110,6 +110,8 @@ class Items(Environment):
 
     kind = "items"
     match_names = later("vicinal.mechanisms.apex._named_scores:match_items")
+    capacity_use = later("vicinal.mechanisms.apex._partitions:capacity_use")
+    why_indivisible = later("vicinal.mechanisms.apex._partitions:INDIVISIBLE")
     wants = "environment.scores"
     section: ClassVar[type[Section]] = sections.ItemsEnvironment
     mechanism = "apex-allocation"

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
     import networkx as nx
 
-    from vicinal.mechanisms.family import Amounts, Game, Own, Rules
+    from vicinal.mechanisms.family import Amounts, Game, Own, Results, Rules
     from vicinal.topologies.generators import Section
     from vicinal.topologies.model import Scenario
 
@@ -32,6 +32,16 @@ class Types(Environment):
     wants = "environment.values"
     section: ClassVar[type[Section]] = TypesEnvironment
     mechanism = "fair"
+    capacity_rule = "capacity"
+
+    def why_indivisible(self, game: Game) -> str | None:
+        """Refuse a grid, whose supply has no limit."""
+        return 'valuation = "grid" has no capacity' if game.rules["valuation"] == "grid" else None
+
+    def capacity_use(self, game: Game, results: Results) -> dict[str, tuple[float, float]]:
+        """Return the sum of these agents' shares and the capacity, if there is one."""
+        used = sum(result["allocation"][0] for result in results.values())
+        return {} if game.rules["valuation"] == "grid" else {"the good": (used, game.rules["capacity"])}
 
     def shared(self, capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, Any]:
         """There is one good."""

@@ -42,6 +42,9 @@ class PrivateGoods(Environment):
     mechanism = "private-goods"
     takes_utilities = True
     wants = "utilities.agents"
+    capacity_rule = "capacities"
+    capacity_use = later("vicinal.mechanisms.goods._partitions:capacity_use")
+    why_indivisible = later("vicinal.mechanisms.goods._partitions:why_indivisible")
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, Own]:
         """Everybody's utility."""

@@ -48,8 +48,8 @@ def judge(run: Played) -> dict[str, Any]:
     Raises:
         UtilityError: if there is no optimum to hold them against.
     """
-    rules, results = run.game.rules, run.results
-    held = [_hold(run.game, rules, part, results) for part in run.parts]
+    results = run.results
+    held = [_hold(run.game, run.game.among(part.agents).rules, part, results) for part in run.parts]
     worst = max(held, key=lambda h: h.allocation_error / h.tolerance)
     firsts = [results[part.heard[0]] for part in run.parts]
     loosest = max(firsts, key=lambda r: float(r["bound"]))

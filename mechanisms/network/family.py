@@ -33,6 +33,10 @@ class Network(Environment):
     wants = "environment.valuations.agents"
     section: ClassVar[type[Section]] = NetworkEnvironment
 
+    def why_indivisible(self, game: Game) -> str:
+        """Refuse: a link is never in two components."""
+        return "a link is allocated only if all its remaining users are connected"
+
     def shared(self, capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, Any]:
         """A link for each good, which all use."""
         return {"links": {name: {"capacity": c, "agents": list(agents)} for name, c in capacities.items()}}

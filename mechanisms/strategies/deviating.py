@@ -6,6 +6,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from vicinal.mechanisms import registry
+from vicinal.mechanisms._members_share import start_protocol
 from vicinal.mechanisms.strategies import build
 from vicinal.node.protocol.imports import resolve
 
@@ -50,5 +51,5 @@ def deviating(part: Part, strategy: Strategy, resume: Any = None, *, life: str |
     """
     if part.free:
         raise ValueError("strategies are played in rounds; expected no free-running agents")
-    protocol: Protocol = resolve(life or registry.lying(part.contract))(part, resume, strategy)
-    return protocol
+    factory = resolve(life or registry.lying(part.contract))
+    return start_protocol(lambda own, state: factory(own, state, strategy), part, resume)

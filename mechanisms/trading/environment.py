@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
     from pathlib import Path
 
-    from vicinal.mechanisms.family import Amounts, Game, Own
+    from vicinal.mechanisms.family import Amounts, Game, Own, Results
     from vicinal.mechanisms.legend import Legend
     from vicinal.topologies._named_values import NamedValues
     from vicinal.topologies.model import Scenario
@@ -169,6 +169,19 @@ class Bandwidth(Environment):
     def shared(self, capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, Any]:
         """A link for each good, which all need and the first of them holds."""
         return {"links": capacities, "hosted": True, "needs": {i: list(capacities) for i in agents}}
+
+    def why_indivisible(self, game: Game) -> str:
+        """Refuse: a link is never in two components."""
+        return "a link already serves only the component of the agent that holds it"
+
+    def capacity_use(self, game: Game, results: Results) -> dict[str, tuple[float, float]]:
+        """Return link -> (the load of these agents, its supply)."""
+        supplies = {j: supply for own in game.own.values() for j, supply in own["holds"].items()}
+        loads = dict.fromkeys(supplies, 0.0)
+        for i, result in results.items():
+            for j in game.own[i]["needs"]:
+                loads[j] += game.own[i].get("coefficients", {}).get(j, 1.0) * result["allocation"][0]
+        return {j: (loads[j], supply) for j, supply in supplies.items()}
 
     def match_names(self, section: dict[str, Any], table: NamedValues) -> dict[str, Any]:
         """Read each row as link -> coefficient, or as a list if its cells are the names of links."""

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Literal
 from vicinal.mechanisms import families
 from vicinal.mechanisms.family import Played
 from vicinal.runner.errors import UserError
+from vicinal.runner.judge._shared_capacity import judge_shared_capacity, measure_shared_capacity
 from vicinal.runner.judge.components import Component, common
 from vicinal.runner.judge.facts import Ended, Facts, gather
 
@@ -156,7 +157,8 @@ class Result(Facts):
     @property
     def laws(self) -> list[Law]:
         """What was promised, each with its verdict, and what else there is to see."""
-        return list(self.family.laws(self))
+        shared = self.numbers.get("shared_capacity")
+        return [*self.family.laws(self), *([judge_shared_capacity(shared)] if shared else [])]
 
     @property
     def quantities(self) -> list[Quantity]:
@@ -220,6 +222,8 @@ def judge(
                 common(fact, {i: results[i][fact] for i in part.heard})
     run = Played(loaded.game(), facts["components"], results, free, record, thorough)
     numbers = {**family.judge(run), **(foreseen or {})}
+    if shared := measure_shared_capacity(loaded, [{i: results[i] for i in part.heard} for part in parts]):
+        numbers["shared_capacity"] = shared
     first = next(iter(results.values()))
     played = numbers.pop("play_rounds", None)
     if played is None:

@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
-import networkx as nx
 import numpy as np
 
 from vicinal.runner import given
+from vicinal.runner.commands.check._components import find_components, restrict
 from vicinal.runner.errors import UserError
 from vicinal.runner.judge.facts import Ended
 from vicinal.runner.judge.result import judge
@@ -19,6 +19,7 @@ from vicinal.runner.record.directory import read_meta, read_object
 if TYPE_CHECKING:
     from pathlib import Path
 
+    import networkx as nx
     from numpy.typing import NDArray
 
     from vicinal.runner.judge.result import Result
@@ -39,6 +40,7 @@ class Evidence:
         rules: the public rules of its contract.
         accounts: agent -> what it reported at its end, ids ascending.
         record: what was measured; empty if nothing was recorded.
+        components: the evidence of each component if the network ended split; otherwise empty.
     """
 
     directory: Path
@@ -49,6 +51,7 @@ class Evidence:
     rules: dict[str, Any]
     accounts: dict[str, dict[str, Any]]
     record: Record
+    components: tuple[Evidence, ...] = ()
 
     @property
     def agents(self) -> tuple[str, ...]:
@@ -79,7 +82,7 @@ class Evidence:
         """Why what happened round by round cannot be told of all agents; None if it can."""
         if not self.loaded.spec.record.every:
             return "nothing was recorded (record.every = 0)"
-        recorded = len(self.loaded.recorded)
+        recorded = len(self.whole.recorded.intersection(self.agents))
         if recorded < len(self.agents):
             return f"only {recorded} of {len(self.agents)} agents were recorded (record.agents)"
         return None
@@ -117,56 +120,21 @@ def gather(directory: Path) -> Evidence:
             f"{directory / 'telemetry.parquet'}: of run {recorded.run}; expected {meta.get('run')}, as "
             "meta.json"
         )
-    reports, left = _reports(directory, loaded)
-    return Evidence(
-        directory,
-        str(meta.get("run")),
-        str(result.get("mode")),
-        left,
-        loaded,
-        loaded.contract(),
-        reports,
-        recorded,
-    )
-
-
-def _reports(directory: Path, loaded: LoadedScenario) -> tuple[dict[str, dict[str, Any]], LoadedScenario]:
-    """The accounts of those who were there to the end, and the scenario as it is among them.
-
-    Where agents may leave, or the others go on without one that is down, what is left plays the same contract
-    on what is left of the graph.
-
-    Raises:
-        UserError: if an account is missing and may not be; if those who are left are in several parts.
-    """
     spec = loaded.spec
     events = spec.faults.event if spec.faults is not None else ()
-    if spec.recovery.on_down != "continue" and not any(event.kind == "leave" for event in events):
-        return accounts.read(directory, loaded.agents), loaded
-    reports = accounts.read(directory, loaded.agents, some=True)
-    # Who had a result before it left has an account, too: of a computation that the others have given up.
-    behind = {
-        j
-        for report in reports.values()
-        for j in report["absent"]
-        if j in reports and reports[j]["epoch"] < report["epoch"]
-    }
-    reports = {i: report for i, report in reports.items() if i not in behind}
-    if len(reports) == len(loaded.agents):
-        return reports, loaded
-    graph = loaded.graph.subgraph(reports).copy()
-    # Ids ascending, which a subgraph does not promise.
-    ordered = nx.DiGraph()
-    ordered.add_nodes_from(sorted(reports))
-    ordered.add_edges_from(graph.edges)
-    if not reports or not nx.is_strongly_connected(ordered):
-        raise UserError(
-            f"{directory / accounts.NAME}: {len(reports)} of {len(loaded.agents)} agents have a result, and "
-            "they are not in one piece; expected a run that ended among agents that are connected"
-        )
-    return reports, replace(
-        loaded, graph=ordered, utilities={i: loaded.utilities[i] for i in sorted(reports)}
-    )
+    may_split = spec.recovery.on_down == "continue" or any(event.kind == "leave" for event in events)
+    reports = accounts.read(directory, loaded.agents, some=may_split)
+    run, mode = str(meta.get("run")), str(result.get("mode"))
+    evidence = Evidence(directory, run, mode, loaded, loaded, loaded.contract(), reports, recorded)
+    if not may_split:
+        return evidence
+    groups = find_components(loaded, reports)
+    if not groups:
+        raise UserError(f"{directory / accounts.NAME}: no agent has a result; expected a finished run")
+    components = tuple(restrict(evidence, group) for group in groups)
+    if len(components) == 1:
+        return components[0]
+    return replace(restrict(evidence, [i for group in groups for i in group]), components=components)
 
 
 def _result(directory: Path) -> dict[str, Any]:

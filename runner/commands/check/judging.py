@@ -20,6 +20,7 @@ from vicinal.mechanisms.laws import (
     inapplicable,
     measured,
 )
+from vicinal.runner.commands.check._components import judge_components
 from vicinal.runner.commands.check.evidence import gather
 from vicinal.runner.errors import RunFailed
 
@@ -116,6 +117,9 @@ def lines_of(evidence: Evidence) -> list[Line]:
 
 def _account_lines(evidence: Evidence) -> Iterator[Line]:
     """Yield the lines that judge the agents' accounts, cheapest first."""
+    if evidence.components:
+        yield from judge_components(evidence, _account_lines)
+        return
     yield stop_round(evidence, lambda result: bool(result.get("satisfied")))
     yield distributed(evidence)
     if any(result.get("agents") != len(evidence.agents) for result in evidence.results.values()) and (

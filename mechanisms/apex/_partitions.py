@@ -1,0 +1,20 @@
+"""Items when the network splits into components."""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from vicinal.mechanisms.family import Game, Results
+
+INDIVISIBLE = "items cannot be divided among components"
+
+
+def capacity_use(game: Game, results: Results) -> dict[str, tuple[float, float]]:
+    """Return item -> (the sum of these agents' chances of it, its number of places)."""
+    names = next(iter(game.own.values()))["names"]
+    return {
+        f"item {name}": (math.fsum(result["allocation"][k] for result in results.values()), 1.0)
+        for k, name in enumerate(names)
+    }

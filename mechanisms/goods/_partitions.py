@@ -1,0 +1,35 @@
+"""Capacities of private goods when the network splits into components."""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from vicinal.mechanisms.family import Game, Results
+
+
+def capacity_use(game: Game, results: Results) -> dict[str, tuple[float, float]]:
+    """Return good -> (the sum of these agents' shares, its capacity)."""
+    use = {}
+    for k, capacity in enumerate(game.rules.get("capacities", ())):
+        total = math.fsum(result["allocation"][k] for result in results.values())
+        # A negative capacity is a demand that the agents supply, and must not supply twice.
+        use[f"good {k}"] = (-total, -capacity) if capacity < 0 else (total, capacity)
+    return use
+
+
+def why_indivisible(game: Game) -> str | None:
+    """Require each agent's bounds to admit an equal share, which makes every component feasible."""
+    if "capacities" not in game.rules:
+        return "a public good has no capacity"
+    for k, capacity in enumerate(game.rules["capacities"]):
+        share = capacity / len(game.own)
+        for agent, own in game.own.items():
+            for key, sign in (("floor", 1), ("ceiling", -1)):
+                if key in own and sign * own[key][k] > sign * share:
+                    return (
+                        f"the {key} {own[key][k]:g} of agent {agent} excludes its equal share {share:g} of "
+                        f"good {k}, so its component may have no feasible allocation"
+                    )
+    return None

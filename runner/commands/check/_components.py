@@ -1,0 +1,107 @@
+"""Split the evidence of a run by connected component, and merge the components' verdicts."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Any
+
+import networkx as nx
+import numpy as np
+
+from vicinal.mechanisms._members_share import component_rules
+from vicinal.runner.judge._shared_capacity import judge_shared_capacity, measure_shared_capacity
+from vicinal.topologies.membership import leavers
+from vicinal.topologies.scenario import LoadedScenario
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+
+    from vicinal.mechanisms.laws import Law
+    from vicinal.runner.commands.check.evidence import Evidence
+    from vicinal.runner.record.parquet import Record
+
+    Reports = Mapping[str, Mapping[str, Any]]
+
+_SEVERITY = ("shown", "does not apply", "pass", "not checked", "fail")
+
+
+@dataclass(frozen=True)
+class _RestrictedScenario(LoadedScenario):
+    """A scenario as some of its agents played it."""
+
+    whole: LoadedScenario
+
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "hash", self.whole.hash)
+
+    def contract(self) -> dict[str, Any]:
+        """Return the rules with the capacity that these agents had, if they are one component."""
+        rules = self.whole.contract()
+        return component_rules(rules, len(self.graph)) if nx.is_weakly_connected(self.graph) else rules
+
+
+def find_components(loaded: LoadedScenario, reports: Reports) -> list[list[str]]:
+    """Return the groups of agents whose results stand, each ascending."""
+    events = loaded.spec.faults.event if loaded.spec.faults is not None else ()
+    absences = [(i, j) for i, report in reports.items() for j in report["absent"] if j in reports]
+    # j finished together with i, and i has since restarted without it. Across a partition each counts the
+    # other absent, and their epochs are unrelated.
+    outdated = {
+        j for i, j in absences if i not in reports[j]["absent"] and reports[j]["epoch"] < reports[i]["epoch"]
+    }
+    gone = leavers(events)
+    outdated |= {j for i, j in absences if j in gone and i not in gone}
+    graph = _played_graph(loaded, reports, reports.keys() - outdated)
+    return sorted(map(sorted, nx.weakly_connected_components(graph)))
+
+
+def _played_graph(loaded: LoadedScenario, reports: Reports, agents: Collection[str]) -> nx.DiGraph:
+    """Return the graph among these agents, without the edges that both ends had given up."""
+    graph = nx.DiGraph()
+    graph.add_nodes_from(sorted(agents))
+    graph.add_edges_from(
+        (i, j)
+        for i, j in loaded.graph.edges
+        if i in graph and j in graph and not (j in reports[i]["absent"] and i in reports[j]["absent"])
+    )
+    return graph
+
+
+def restrict(evidence: Evidence, agents: Collection[str]) -> Evidence:
+    """Return the evidence of these agents alone."""
+    whole = evidence.whole
+    graph = _played_graph(whole, evidence.accounts, agents)
+    if graph.number_of_edges() == whole.graph.number_of_edges():
+        return evidence
+    own = {i: whole.utilities[i] for i in graph}
+    loaded = _RestrictedScenario(whole.spec, whole.path, whole.text, graph, whole.directed, own, whole)
+    accounts = {i: evidence.accounts[i] for i in graph}
+    record = _restrict_record(evidence.record, accounts)
+    return replace(evidence, loaded=loaded, rules=loaded.contract(), accounts=accounts, record=record)
+
+
+def _restrict_record(record: Record, agents: Collection[str]) -> Record:
+    kept = np.array([i in agents for i in record.agents], dtype=bool)
+    rows = kept[record.agent]
+    names, name = np.unique(record.name[rows], return_inverse=True)
+    return replace(
+        record,
+        agents=tuple(i for i in record.agents if i in agents),
+        agent=(np.cumsum(kept) - 1)[record.agent[rows]],
+        names=tuple(record.names[k] for k in names),
+        name=name,
+        **{column: getattr(record, column)[rows] for column in ("epoch", "round", "time", "value")},
+    )
+
+
+def judge_components(evidence: Evidence, judge: Callable[[Evidence], Iterable[Law]]) -> Iterator[Law]:
+    """Yield each law's worst verdict over the components, then the law of their shared capacity."""
+    by_name: dict[str, list[Law]] = {}
+    for component in evidence.components:
+        for law in judge(component):
+            reason = f"{law.reason} (component of {component.agents[0]})"
+            by_name.setdefault(law.name, []).append(replace(law, reason=reason))
+    for laws in by_name.values():
+        yield max(laws, key=lambda law: (_SEVERITY.index(law.verdict), law.number or 0.0))
+    if shared := measure_shared_capacity(evidence.whole, [part.results for part in evidence.components]):
+        yield judge_shared_capacity(shared)

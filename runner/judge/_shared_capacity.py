@@ -1,0 +1,67 @@
+"""Check that the components of a split network do not hand out one capacity twice.
+
+A mechanism's own judge sees one component at a time, so it cannot detect this.
+"""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING, Any
+
+from vicinal.mechanisms._comparison import relative
+from vicinal.mechanisms.laws import Law, measured
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from vicinal.mechanisms.family import Results
+    from vicinal.topologies import LoadedScenario
+
+# The relative limit for mechanisms without a stopping tolerance, and the least for all others.
+_ROUNDING = 1e-9
+
+
+def measure_shared_capacity(loaded: LoadedScenario, components: Sequence[Results]) -> dict[str, Any] | None:
+    """Return the numbers of the most overused resource; None if no two components use the same one."""
+    if len(components) < 2:
+        return None
+    game = loaded.game()
+    uses = [loaded.environment.capacity_use(game, results) for results in components]
+    stopping = game.rules.get("stopping", {})
+    # Every share is accurate to tolerance * stopping.scale, by default the largest capacity per agent.
+    scales = [len(game.own) * (stopping.get("scale") or 0.0), *(c for _, c in uses[0].values())]
+    shared: list[dict[str, Any]] = []
+    for name, (_, capacity) in uses[0].items():
+        amounts = [use[name][0] for use in uses if use[name][0] != 0.0]
+        if len(amounts) > 1:
+            shared.append({"resource": name, "used": math.fsum(amounts), "capacity": capacity})
+    if not shared:
+        return None
+    if not any(scales):  # a pure exchange: measure against the amounts traded
+        scales = [x for results in components for r in results.values() for x in r["allocation"]]
+    worst = max(shared, key=lambda resource: resource["used"] - resource["capacity"])
+    return worst | {
+        "excess": relative(max(worst["used"] - worst["capacity"], 0.0), *scales),
+        "tolerance": max(stopping.get("tolerance") or 0.0, _ROUNDING),
+        "remedy": _suggest_remedy(loaded),
+    }
+
+
+def _suggest_remedy(loaded: LoadedScenario) -> str | None:
+    recovery = loaded.spec.recovery
+    if recovery.capacity == "members":
+        return None
+    if loaded._why_indivisible() is None:
+        return 'set recovery.capacity = "members"'
+    return 'set recovery.on_down = "wait"' if recovery.on_down == "continue" else "keep the graph connected"
+
+
+def judge_shared_capacity(numbers: Mapping[str, Any]) -> Law:
+    """Return the law for the numbers of ``measure_shared_capacity``."""
+    excess, tolerance, remedy = numbers["excess"], numbers["tolerance"], numbers["remedy"]
+    value, flaw = f"{numbers['used']:.6g} of {numbers['capacity']:.6g}", None
+    if excess > tolerance:
+        flaw = f"{numbers['resource']}: the components together use {value}"
+        flaw += f" ({remedy})" if remedy else ""
+    reason = "use beyond a capacity, summed over all components, relative to the largest capacity"
+    return measured("shared-capacity", excess, tolerance, reason, flaw, value=value, group="all components")
