@@ -141,3 +141,47 @@ def test_over_a_broker_the_same_payoffs_come_out(tmp_path, capsys):
     here = experiment(stage, Wish(("a3",), "constant", (0.7,)))
     there = json.loads(said)["points"]
     assert [p["learning"]["payoffs"] for p in there] == [p.learning.payoffs for p in here.points]
+
+
+@pytest.mark.parametrize("over", ["lockstep", "virtual"])
+def test_there_is_no_verdict_if_no_report_changes(tmp_path, capsys, over):
+    """Agent a01 needs one link and reaches no other."""
+    lie = (
+        "--agent",
+        "a01",
+        "--strategy",
+        "need",
+        "--size",
+        "1",
+        "--over",
+        over,
+        "--set",
+        "record.plot=false",
+    )
+    code, said, _ = called(capsys, "deviate", "trading-links-10", *lie, "--out", tmp_path / "out")
+    assert code == 0
+    assert "this size changes no report: 1" in said
+    assert "no verdict" in said
+    assert "honesty is best" not in said
+
+
+def test_only_the_size_beyond_the_last_type_changes_no_report(tmp_path, capsys):
+    lie = ("--agent", "a00", "--strategy", "misreport", *PLAIN)
+    _, said, _ = called(
+        capsys,
+        "deviate",
+        "clarke-grid-100",
+        "--set=topology={generator='star',agents=5}",
+        *lie,
+        "--out",
+        tmp_path / "out",
+    )
+    down, honest, up = (point["changes_report"] for point in json.loads(said)["points"])
+    assert not honest
+    assert down != up  # of two types, the agent has either the first or the last
+
+
+def test_a_lie_too_small_to_change_the_payoff_still_changes_a_report(tmp_path, capsys):
+    lie = ("--agent", "a02", "--strategy", "shift", "--size", "1e-7", *PLAIN)
+    _, said, _ = called(capsys, "deviate", "star-9", *lie, "--out", tmp_path / "out")
+    assert [point["changes_report"] for point in json.loads(said)["points"]] == [False, True]

@@ -206,7 +206,8 @@ def sizes_of(arguments: argparse.Namespace, kind: type[Strategy]) -> tuple[float
     if kind.honest is not None:
         sizes.append(kind.honest)
     # A range that passes the honest size means it, and not a neighbouring double.
-    near = [s for s in sizes if kind.honest is None or s == kind.honest or abs(s - kind.honest) > 1e-9]
+    rounding = 1e-9 * max(map(abs, sizes)) if text is not None and ":" in text else 0.0
+    near = [s for s in sizes if kind.honest is None or s == kind.honest or abs(s - kind.honest) > rounding]
     return tuple(sorted(set(near)))
 
 
@@ -237,7 +238,7 @@ def show(report: Report, out: Path, console: Console) -> None:
         f"Gains of {who} over honesty{money}: others held at the equilibrium, others learning"
         f"{', naive price iteration' if report.naive else ''}.\nThen, others learning: the gain of all "
         f"others, what {who} {'get and pay' if len(report.agents) > 1 else 'gets and pays'}, the welfare, "
-        f"rounds of play. The honest payoff is {honest:.6g}.",
+        f"{report.honest.unit} of play. The honest payoff is {honest:.6g}.",
         style="dim",
         highlight=False,
     )
@@ -251,7 +252,7 @@ def show(report: Report, out: Path, console: Console) -> None:
 
 def _columns(report: Report) -> list[str]:
     naive = ["naive"] if report.naive else []
-    return ["size", "held", "learning", *naive, "others", "gets", "pays", "welfare", "rounds"]
+    return ["size", "held", "learning", *naive, "others", "gets", "pays", "welfare", report.honest.unit]
 
 
 def _row(report: Report, point: Point) -> list[str]:
@@ -278,14 +279,20 @@ def _signed(value: float | None) -> str:
 
 def verdicts(report: Report) -> list[str]:
     """What the numbers come to, one line each."""
+    idle = [f"{p.size:g}" for p in report.points if not p.changes_report and p.size != report.honest_size]
+    subject = "this size changes" if len(idle) == 1 else "these sizes change"
+    lines = [f"no lie told:  {subject} no report: {', '.join(idle)}"] if idle else []
+    if not report.lies and report.held_peaks_at_honesty:
+        return [*lines, "no verdict:   every run was honest; try another size, strategy or agent"]
     gain, agent, size = report.best_held
     if not report.held_peaks_at_honesty:
         held = f"{agent} gains {gain:.4g} with {size:g}: this is no equilibrium"
     elif report.honest_size is None:
+        gain, size = max((p.held[i], p.size) for p in report.lies for i in report.agents)
         held = f"nobody gains; least is lost with {size:g}: {-gain:.4g}"
     else:
-        held = "nobody gains by any of these sizes; honesty is best"
-    lines = [f"others held:  {held}"]
+        held = f"nobody gains by any of {'the other' if idle else 'these'} sizes; honesty is best"
+    lines.append(f"others held:  {held}")
     known = [(total, p) for p in report.points if (total := report.total(p.gains)) is not None]
     if known:
         total, best = max(known, key=lambda pair: pair[0])
@@ -294,7 +301,7 @@ def verdicts(report: Report) -> list[str]:
         best = max(report.points, key=lambda p: sum(p.naive.values()))
         of = sum(report.naive.values())
         total = sum(best.naive.values())
-        lines.append(f"naive:        {best.size:g} gains {total:.4g}{_percent(total, of)}")
+        lines.append(f"naive:        {best.size:g} gains {total:.4g}{_percent(total, of, report.scale)}")
     return lines
 
 
@@ -303,10 +310,10 @@ def _best(report: Report, total: float, best: Point) -> str:
         return "no size gains"
     honest = sum(report.honest.payoffs[i] for i in report.agents)
     return (
-        f"{best.size:g} gains {total:.4g}{_percent(total, honest)}: who commits to a lie before the others "
-        "have learnt moves what they learn"
+        f"{best.size:g} gains {total:.4g}{_percent(total, honest, report.scale)}: who commits to a lie "
+        "before the others have learnt moves what they learn"
     )
 
 
-def _percent(gain: float, honest: float) -> str:
-    return f" ({100.0 * gain / honest:+.1f} %)" if honest > 1e-9 else ""
+def _percent(gain: float, honest: float, scale: float) -> str:
+    return f" ({100.0 * gain / honest:+.1f} %)" if honest > 1e-9 * scale else ""

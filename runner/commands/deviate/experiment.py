@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import functools
 import math
 from dataclasses import asdict, dataclass
 from typing import TYPE_CHECKING, Any
 
 from vicinal.mechanisms.strategies import STRATEGIES, Strategy, build
 from vicinal.mechanisms.strategies.deviating import protocol_of, with_strategy
-from vicinal.runner.commands.deviate.play import Stage, play
+from vicinal.runner.commands.deviate.play import Stage, _transcript, play
 from vicinal.runner.errors import RunFailed
 
 if TYPE_CHECKING:
@@ -23,7 +24,7 @@ EXACT = 1e-9
 DRAWS = 64
 # Rounds of play for deviators: so many times those of honest play, and some.
 TIMES, EXTRA = 4, 100
-# Allocations so many times the largest honest one (or 1) are those of play that diverges.
+# Allocations so many times the largest honest one are those of play that diverges.
 FAR = 1e6
 
 
@@ -56,6 +57,8 @@ class Point:
         learning: how the run ended in which the deviators keep to the lie and the others learn.
         gains: agent -> what it gains in that run over the honest one; empty if that diverged.
         naive: deviator -> what it gains over honesty in the naive price iteration; empty without links.
+        changes_report: False if the deviators send exactly the messages of honest play and expect the same
+            payoff. Such a size is no evidence for honesty.
     """
 
     size: float
@@ -63,6 +66,7 @@ class Point:
     learning: Outcome
     gains: dict[str, float]
     naive: dict[str, float]
+    changes_report: bool = True
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,6 +109,11 @@ class Report:
         """Whether nobody gains by any of the sizes while the others stand still."""
         return self.best_held[0] <= EXACT * self.scale
 
+    @property
+    def lies(self) -> tuple[Point, ...]:
+        """The points that change a report. Without any, the experiment has no verdict."""
+        return tuple(point for point in self.points if point.changes_report)
+
     def total(self, gains: dict[str, float], *, deviators: bool = True) -> float | None:
         """The sum of gains over the deviators, or over all others; None if there are none."""
         if not gains:
@@ -117,6 +126,7 @@ class Report:
         return {
             **asdict(self),
             "held_peaks_at_honesty": self.held_peaks_at_honesty,
+            "changes_report": bool(self.lies),
             "best_held": {"gain": gain, "agent": agent, "size": size},
         }
 
@@ -145,7 +155,9 @@ def experiment(
     bound = wish.rounds if wish.rounds is not None else TIMES * honest.rounds + EXTRA
     game = stage.loaded.game()
     naive = stage.lies.naive(game, {})
-    far = FAR * max(1.0, *(abs(x) for row in honest.allocation.values() for x in row))
+    far = FAR * max((abs(x) for row in honest.allocation.values() for x in row), default=0.0) or math.inf
+    scale = _payoff_scale(honest, plain)
+    honest_messages = functools.cache(lambda: _transcript(stage.parts(bound), protocol_of, wish.agents))
     points: list[Point] = []
     for size, strategy in strategies.items():
         parts = {
@@ -157,16 +169,23 @@ def experiment(
         ended, _ = play(stage, parts, protocol_of, f"size-{len(points)}", far)
         told(f"{wish.strategy} {size:g}: {ended.how}")
         lied = stage.lies.naive(game, dict.fromkeys(wish.agents, strategy)) if naive else {}
+        held_gains = {i: _paid(payoff, strategy) - plain[i] for i, payoff in held.items()}
+        # Comparing messages takes another run, so it is done only where the payoffs show no difference.
+        changes_report = size != strategy.honest and (
+            ended.welfare is None
+            or any(abs(gain) > EXACT * scale for gain in held_gains.values())
+            or _transcript(parts, protocol_of, wish.agents) != honest_messages()
+        )
         points.append(
             Point(
                 size=size,
-                held={i: _paid(payoff, strategy) - plain[i] for i, payoff in held.items()},
+                held=held_gains,
                 learning=ended,
                 gains={i: p - honest.payoffs[i] for i, p in ended.payoffs.items()},
                 naive={i: lied[i] - naive[i] for i in wish.agents} if lied else {},
+                changes_report=changes_report,
             )
         )
-    taxed = max(abs(honest.taxes[i]) for i in wish.agents)
     return Report(
         scenario=str(stage.loaded.spec.name),
         mechanism=stage.loaded.contract()["mechanism"],
@@ -178,9 +197,15 @@ def experiment(
         optimal_welfare=_optimal_welfare(stage),
         honest=honest,
         naive={i: naive[i] for i in wish.agents} if naive else {},
-        scale=max(1.0, taxed, *(abs(honest.payoffs[i]) for i in wish.agents)),
+        scale=scale,
         points=tuple(points),
     )
+
+
+def _payoff_scale(honest: Outcome, held: Mapping[str, float]) -> float:
+    """Return the size of the deviators' payoffs and taxes; at least the mean of all, as theirs may be 0."""
+    sizes = {i: max(abs(payoff), abs(honest.taxes[i])) for i, payoff in honest.payoffs.items()}
+    return max(math.fsum(sizes.values()) / len(sizes), *(max(sizes[i], abs(held[i])) for i in held))
 
 
 def _spec(stage: Stage, wish: Wish, size: float) -> dict[str, Any]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import hashlib
 import math
 from collections import deque
 from dataclasses import asdict, dataclass, replace
@@ -10,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal.broker import codec
 from vicinal.mechanisms.game.play import Diverged
 from vicinal.node.utilities import UtilityError
 from vicinal.runner.errors import RunFailed
@@ -39,11 +41,12 @@ class Outcome:
     Attributes:
         rest: whether every agent was at rest when all stopped.
         how: the same in words.
-        rounds: of play (steps of a network mechanism).
+        rounds: the length of play, in ``unit``.
         allocation: agent -> K numbers; taxes: agent -> money. Of play that did not come to rest the means
             over its last part, or the last ones; empty if it diverged.
         payoffs: agent -> v_i(x_i) - t_i with its true utility; likewise.
-        welfare: sum of v_i(x_i), likewise; None if it diverged. tax_sum: sum of taxes.
+        welfare: ``Environment.welfare``, likewise; None if it diverged. tax_sum: sum of taxes.
+        unit: ``rounds``, the ``play_rounds`` of a run; or the ``steps`` of a network mechanism.
     """
 
     rest: bool
@@ -54,6 +57,7 @@ class Outcome:
     payoffs: dict[str, float]
     welfare: float | None
     tax_sum: float | None
+    unit: str = "rounds"
 
     def as_dict(self) -> dict[str, Any]:
         """JSON-able data."""
@@ -146,6 +150,17 @@ def play(
     if largest > far and not all(result["satisfied"] for result in results.values()):
         return _diverged(f"allocations of {largest:.3g}", limit or 0), {}
     return _judged(stage, results, seen), results
+
+
+def _transcript(parts: Mapping[str, Part], protocol: ProtocolOf, agents: tuple[str, ...]) -> bytes:
+    """Play in lockstep and return a digest of every message that ``agents`` send."""
+    digest = hashlib.sha256()
+
+    def observe(round_: int, says: Mapping[str, Say]) -> None:
+        digest.update(codec.pack([(says[i].body, sorted(says[i].to.items())) for i in agents]))
+
+    in_turn(parts, protocol, observe, Diverged)
+    return digest.digest()
 
 
 def _diverged(how: str, rounds: int) -> Outcome:
@@ -241,22 +256,24 @@ def _judged(
 ) -> Outcome:
     rest = all(result["satisfied"] for result in results.values())
     rounds = max(int(result.get("steps", result.get("play_rounds", 0))) for result in results.values())
+    unit = "steps" if any("steps" in result for result in results.values()) else "rounds"
     last = {
         i: (np.atleast_1d(np.asarray(r["allocation"])), float(r.get("tax", 0.0))) for i, r in results.items()
     }
     rows = {i: [last[i]] for i in results}
-    how = f"converged after {rounds} rounds"
+    how = f"converged after {rounds} {unit}"
     if not rest:
         span = min((len(row) for row in seen.values()), default=0)
         if span:
             rows = {i: list(seen[i])[-span:] for i in results}
         judged = f"the mean of the last {span}" if span else "the last one"
-        how = f"not converged within {rounds} rounds; {judged} is judged"
+        how = f"not converged within {rounds} {unit}; {judged} is judged"
         if span > 1 and _still(rows):
-            how = f"not converged within {rounds} rounds: nothing moves, but somebody is never satisfied"
+            how = f"not converged within {rounds} {unit}: nothing moves, but somebody is never satisfied"
     environment, game = stage.loaded.environment, stage.loaded.game()
     columns = zip(*([x.tolist() for x, _ in row] for row in rows.values()), strict=True)
-    worth_of = [environment.worth(game, dict(zip(rows, column, strict=True))) for column in columns]
+    allocations = [dict(zip(rows, column, strict=True)) for column in columns]
+    worth_of = [environment.worth(game, amounts) for amounts in allocations]
     values = {i: [worth[i] for worth in worth_of] for i in rows}
     taxes = {i: math.fsum(tax for _, tax in row) / len(row) for i, row in rows.items()}
     worth = {i: math.fsum(row) / len(row) for i, row in values.items()}
@@ -267,8 +284,9 @@ def _judged(
         allocation={i: np.mean([x for x, _ in row], axis=0).tolist() for i, row in rows.items()},
         taxes=taxes,
         payoffs={i: worth[i] - taxes[i] for i in results},
-        welfare=math.fsum(worth.values()),
+        welfare=math.fsum(environment.welfare(game, amounts) for amounts in allocations) / len(allocations),
         tax_sum=math.fsum(taxes.values()),
+        unit=unit,
     )
 
 
@@ -276,4 +294,4 @@ def _still(rows: Mapping[str, list[tuple[Vector, float]]]) -> bool:
     """Whether allocations stand still, to what payoffs are told by."""
     tracks = [np.array([x for x, _ in row]) for row in rows.values()]
     largest = max(float(np.abs(track).max(initial=0.0)) for track in tracks)
-    return max(float(np.ptp(track, axis=0).max(initial=0.0)) for track in tracks) <= 1e-9 * max(1.0, largest)
+    return max(float(np.ptp(track, axis=0).max(initial=0.0)) for track in tracks) <= 1e-9 * largest
