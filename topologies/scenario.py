@@ -192,13 +192,13 @@ class LoadedScenario:
             del plain["record"]["agents"]  # runs recorded before there was such a key keep their hash
         if spec.recovery.on_down == "wait":
             del plain["recovery"]["on_down"], plain["recovery"]["grace"]  # likewise
-        if not plain["mechanism"].get("unguaranteed"):
-            # Runs recorded before there was such a key keep their hash.
-            plain["mechanism"].pop("unguaranteed", None)
         plain["topology"] = {"nodes": list(self.agents), "edges": edges, "directed": self.directed}
         if self.labels:
             plain["topology"]["labels"] = self.labels
         plain |= spelt
+        if not plain["mechanism"].get("unguaranteed"):
+            # Runs recorded before there was such a key keep their hash.
+            plain["mechanism"].pop("unguaranteed", None)
         if spec.broker.url is not None:
             parts = urlsplit(spec.broker.url)
             plain["broker"]["url"] = f"{parts.scheme}://{parts.netloc.rpartition('@')[2]}"

@@ -39,6 +39,7 @@ class Terms:
         unexpected: as ``vicinal.mechanisms.dynamic.beliefs.posterior`` has it.
         tolerance: of a regret. sweeps: at most, of an endless game.
         refine: how often the grid is refined at most at the beliefs that play can come to.
+        relative: whether all tolerances scale with the rewards; False with ``defaults = 1``.
     """
 
     endless: bool
@@ -48,11 +49,16 @@ class Terms:
     tolerance: float
     sweeps: int
     refine: int
+    relative: bool = False
 
     @classmethod
     def of(cls, rules: Mapping[str, Any]) -> Terms:
         """Out of the public rules."""
-        return cls(**{name: rules[name] for name in cls.__slots__})
+        return cls(**{name: rules[name] for name in cls.__slots__ if name in rules})
+
+    def scale(self, game: TypedGame) -> float:
+        """Return the amount of reward that regrets and errors of values are measured against."""
+        return game.scale if self.relative else max(1.0, game.scale)
 
 
 @dataclass(frozen=True, slots=True)
@@ -181,7 +187,8 @@ class Book:
 
 def outlook(game: TypedGame, terms: Terms, where: Grid, ahead: Array | None) -> Outlook:
     """A stage of a game with these values after it."""
-    return Outlook(game, where, ahead, 1.0 - game.delta if terms.endless else 1.0, terms.unexpected)
+    unit = game.scale if terms.relative and game.scale else 1.0
+    return Outlook(game, where, ahead, 1.0 - game.delta if terms.endless else 1.0, terms.unexpected, unit)
 
 
 # Agents of one process come to the same beliefs: what was solved there is kept, for so many of them.

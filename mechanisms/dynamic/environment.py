@@ -8,7 +8,12 @@ import numpy as np
 
 from vicinal.mechanisms.dynamic import draws
 from vicinal.mechanisms.dynamic.payoffs import best_stage, payoffs
-from vicinal.mechanisms.dynamic.sections import ContributionEnvironment, TypedEnvironment
+from vicinal.mechanisms.dynamic.sections import (
+    ContributionEnvironment,
+    DynamicMechanism,
+    TypedEnvironment,
+    _unexpected,
+)
 from vicinal.mechanisms.family import Environment
 from vicinal.node.consensus.sealed import drawn_secret
 from vicinal.topologies.errors import Invalid, Problem, listed, shown
@@ -64,7 +69,7 @@ class Typed(Environment):
         plain = spec.environment.model_dump(mode="json", exclude_none=True)
         for i, player in plain["players"].items():
             player["type"] = player["types"][own[i]["type"]]
-        return {"environment": plain}
+        return {"environment": plain, **_mechanism(spec)}
 
     def optimum(self, game: Game) -> Amounts | None:
         """What a planner who knows all types would have all do, stage by stage; None where types move."""
@@ -139,12 +144,21 @@ class Contribution(Typed):
     def spelt(self, spec: Scenario, own: Mapping[str, Own]) -> dict[str, Any]:
         """With everybody's cost."""
         plain = spec.environment.model_dump(mode="json", exclude_none=True)
-        return {"environment": {**plain, "types": {i: o["cost"] for i, o in own.items() if "cost" in o}}}
+        types = {i: o["cost"] for i, o in own.items() if "cost" in o}
+        return {"environment": {**plain, "types": types}, **_mechanism(spec)}
 
     def described(self, own: Own) -> tuple[str, Mapping[str, Any]]:
         """The cost."""
         kind = {"cost": own["cost"]} if "cost" in own else {"passes on": "what players say"}
         return "[environment.types]  private: what contributing costs", kind
+
+
+def _mechanism(spec: Scenario) -> dict[str, Any]:
+    """Return the [mechanism] section with the default that depends on the game filled in."""
+    if not isinstance(spec.mechanism, DynamicMechanism):
+        return {}
+    plain = spec.mechanism.model_dump(mode="json", exclude_none=True)
+    return {"mechanism": {**plain, "unexpected": _unexpected(spec)}}
 
 
 def _drawn(seed: int, agent: str, prior: Sequence[float]) -> int:

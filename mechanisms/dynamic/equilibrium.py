@@ -95,11 +95,11 @@ def equilibrium(slots: Slots, pi: Sequence[Array], tolerance: float, last: Found
     Args:
         slots: who chooses.
         pi: agent by agent (K, M).
-        tolerance: the largest residual of what counts as an equilibrium.
+        tolerance: the largest residual of what counts as an equilibrium, in the unit of the outlook.
         last: what was played when less of the future was known. Among patterns of as many mixed variables the
             one of then is tried first.
     """
-    many = pi[0].shape[1]
+    many, tolerance = pi[0].shape[1], tolerance * slots.outlook.unit
     classes = supports.patterns(slots.tried)
     found = Found(
         np.zeros((slots.starts[-1], many)),
@@ -203,7 +203,7 @@ def _gaps(slots: Slots, pi: Sequence[Array], each: Patterns, which: Index, free:
     """(m, M) how much more the action of each variable is worth than the one it takes from."""
     worth = np.concatenate(
         [
-            w.reshape(-1, free.shape[1])
+            w.reshape(-1, free.shape[1]) / slots.outlook.unit
             for w in slots.outlook.worth(pi, slots.split(each.filled(which, free)), slots.first)
         ]
     )

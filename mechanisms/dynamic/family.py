@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 from vicinal.mechanisms.dynamic.book import MOST_BYTES
 from vicinal.mechanisms.dynamic.lies import Acting
-from vicinal.mechanisms.dynamic.sections import DynamicMechanism
+from vicinal.mechanisms.dynamic.sections import DynamicMechanism, _unexpected
 from vicinal.mechanisms.dynamic.terms import doubtful, playing
 from vicinal.mechanisms.family import Family, Forecast, Quantity, later
 from vicinal.topologies.errors import Invalid, Problem, shown
@@ -53,6 +53,8 @@ class DynamicGame(Family):
         return {
             **super().rules(spec),
             "game": spec_rules(spec),
+            "unexpected": _unexpected(spec),
+            **({"relative": True} if spec.defaults > 1 else {}),
             "stages": environment.stages,
             "endless": environment.endless,
             "grid": mechanism.grid - 1,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -9,6 +10,7 @@ import numpy as np
 from vicinal.mechanisms.dynamic import beliefs as public
 from vicinal.mechanisms.dynamic import draws, reach
 from vicinal.mechanisms.dynamic import payoffs as paying
+from vicinal.mechanisms.dynamic._replay import mismatches, replay
 from vicinal.mechanisms.dynamic.book import ON
 from vicinal.mechanisms.dynamic.recursion import split
 from vicinal.mechanisms.dynamic.solver import solver
@@ -26,7 +28,7 @@ from vicinal.mechanisms.laws import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterator, Mapping
 
     from vicinal.mechanisms.family import Played
     from vicinal.runner.judge.result import Result
@@ -57,6 +59,7 @@ def judge(run: Played) -> dict[str, Any]:
         same_table: whether agents played by the tables that the game has.
         drift: T5, how far the expected next belief is off the present one, where types last.
         allowed: what a type may regret, in units of the largest reward.
+        misreported: a message for each field of an agent's result that honest play does not give.
     """
     part = run.parts[0]
     game = run.game.among(part.agents)
@@ -64,7 +67,9 @@ def judge(run: Played) -> dict[str, Any]:
     typed, players = paying.setting(game)
     book = solver(game.rules, players).book()
     verdict, terms = book.verify(), book.terms
-    actions = [tuple(profile) for profile in first["actions"]]
+    if not _well_formed(first, typed, terms.stages):
+        first = replay(game)  # nothing can be computed from such a result; `misreported` fails the run
+    actions = [tuple(map(int, profile)) for profile in first["actions"]]
     reported = [tuple(tuple(p) for p in pi) for pi in first["beliefs"]]
     types = paying.types(typed, game.own, actions)
     pi, wrong, astray, drift = typed.prior, 0.0, 0, 0.0
@@ -95,20 +100,29 @@ def judge(run: Played) -> dict[str, Any]:
         "truth": {i: p[:1] if len(p) == 2 else p for i, p in truth.items()},
         "learned": learned,
         "payoffs": payoffs,
-        "welfare": sum(payoffs[i] for i in players),
-        "optimal_welfare": None if best is None else sum(paying.payoffs(game, best).values()),
+        "welfare": math.fsum(payoffs[i] for i in players),
+        "optimal_welfare": None if best is None else math.fsum(paying.payoffs(game, best).values()),
         "residual": verdict.residual,
         "bellman": verdict.bellman,
         "reached": float(first["reached"]),
         "gain": None if everything is None else reach.gain(everything),
         "approximate": 0.0 if everything is None or everything.off <= ON else everything.allowed(),
-        "scale": max(1.0, typed.scale),
+        "scale": terms.scale(typed),
         "astray": astray,
         "wrong": wrong,
         "same_table": first["table"] == book.mark,
         "drift": drift,
         "allowed": terms.tolerance,
+        "misreported": list(mismatches(run)),
     }
+
+
+def _well_formed(result: Mapping[str, Any], typed: Any, stages: int) -> bool:
+    """Return whether a result has possible actions, and beliefs of the right shape, for every stage."""
+    profiles = typed.profiles()
+    possible = [tuple(profile) in profiles for profile in result["actions"]]
+    shapes = [tuple(map(len, pi)) for pi in result["beliefs"]]
+    return possible == [True] * stages and shapes == [typed.types] * (stages + 1)
 
 
 def _apart(ours: Any, theirs: Any) -> float:
@@ -140,11 +154,15 @@ def laws(found: Result) -> Iterator[Law]:
     )
     if found.gain is None:
         yield unchecked(DEVIATION, "play can come to too many beliefs to look for the best strategy in all")
+    elif most < found.gain <= found.approximate + most and found.approximate:
+        reason = (
+            f"no exact equilibrium: the best strategy gains this much, more than {most:.1e}, because values "
+            "between grid points are interpolated; try a larger mechanism.grid or mechanism.refine"
+        )
+        yield Law(DEVIATION, "does not apply", found.gain, None, reason)
     else:
         reason = "what the best of all strategies would gain in expectation, by type; others keep to theirs"
-        if found.approximate > most:
-            reason += ". Between grid points values are approximate, and their errors allow so much"
-        yield measured(DEVIATION, found.gain, max(most, found.approximate), reason)
+        yield measured(DEVIATION, found.gain, most, reason)
     yield measured(
         BELIEFS,
         max(found.wrong, found.drift),
@@ -152,7 +170,11 @@ def laws(found: Result) -> Iterator[Law]:
         "largest error of a public belief, computed again from the actions, and of its mean; rounding",
     )
     yield measured(
-        PLAY, float(found.astray), 0.0, "stages in which somebody did not act as prescribed; none may"
+        PLAY,
+        float(found.astray),
+        0.0,
+        "stages in which somebody did not act as prescribed; none may",
+        "; ".join(found.numbers.get("misreported", ())[:3]) or None,
     )
     yield inapplicable(EFFICIENCY, "an equilibrium of private types; none is promised to be efficient")
     yield inapplicable(TAXES, "nobody pays anybody")

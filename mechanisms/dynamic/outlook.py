@@ -32,6 +32,7 @@ class Outlook:
             None: there is none.
         weight: what a reward of this stage counts.
         unexpected: what an action says that nobody expected (``beliefs.posterior``).
+        unit: the amount of reward that the tolerances of the search are relative to.
     """
 
     game: TypedGame
@@ -39,6 +40,7 @@ class Outlook:
     ahead: Array | None
     weight: float
     unexpected: str
+    unit: float = 1.0
 
     def worth(self, pi: Sequence[Array], gamma: Sequence[Array], whom: Sequence[int]) -> list[Array]:
         """For each agent of ``whom`` the value of every action of every type, (K, A, M).

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import math
-from typing import Annotated, Any, Literal
+from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 from pydantic import AfterValidator, BaseModel, Field, PlainValidator, model_validator
 from pydantic_core import PydanticCustomError
 
 from vicinal.topologies.generators import Section
 from vicinal.topologies.values import AgentId, Number, crossed, number
+
+if TYPE_CHECKING:
+    from vicinal.topologies.model import Scenario
 
 # What a sum of probabilities may be off 1.
 WHOLE = 1e-12
@@ -119,9 +122,10 @@ class DynamicMechanism(Section):
     grid: int = Field(
         default=11, ge=2, le=201, description="a whole number from 2 to 201: grid points for each probability"
     )
-    unexpected: Literal["keep", "intuitive2"] = Field(
-        default="keep",
-        description='"keep" or "intuitive2": what an action says of a type that nobody expected',
+    unexpected: Literal["keep", "intuitive2"] | None = Field(
+        default=None,
+        description='"keep" or "intuitive2": what an action says of a type that nobody expected; without it '
+        '"intuitive2" for contributions with two costs, else "keep"',
     )
     tolerance: float = Field(
         default=1e-6,
@@ -143,3 +147,15 @@ class DynamicMechanism(Section):
         default=False,
         description="true or false: whether agents play although at some beliefs no exact solution was found",
     )
+
+
+def _unexpected(spec: Scenario) -> str:
+    """Return ``mechanism.unexpected`` or its default.
+
+    Under ``keep`` the usual contribution game has no equilibrium at some beliefs. ``intuitive2`` presumes an
+    order of types and actions, which other games need not have.
+    """
+    if spec.mechanism.unexpected is not None:
+        return str(spec.mechanism.unexpected)
+    ordered = isinstance(spec.environment, ContributionEnvironment) and len(spec.environment.costs) == 2
+    return "intuitive2" if ordered and spec.defaults > 1 else "keep"

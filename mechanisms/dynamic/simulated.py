@@ -38,6 +38,7 @@ def _draw(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Own]]
         "tolerance": 1e-6,
         "sweeps": 100,
         "refine": 2,
+        "relative": True,
         "unguaranteed": False,
         "stopping": {"tolerance": 1e-6},
     }

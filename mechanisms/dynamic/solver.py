@@ -89,7 +89,7 @@ def _solving(game: TypedGame, terms: Terms) -> Generator[Swept, None, Book]:
     they stay. Values are then exact wherever play goes, whoever deviates, and read between points nowhere. If
     that leads to a point without an equilibrium the last book without one stays."""
     more, last = _started(game), None
-    most = terms.tolerance * max(1.0, game.scale)
+    most = terms.tolerance * terms.scale(game)
     for turn in range(terms.refine + 1):
         where = grid(game.types, terms.grid, more)
         sweeping = _endless if terms.endless else _finite
@@ -132,13 +132,13 @@ def _endless(
         table, residual = sweep.back(outlook(game, terms, where, ahead))
         change = _change(table.values, ahead)
         yield Swept(change, float(residual.max()))
-        if change <= STILL * max(1.0, game.scale):
+        if change <= STILL * terms.scale(game):
             break
         pattern = (table.theta > PURE) * 1 + (table.theta >= 1.0 - PURE)
         settled, since = before is not None and bool((pattern == before).all()), since + 1
         step = table.values if ahead is None else table.values - ahead
         ahead, before = table.values, pattern
-        if settled and since >= patience and change <= SLOW * max(1.0, game.scale):
+        if settled and since >= patience and change <= SLOW * terms.scale(game):
             # Where that did not help the last time there are other ways than the slow one.
             patience = 2 * patience if change > 0.5 * carried else patience
             ahead, carried, since = ahead + step * (game.delta / (1.0 - game.delta)), change, 0

@@ -39,7 +39,7 @@ def playing(rules: Mapping[str, Any], agents: Sequence[AgentId]) -> tuple[AgentI
 def doubtful(book: Book, found: Verdict) -> str | None:
     """Why this book is no equilibrium, in words; None if it is one."""
     keeps = book.terms.unexpected == KEEP
-    most = book.terms.tolerance * max(1.0, book.game.scale)
+    most = book.terms.tolerance * book.terms.scale(book.game)
     where = ", ".join(
         f"{i} ({' '.join(f'{p:.4g}' for p in pi)})" for i, pi in zip(book.game.agents, found.at, strict=True)
     )

@@ -155,7 +155,7 @@ def test_bundled_scenarios_keep_their_promises(name, tmp_path):
     assert found.astray == 0
 
 
-def test_an_endless_game_is_judged_by_what_errors_between_grid_points_allow(tmp_path):
+def test_an_endless_game_gets_no_tick_for_a_gain_between_grid_points(tmp_path):
     """Patient agents that believe 0.5 of each other come to beliefs that are no points of the grid."""
     even = ["environment.prior=[0.5, 0.5]", "environment.priors={}"]
     found = run(
@@ -163,8 +163,8 @@ def test_an_endless_game_is_judged_by_what_errors_between_grid_points_allow(tmp_
     )
     held = {law.name: law for law in laws(found)}
     assert held["equilibrium"].number <= 1e-6
-    assert held["best-deviation"].verdict == "pass"
-    assert 1e-6 < held["best-deviation"].number < held["best-deviation"].tolerance < 0.01
+    assert held["best-deviation"].verdict == "does not apply"
+    assert 1e-6 < held["best-deviation"].number < found.approximate < 0.01
 
 
 def test_a_liar_is_judged_where_types_move_and_no_planner_can_be(tmp_path):

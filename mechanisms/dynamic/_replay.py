@@ -1,0 +1,79 @@
+"""Play a game again from all types and secrets, and compare every agent's result with that play."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.mechanisms._comparison import relative_difference
+from vicinal.mechanisms.dynamic import beliefs as public
+from vicinal.mechanisms.dynamic import draws, payoffs
+from vicinal.mechanisms.dynamic.recursion import split
+from vicinal.mechanisms.dynamic.solver import solver
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from vicinal.mechanisms.family import Game, Played
+
+# The relative error allowed in a recomputed belief or regret.
+ROUNDING = 1e-12
+
+
+def replay(game: Game) -> dict[str, Any]:
+    """Return the public fields of ``agent.Played`` as honest play gives them."""
+    typed, players = payoffs.setting(game)
+    solved = solver(game.rules, players)
+    book = solved.book()
+    actions: list[tuple[int, ...]] = []
+    beliefs, reached = [typed.prior], 0.0
+    for stage in range(book.terms.stages):
+        flat, regret = book.prescribed(stage, beliefs[-1])
+        gamma = tuple(g[:, :, 0] for g in split(typed, flat[None]))
+        types = payoffs.types(typed, game.own, actions)[-1]
+        profile = tuple(
+            draws.action(game.own[i]["secret"], stage, gamma[k][types[k]]) for k, i in enumerate(players)
+        )
+        after = public.after(typed, tuple(map(np.array, beliefs[-1])), gamma, profile, book.terms.unexpected)
+        actions.append(profile)
+        beliefs.append(tuple(tuple(map(float, belief)) for belief in after))
+        reached = max(reached, regret)
+    return {
+        "players": players,
+        "actions": actions,
+        "beliefs": beliefs,
+        "residual": book.verify().residual,
+        "reached": reached,
+        "sweeps": len(solved.swept),
+        "table": book.mark,
+    }
+
+
+def mismatches(run: Played) -> Iterator[str]:
+    """Yield a message for each field of each agent's result that differs from the replay."""
+    for part in run.parts:
+        game = run.game.among(part.agents)
+        typed, players = payoffs.setting(game)
+        common = replay(game) | {"play_rounds": 2 * game.rules["stages"] * (part.diameter or 0)}
+        scales = {"beliefs": 1.0, "residual": typed.scale, "reached": typed.scale}
+        for agent in part.heard:
+            own = [profile[players.index(agent)] for profile in common["actions"] if agent in players]
+            for field, expected in (common | {"allocation": own}).items():
+                reported = run.results[agent].get(field)
+                if found := _difference(field, reported, expected, scales.get(field)):
+                    yield f"agent {agent} reports {found}"
+
+
+def _difference(path: str, reported: Any, expected: Any, scale: float | None) -> str | None:
+    """Describe the first difference between two nested values. Without a scale they must be equal."""
+    if isinstance(expected, list | tuple):
+        if not isinstance(reported, list | tuple) or len(reported) != len(expected):
+            return f"{path} = {reported!r:.60}; expected {len(expected)} entries"
+        found = (_difference(f"{path}[{k}]", reported[k], item, scale) for k, item in enumerate(expected))
+        return next(filter(None, found), None)
+    if scale is not None and isinstance(reported, int | float):
+        same = relative_difference(reported, expected, scale) <= ROUNDING
+    else:
+        same = reported == expected
+    return None if same else f"{path} = {reported!r}; expected {expected!r}"
