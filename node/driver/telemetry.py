@@ -30,6 +30,9 @@ VERSION = 2
 LIMIT = 1 << 20
 # A batch is closed at so many rows at the latest: with 64 columns it is a quarter of the largest message.
 ROWS = 512
+# ROWS and LIMIT hold up to this many columns. Rows that are k times as wide make batches of a k-th of the
+# rows, to fit a message, and may take k times the bytes, so that as many rounds can wait.
+_COLUMNS = 64
 # A batch that nobody has acknowledged is published again after so many seconds, doubling up to the second.
 # The recorder writes, and then acknowledges, once a second.
 AGAIN = (5.0, 40.0)
@@ -71,6 +74,7 @@ class Telemetry:
         self._incarnation, self._every = incarnation, every
         self._kept: list[_Batch] = []  # a deque would take 600 bytes, empty or not
         self._bytes = 0
+        self._width = 1  # of the widest row so far, in multiples of _COLUMNS
         self._again_at, self._pause = math.inf, AGAIN[0]
         self._columns: tuple[str, ...] = ()
         self._open()
@@ -96,9 +100,10 @@ class Telemetry:
         # The first row under new columns is always kept: facts are recorded once, whatever the rhythm.
         if not self._every or (columns == self._columns and round_ % self._every >= since):
             return
-        if columns != self._columns or len(self._rows) >= ROWS:
+        if columns != self._columns or len(self._rows) >= ROWS // self._width:
             self._close()
             self._columns = columns
+            self._widen(columns)
         index, self._next = self._next, self._next + 1
         if index < self._recorded:
             return  # made again by a later life, and on file already
@@ -183,16 +188,21 @@ class Telemetry:
         if state is None:
             self._stream = (0, 0)
             return
-        match codec.unpack(state, 2 * LIMIT):
+        match codec.unpack(state, len(state)):
             case (int(epoch), int(origin), int(following), tuple() as columns, tuple() as kept):
                 self._stream, self._next, self._columns = (epoch, origin), following, columns
                 self._measured = round_ - 1 if round_ else None
+                self._widen(columns)
+                self._width = max(self._width, math.ceil(sum(len(batch[-1]) for batch in kept) / LIMIT))
                 for epoch, origin, first, count, last, body in kept:
                     self._keep(_Batch((epoch, origin), first, count, last, body))
             case _:
                 raise Malformed("telemetry", "not the state of an agent's telemetry")
 
     # -- batches ---------------------------------------------------------------------------------------
+
+    def _widen(self, columns: tuple[str, ...]) -> None:
+        self._width = max(self._width, math.ceil(len(columns) / _COLUMNS))
 
     def _open(self) -> None:
         self._rounds: list[int] = []
@@ -209,7 +219,7 @@ class Telemetry:
     def _keep(self, batch: _Batch) -> None:
         self._kept.append(batch)
         self._bytes += len(batch.body)
-        while self._bytes > LIMIT:
+        while self._bytes > LIMIT * self._width:
             oldest = self._kept.pop(0)
             self._bytes -= len(oldest.body)
             self.dropped += oldest.count

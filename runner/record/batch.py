@@ -15,7 +15,8 @@ if TYPE_CHECKING:
     from numpy.typing import NDArray
 
 BATCH_VERSION = 2
-MAX_COLUMNS = 64
+# With this many names of the greatest length, a batch still fits a message.
+MAX_COLUMNS = 8192
 # A measurement's name: what an analysis tool takes for a column name without quoting.
 _NAME = re.compile(r"[A-Za-z][A-Za-z0-9_.-]{0,63}\Z")
 # Rounds travel as float64, which counts exactly up to here.
@@ -97,12 +98,14 @@ def decode_batch(payload: bytes, agent: str) -> Batch:
         and counts[3] <= counts[4]
         and type(last) is bool
         and type(columns) is tuple
-        and len(columns) <= MAX_COLUMNS
         and all(type(name) is str and _NAME.match(name) for name in columns)
         and len(set(columns)) == len(columns)
         and type(rounds) is type(times) is type(values) is np.ndarray
     ):
         raise Malformed("header", f"{agent}: telemetry with unexpected fields or names")
+    if len(columns) > MAX_COLUMNS:
+        expected = f"at most {MAX_COLUMNS}, or record.every = 0"
+        raise Malformed("header", f"{agent}: {len(columns)} measurements a round; expected {expected}")
     shape = (rounds.size, len(columns))
     if rounds.ndim != 1 or times.shape != rounds.shape or values.shape != shape:
         raise Malformed(

@@ -169,3 +169,15 @@ def test_a_protocol_that_measures_in_odd_rounds_is_recorded_in_an_even_rhythm():
         telemetry.add(round_, {"x": 1.0})
     (payload,) = telemetry.take(0.0)
     assert decode_batch(payload, "a").rounds.tolist() == [3, 11, 21, 31]
+
+
+@pytest.mark.parametrize("columns", [65, 2003, 8192])
+def test_wide_rows_fit_messages_and_survive_a_restart(columns):
+    before, after = Telemetry("r", "a", 0, every=1), Telemetry("r", "a", 1, every=1)
+    record = {f"c{k:063}": float(k) for k in range(columns)}
+    for round_ in range(260):  # more than lockstep keeps between two writes
+        before.add(round_, record)
+    after.restore(before.state())
+    received = batches(after)
+    assert rows(received) == list(range(260))
+    assert received[-1].values[-1].tolist() == list(record.values())
