@@ -194,6 +194,8 @@ class Follower:
             if not len(found):
                 self._load_end(frames, self.result)
         frames.load(found)
+        if self.result is not None:
+            frames.finish(self.result.rounds - 1, _final_values(self.result))
 
     @property
     def _silent(self) -> bool:
@@ -204,15 +206,9 @@ class Follower:
 
     def _load_end(self, frames: Frames, result: Result) -> None:
         """Of a run that has no record, show what came out."""
-        columns: dict[str, dict[str, float]] = {}
-        for quantity in result.quantities:
-            for agent, own in quantity.values.items() if quantity.of == "agent" else ():
-                several = [f"{quantity.name}.{k}" for k in range(len(own))]
-                names = several if len(own) > 1 else [quantity.name]
-                columns.setdefault(agent, {}).update(zip(names, own, strict=True))
         rounds = np.array([max(result.rounds - 1, 0)], np.int64)
         times = np.array([(scenes.began(self.scene.meta) or 0.0) + result.seconds])
-        for agent, row in columns.items():
+        for agent, row in _final_values(result).items():
             frames.add(agent, 0, rounds, times, tuple(row), np.array([list(row.values())]))
 
     def _happened(self) -> list[dict[str, Any]]:
@@ -300,6 +296,17 @@ class Follower:
             "verdict": self._said or None,
             "series": words.series(self.result.quantities) if self.result is not None else self.scene.series,
         }
+
+
+def _final_values(result: Result) -> dict[str, dict[str, float]]:
+    """Return agent -> series -> its value in the result."""
+    columns: dict[str, dict[str, float]] = {}
+    for quantity in result.quantities:
+        for agent, own in quantity.values.items() if quantity.of == "agent" else ():
+            several = [f"{quantity.name}.{k}" for k in range(len(own))]
+            names = [quantity.name] if len(own) == 1 else several
+            columns.setdefault(agent, {}).update(zip(names, own, strict=True))
+    return columns
 
 
 # Of a result, what is shown: facts of everybody; what single agents get is in the frames.

@@ -146,6 +146,30 @@ class Frames:
         self._fit(int(rounds[-1]))
         self._put(number, rounds, times, {name: (rounds, values[:, k]) for k, name in enumerate(columns)})
 
+    def finish(self, round_: int, results: Mapping[str, Mapping[str, float]]) -> None:
+        """Put the agents' results into the last frame, for the agents and series that were recorded.
+
+        A record ends before the last round, and a result may be an average or an earlier iterate.
+
+        Args:
+            round_: the last round of the run.
+            results: agent -> series -> its final value.
+        """
+        if not self.used:
+            return
+        round_ = max(round_, int(self.latest.max()))
+        self._fit(round_)
+        frame, rounds, times = round_ // self.stride, np.array([round_]), np.array([np.nanmax(self.times)])
+        for agent, row in results.items():
+            number = self._number.get(agent)
+            if number is None or self.latest[number] < 0:
+                continue
+            self._put(number, rounds, times, {})
+            columns = {name: (rounds, np.array([value])) for name, value in row.items()}
+            for name, (_, values) in (self._error(number, columns) | columns).items():
+                for series in self.values.keys() & {name, f"{name}.0"}:  # a single good may be numbered
+                    self.values[series][frame, number] = values[0]
+
     def _current(self, epoch: int) -> bool:
         if epoch > self.epoch:
             self.epoch = epoch

@@ -143,9 +143,13 @@ def links(result: Result, record: Record, game: Game) -> list[dict[str, Any]]:
             every = max(1, math.ceil(values.size / MOST_NUMBERS))
             keep = np.unique(np.append(np.arange(0, len(rounds), every), len(rounds) - 1))
             rounds, values = rounds[keep].tolist(), values[keep].tolist()
+            if all(quantity.values.get(name) for name in names):  # end on the result
+                before = sum(round_ < result.rounds - 1 for round_ in rounds)
+                rounds = [*rounds[:before], result.rounds - 1]
+                values = [*values[:before], [quantity.values[name][0] for name in names]]
         else:  # the end is known all the same
             final = quantity.values or quantity.targets
-            names, rounds = tuple(final), [result.rounds]
+            names, rounds = tuple(final), [result.rounds - 1]
             values = [[own[0] for own in final.values()]]
         found.append(
             {

@@ -238,7 +238,14 @@ class Page {
     const at = this.following && this.sketch.live ? null : round;
     this.above.mark(at);
     this.below.mark(at);
-    $("where").textContent = `round ${count(round)} of ${count(data.round)}  ·  ${data.timeOf(this.frame).toFixed(1)} s wall time`;
+    const total = this.sketch.outcome?.rounds;
+    const where = this.showsResult() ? `result after ${count(total)} rounds` : `round ${count(round)} of ${count(total ?? data.round)}`;
+    $("where").textContent = `${where}  ·  ${data.timeOf(this.frame).toFixed(1)} s wall time`;
+  }
+
+  // The last frame of a finished run holds its result.
+  showsResult() {
+    return this.sketch.outcome?.rounds !== undefined && this.frame === this.data.last;
   }
 
   // Draw soon; never more often than the eye can tell.
@@ -355,7 +362,7 @@ class Page {
   numbers() {
     const { data, sketch } = this;
     const outcome = sketch.outcome ?? {};
-    const shown = [["round", count(data.roundOf(this.frame))]];
+    const shown = [this.showsResult() ? ["rounds", count(outcome.rounds)] : ["round", count(data.roundOf(this.frame))]];
     const series = this.above.names.includes("error") ? "error" : this.above.names[0];
     if (series !== undefined) {
       let frame = this.frame;
