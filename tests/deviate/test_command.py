@@ -171,6 +171,7 @@ def test_only_the_size_beyond_the_last_type_changes_no_report(tmp_path, capsys):
         capsys,
         "deviate",
         "clarke-grid-100",
+        "--set=environment.counts=[3,2]",
         "--set=topology={generator='star',agents=5}",
         *lie,
         "--out",
