@@ -31,6 +31,7 @@ class Setting:
         cost: a: supplying X in all costs a X^2 (``grid``).
         minimum: what every agent gets at least.
         capacity: what there is in all (``linear``, ``corn``).
+        scaled: whether solvers use tolerances relative to the problem. Runs of version 0.1 did not.
     """
 
     form: str
@@ -39,6 +40,14 @@ class Setting:
     cost: float = 0.0
     minimum: float = 0.0
     capacity: float = 1.0
+    scaled: bool = False
+
+    @property
+    def largest_share(self) -> float:
+        """An upper bound on any agent's share, which serves as the scale of amounts."""
+        if self.form == "grid":
+            return max(2.0 * self.types[-1], self.minimum)
+        return min(self.capacity, 1.0) if self.form == "corn" else self.capacity  # corn saturates at 1
 
     def at(self, eps: float) -> Setting:
         """The same, shared by another eps."""
@@ -90,10 +99,11 @@ def allocate(setting: Setting, counts: tuple[int, ...]) -> tuple[float, ...]:
         return total - setting.capacity
 
     dearest = max(form.slope(setting.minimum, theta) for theta in setting.types)
-    return tuple(demands(_price(excess, dearest)))
+    enough = ENOUGH * setting.largest_share if setting.scaled else ENOUGH
+    return tuple(demands(_price(excess, dearest, enough)))
 
 
-def _price(excess: Callable[[float], float], dearest: float) -> float:
+def _price(excess: Callable[[float], float], dearest: float, enough: float) -> float:
     """Where a falling function crosses zero in [0, dearest]; the end where it does not.
 
     Secants between the two sides, the older one's value halved (Illinois), and a bisection every fourth step.
@@ -111,7 +121,7 @@ def _price(excess: Callable[[float], float], dearest: float) -> float:
         if not low < price < high:
             break
         found = excess(price)
-        if abs(found) <= ENOUGH:
+        if abs(found) <= enough:
             return price
         if found > 0.0:
             low, below = price, found

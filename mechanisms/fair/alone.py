@@ -102,7 +102,7 @@ def solve(setting: Setting, beliefs: Beliefs, agents: int, most: float | None = 
     program = Program(numbers, size=largest(setting) * (1.0 - 1e-6) if most is None else most)
     program.rows = list(rows(setting, beliefs, agents))
     program.sums = [dict.fromkeys(range(at, at + agents), 1.0) for at in range(0, numbers, agents)]
-    taxes = program.smallest()
+    taxes = program.smallest(largest(setting) if setting.scaled else None)
     for at in range(0, numbers, agents):  # what a solver leaves over is given back in equal parts
         over = math.fsum(taxes[at : at + agents]) / agents
         taxes[at : at + agents] = [t - over for t in taxes[at : at + agents]]

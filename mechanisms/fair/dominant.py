@@ -99,7 +99,7 @@ def largest_eps(setting: Setting, agents: int) -> float | None:
         gets more, and reports do not matter.
     """
     same = _same_for_all(setting, agents)
-    end = 0.5 / setting.value(setting.capacity, HIGH)
+    end = 0.5 / setting.value(setting.largest_share, HIGH)
     while witness(setting.at(end), agents) is None:
         if same is not None and end >= same:
             break
@@ -126,8 +126,9 @@ def _same_for_all(setting: Setting, agents: int) -> float | None:
     if least == 0.0:
         return None
     price = 2.0 * setting.cost * agents * least
-    return max(
+    limits = [
         0.5 * (1.0 - price / slope(setting.form, least, theta)) / value(setting.form, least, theta)
         for theta in setting.types
         if slope(setting.form, least, theta) > 0.0
-    )
+    ]
+    return max(limits, default=0.0)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from typing import TYPE_CHECKING, Any, ClassVar
 
 import numpy as np
@@ -86,6 +87,13 @@ class Types(Environment):
     def value(self, own: Own, amounts: Sequence[float]) -> float:
         """v(x; theta)."""
         return value(own["valuation"], amounts[0], own["theta"])
+
+    def welfare(self, game: Game, amounts: Amounts) -> float:
+        """Return the sum of valuations less the cost of supply."""
+        from vicinal.mechanisms.fair.terms import setting_of
+
+        supplied = math.fsum(x[0] for x in amounts.values())
+        return super().welfare(game, amounts) - setting_of(game.rules).supply_cost(supplied)
 
     def described(self, own: Own) -> tuple[str, Mapping[str, Any]]:
         """The type."""

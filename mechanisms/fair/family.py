@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar
 
 from vicinal.mechanisms.fair import alone, environment, sections
 from vicinal.mechanisms.fair.lies import STRATEGIES
@@ -62,10 +62,17 @@ class Sharing(Family):
 
     def rules(self, spec: Scenario) -> Rules:
         """With what everybody knows of what is shared."""
-        return {**super().rules(spec), **environment.rules_of(spec.environment)}
+        rules = {**super().rules(spec), **environment.rules_of(spec.environment)}
+        return rules if spec.defaults == 1 else {**rules, "scaled": True}
 
     judge = later("vicinal.mechanisms.fair.judge:judge")
     laws = later("vicinal.mechanisms.fair.judge:laws")
+    checked = later("vicinal.mechanisms.fair._checking:checked")
+
+    def upgraded(self, found: Mapping[str, Any]) -> dict[str, Any]:
+        """Add the keys that results of version 0.1 lack. That version judged amounts in absolute units."""
+        benchmark = found.get("optimal_welfare") if found.get("minimum_holds") else None
+        return {"amount_scale": 1.0, "efficient": False, "benchmark_welfare": benchmark, **found}
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
         """Reports on the way; shares and taxes in the end."""

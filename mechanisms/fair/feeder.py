@@ -106,6 +106,9 @@ def scenario(feeder: Feeder, part: float, eps: float) -> str:
     """
     low, high, least_high = halves(feeder.demand.values())
     types = (round(0.5 * low, 4), round(0.5 * high, 4))
+    if not 0.0 < types[0] < types[1] or min(feeder.demand.values()) < 0.0:
+        got = f"loads take {min(feeder.demand.values()):g} to {max(feeder.demand.values()):g} kW"
+        raise ValueError(f"{got} on {feeder.time}; expected two positive levels of demand: try another --at")
     kinds = {load: int(kw >= least_high) for load, kw in feeder.demand.items()}
     counts = (len(kinds) - sum(kinds.values()), sum(kinds.values()))
     minimum = round(min(feeder.demand.values()), 4)
@@ -145,6 +148,29 @@ minimum = {minimum}
 """
 
 
+def _agent_ids(names: Sequence[str]) -> list[str]:
+    """Return a distinct id for every load, without the name of its subnet if that leaves them distinct."""
+
+    def clean(name: str) -> str:
+        return re.sub(r"[^A-Za-z0-9_-]+", "-", name).lower()[:48]
+
+    for ids in ([clean(name.partition(" ")[2] or name) for name in names], [*map(clean, names)]):
+        if all(ids) and len(set(ids)) == len(ids):
+            return ids
+    return [f"{k}-{clean(name)}" for k, name in enumerate(names)]
+
+
+def _connections(net: Any) -> list[tuple[Any, Any]]:
+    """Return the pairs of buses that a line, a transformer or a closed bus coupler joins."""
+    couplers = net.switch[(net.switch.et == "b") & net.switch.closed]
+    ends = [
+        (net.line.from_bus, net.line.to_bus),
+        (net.trafo.hv_bus, net.trafo.lv_bus),
+        (couplers.bus, couplers.element),
+    ]
+    return [pair for first, second in ends for pair in zip(first.tolist(), second.tolist(), strict=True)]
+
+
 def read(code: str, time: str | None) -> Feeder:
     """Out of SimBench; without a time in the quarter of an hour in which the grid is loaded most.
 
@@ -159,7 +185,7 @@ def read(code: str, time: str | None) -> Feeder:
         raise SystemExit(f"{code}: no grid of SimBench; expected one like 1-LV-rural2--0-sw")
     net = simbench.get_simbench_net(code)
     profiles = net.profiles["load"]
-    names = [re.sub(r"[^A-Za-z0-9_-]+", "-", name.partition(" ")[2]).lower() for name in net.load.name]
+    names = _agent_ids(list(net.load.name))
     kilowatts = {
         name: profiles[f"{profile}_pload"].to_numpy() * mega * 1000.0
         for name, profile, mega in zip(names, net.load.profile, net.load.p_mw, strict=True)
@@ -179,7 +205,7 @@ def read(code: str, time: str | None) -> Feeder:
         code,
         time,
         dict(zip(names, net.load.bus.tolist(), strict=True)),
-        list(zip(net.line.from_bus.tolist(), net.line.to_bus.tolist(), strict=True)),
+        _connections(net),
         {name: float(own[at]) for name, own in kilowatts.items()},
         often,
     )
@@ -197,7 +223,11 @@ def main() -> None:
         parser.error(f"--part {given.part:g}: expected a number in (0, 1]")
     if not 0.0 <= given.eps < math.inf:
         parser.error(f"--eps {given.eps:g}: expected a finite number >= 0")
-    sys.stdout.write(scenario(read(given.grid, given.at), given.part, given.eps))
+    feeder = read(given.grid, given.at)
+    try:
+        sys.stdout.write(scenario(feeder, given.part, given.eps))
+    except ValueError as error:
+        parser.error(f"{given.grid}: {error}")
 
 
 if __name__ == "__main__":

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from vicinal.mechanisms.fair import alone, cycles
+from vicinal.mechanisms.fair import alone, cycles, tables
 from vicinal.mechanisms.fair.dominant import largest_eps, witness
 from vicinal.mechanisms.fair.environment import counts_of
 from vicinal.mechanisms.fair.expected import NotTruthful
@@ -62,7 +62,13 @@ def bayesian(game: Game, *, thorough: bool = False) -> Forecast:
             expected_taxes(game.rules, counts_of(game))
         else:
             room = solver.room(setting, beliefs, agents, solver.solve(setting, beliefs, agents))
-            if room < 0.0:
+            rounding = tables.BALANCED * tables.largest(setting, agents)
+            if solver is alone and abs(room) <= rounding:
+                return Forecast(
+                    refuse='mechanism.taxes: got "unique", but some lie pays as much as the truth under any '
+                    'such taxes, as when both reports get the same share; expected "balanced"'
+                )
+            if room < -rounding:
                 only = ", and nothing else an equilibrium" if solver is alone else " on average"
                 raise NotTruthful(f"no taxes make the truth best{only}")
     except ImportError:

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import math
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
+from vicinal.mechanisms._comparison import relative
 from vicinal.mechanisms.fair import alone
 from vicinal.mechanisms.fair.allocation import allocate
 from vicinal.mechanisms.fair.disparity import deviation, gini
@@ -32,8 +34,9 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.family import Game, Payoff, Played, Results, Rules
     from vicinal.runner.judge.result import Result
 
-# Shares are exact to this, in units of the good; payoffs likewise, relative to what is at stake.
+# The tolerance for rounding: relative to the largest possible share, or to what shares are worth.
 EXACT = 1e-9
+_PRESCRIBED = "prescribed-shares"
 
 
 def judge(run: Played) -> dict[str, Any]:
@@ -57,6 +60,10 @@ def judge(run: Played) -> dict[str, Any]:
         balanced: whether taxes are to add up to zero.
         minimum_holds: whether everybody gets the minimum.
         supply_cost: of the peak. welfare, optimal_welfare: valuations less that cost.
+        benchmark_welfare: the optimum under the constraints that the mechanism respects. It differs from
+            ``optimal_welfare`` for ``peak-price``, which ignores the minimum.
+        efficient: whether the mechanism promises the optimum.
+        amount_scale, tax_scale: what errors of amounts and of money are relative to.
     """
     held = [_hold(run.game.among(part.agents), run.results, part.heard) for part in run.parts]
     taxes = {i: float(run.results[i]["tax"]) for part in run.parts for i in part.heard}
@@ -66,7 +73,10 @@ def judge(run: Played) -> dict[str, Any]:
         "due": {i: x for h in held for i, x in h["due"].items()},
         "taxes": taxes,
         "tax_sum": math.fsum(taxes.values()),
-        "tax_scale": math.fsum(map(abs, taxes.values())),
+        "tax_scale": max(math.fsum(map(abs, taxes.values())), *(h["at_stake"] for h in held)),
+        "amount_scale": setting_of(rules).largest_share,
+        "efficient": rules["mechanism"] != "peak-price" and not (rules.get("eps") or rules.get("nudge")),
+        "benchmark_welfare": math.fsum(h["benchmark_welfare"] for h in held),
         **{key: max(h[key] for h in held) for key in ("allocation_error", "gain", "loss", "excess")},
         "eps_max": _eps_max(run.game.among(run.parts[0].agents)),
         "compulsory": _compulsory(rules),
@@ -106,7 +116,8 @@ def _hold(game: Game, results: Results, heard: Sequence[str]) -> dict[str, Any]:
     efficient = allocate(setting.at(0.0), counts)
     got = {i: float(results[i]["allocation"][0]) for i in heard}
     worth = {i: setting.value(x, kinds[i]) for i, x in got.items()}
-    at_stake = max(1e-300, *(abs(w) for w in worth.values()))
+    at_stake = max(setting.value(x[k], k) for x in (due, efficient) for k, n in enumerate(counts) if n)
+    benchmark = replace(setting, minimum=0.0) if game.rules["mechanism"] == "peak-price" else setting
     peak, numbers = math.fsum(got.values()), range(len(setting.types))
     best = math.fsum(n * x for n, x in zip(counts, efficient, strict=True))
     missing = max(0.0, setting.minimum - min(got.values()))
@@ -114,8 +125,10 @@ def _hold(game: Game, results: Results, heard: Sequence[str]) -> dict[str, Any]:
         "allocation": {i: [x] for i, x in got.items()},
         "due": {i: [due[kinds[i]]] for i in heard},
         "allocation_error": max(abs(x - due[kinds[i]]) for i, x in got.items()),
-        "gain": max(_gains(game, results, heard)) / at_stake,
-        "loss": max(0.0, *(float(results[i]["tax"]) - w for i, w in worth.items())) / at_stake,
+        "at_stake": at_stake,
+        "benchmark_welfare": benchmark.welfare(counts),
+        "gain": relative(max(_gains(game, results, heard)), at_stake),
+        "loss": relative(max(0.0, *(float(results[i]["tax"]) - w for i, w in worth.items())), at_stake),
         "excess": missing if setting.form == "grid" else max(0.0, peak - setting.capacity),
         "gini": _gini([*worth.values()]),
         "efficient_gini": _gini([setting.value(efficient[k], k) for k in numbers for _ in range(counts[k])]),
@@ -179,25 +192,47 @@ def _gini(values: Sequence[float]) -> float | None:
 
 def laws(found: Result) -> Iterator[Law]:
     """Shares are exact, no report pays better than the truth, and nobody is worse off for taking part."""
-    off, exact = found.allocation_error, "exact but for rounding"
-    yield measured(EFFICIENCY, off, EXACT, f"largest |share - share due by the true types|; {exact}")
+    yield _efficiency(found)
+    text = "largest distance from the share that the rule prescribes, relative to the largest possible share"
+    yield measured(_PRESCRIBED, relative(found.allocation_error, found.amount_scale), EXACT, text)
     average = ", on average over what the others may be" if found.mechanism == "fair-bayesian" else ""
     text = f"most that another report would pay an agent{average}, relative to what the shares are worth"
     yield measured(DEVIATION, found.gain, EXACT, f"{text}; rounding")
     text = "most that an agent has lost by taking part, relative to what the shares are worth"
     if found.compulsory:
-        yield shown(RATIONALITY, found.loss, f"{text}; not promised: {found.compulsory}")
+        yield _not_promised(RATIONALITY, found.loss, text, found.compulsory)
     else:
         yield measured(RATIONALITY, found.loss, EXACT, f"{text}; rounding")
     if found.balanced:
-        text = "sum of taxes, relative to what changes hands; rounding"
-        yield measured(TAXES, abs(found.tax_sum) / (found.tax_scale or 1.0), EXACT, text)
-    text = "given beyond the capacity, or short of the minimum, in units"
+        text = "sum of taxes, relative to what changes hands or what a share is worth; rounding"
+        yield measured(TAXES, relative(found.tax_sum, found.tax_scale), EXACT, text)
     if found.minimum_holds:
-        yield measured(FEASIBILITY, found.excess, EXACT, f"{text}; rounding")
+        text = "given beyond the capacity, or short of the minimum, relative to the largest possible share"
+        yield measured(FEASIBILITY, relative(found.excess, found.amount_scale), EXACT, f"{text}; rounding")
     else:
-        yield shown(FEASIBILITY, found.excess, f"{text}; not promised: households take what they want")
+        text = "short of the minimum, in units"
+        yield _not_promised(FEASIBILITY, found.excess, text, "households take what they want")
     yield from _disparity(found)
+
+
+def _not_promised(name: str, number: float | None, text: str, why: str, value: str = "") -> Law:
+    """Return a law that the mechanism does not guarantee, with the number that the run reached."""
+    return Law(name, "does not apply", number, None, f"{text}; not promised: {why}", value=value)
+
+
+def _efficiency(found: Result) -> Law:
+    """Compare welfare with the optimum. The law's number is the fraction of the optimum that is lost."""
+    best = found.benchmark_welfare
+    why = "shares follow the mechanism's rule" if found.minimum_holds else "the price maximises profit"
+    if best is None:
+        return _not_promised(EFFICIENCY, None, "this result does not record the optimum", why)
+    reached = f"{100.0 * found.welfare / best:.1f} %" if best > 0.0 else f"{found.welfare:.6g}"
+    optimum = "the optimum" if found.minimum_holds else "the optimum without a minimum"
+    text = f"welfare is {reached} of {optimum}, {best:.6g}"
+    if found.efficient and not any(part.unheard for part in found.components):
+        lost = relative(best - found.welfare, best, found.tax_scale)
+        return measured(EFFICIENCY, lost, EXACT, text, value=reached)
+    return _not_promised(EFFICIENCY, 1.0 - found.welfare / best if best > 0.0 else None, text, why, reached)
 
 
 def _disparity(found: Result) -> Iterator[Law]:
@@ -217,5 +252,7 @@ def _disparity(found: Result) -> Iterator[Law]:
         group=group,
     )
     text = f"valuations less the cost of supply; {found.optimal_welfare:.6g} if shared efficiently"
+    if not found.minimum_holds:
+        text += " with the minimum for everybody"
     yield shown("welfare", found.welfare, text, group=group)
     yield shown("taxes", found.tax_sum, f"in all; supply costs {found.supply_cost:.6g}", group=group)

@@ -72,7 +72,7 @@ def solve(setting: Setting, beliefs: Beliefs, agents: int) -> Table:
                 program.rows.append((row, bounds[k][j]))
     every = sorted({n for n, _ in at})
     program.sums = [{at[n, k]: float(m) for k, m in enumerate(n) if m} for n in every]
-    taxes = program.smallest()
+    taxes = program.smallest(largest(setting, agents) if setting.scaled else None)
     for n in every:  # what a solver leaves over is given back in equal parts
         over = math.fsum(m * taxes[at[n, k]] for k, m in enumerate(n) if m) / agents
         for k, m in enumerate(n):

@@ -46,6 +46,7 @@ def setting_of(rules: Mapping[str, Any]) -> Setting:
         cost=rules["cost"],
         minimum=rules["minimum"],
         capacity=rules["capacity"],
+        scaled=rules.get("scaled", False),
     )
 
 

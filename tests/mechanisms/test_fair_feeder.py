@@ -7,7 +7,7 @@ import math
 import pytest
 
 from vicinal.mechanisms.fair.allocation import Setting, allocate
-from vicinal.mechanisms.fair.feeder import Feeder, cost_for, halves, neighbours, scenario
+from vicinal.mechanisms.fair.feeder import Feeder, _agent_ids, cost_for, halves, neighbours, scenario
 from vicinal.runner import run
 
 # A transformer at bus 0, which nobody lives at, and two branches: 0-1-2-3 and 0-4-5.
@@ -45,3 +45,15 @@ def test_the_file_can_be_played(tmp_path):
     assert found.kept_promise
     assert found.efficient_peak == pytest.approx(0.7 * sum(demand.values()), rel=0.01)
     assert found.gini < found.efficient_gini
+
+
+@pytest.mark.parametrize(
+    ("names", "ids"),
+    [
+        (["LV2.101 Load 1", "MV1.101_eq"], ["load-1", "mv1-101_eq"]),
+        (["LV1 Load 1", "LV2 Load 1"], ["lv1-load-1", "lv2-load-1"]),
+        (["x", "x"], ["0-x", "1-x"]),
+    ],
+)
+def test_every_load_gets_its_own_id(names, ids):
+    assert _agent_ids(names) == ids

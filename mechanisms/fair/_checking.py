@@ -1,0 +1,49 @@
+"""Recompute every agent's result from the true types, for ``vicinal check``."""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import TYPE_CHECKING
+
+from vicinal.mechanisms._result_fields import ExpectedField, compare_fields
+from vicinal.mechanisms.fair import alone
+from vicinal.mechanisms.fair.environment import counts_of
+from vicinal.mechanisms.fair.judge import laws
+from vicinal.mechanisms.fair.terms import beliefs_of, setting_of, solver_of, terms_of
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from vicinal.mechanisms.fair.tables import Table
+    from vicinal.mechanisms.family import Game
+    from vicinal.mechanisms.laws import Law
+    from vicinal.runner.commands.check.evidence import Evidence
+
+
+def checked(evidence: Evidence) -> Iterator[Law]:
+    """Yield the comparison of all reported fields, then the mechanism's laws."""
+    game, results = evidence.loaded.game(), evidence.results
+    table: Table = ()
+    if (solver := solver_of(game.rules)) is not None:
+        # The linear program has many solutions, so the table is verified instead of solved again.
+        table = Counter(tuple(result["table"]) for result in results.values()).most_common(1)[0][0]
+        if fault := solver.fault(setting_of(game.rules), beliefs_of(game.rules), len(game.own), table):
+            holder = next(i for i, result in results.items() if tuple(result["table"]) == table)
+            yield compare_fields(results, (), f"{holder} reports a table with {fault}")
+            return
+    yield compare_fields(results, _expected_fields(game, table))
+    yield from laws(evidence.judged())
+
+
+def _expected_fields(game: Game, table: Table) -> Iterator[ExpectedField]:
+    setting, counts, agents = setting_of(game.rules), counts_of(game), sorted(game.own)
+    terms, kinds = terms_of(game.rules, counts, table), [game.own[i]["kind"] for i in agents]
+    money = max(setting.value(terms.shares[kind], kind) for kind in kinds)
+    by_agent = solver_of(game.rules) is alone
+    for index, (i, kind) in enumerate(zip(agents, kinds, strict=True)):
+        tax = table[alone.place(len(counts), kinds, index)] if by_agent else terms.taxes[kind]
+        yield ExpectedField(i, "kind", kind)
+        yield ExpectedField(i, "counts", () if game.rules["mechanism"] == "peak-price" else counts)
+        yield ExpectedField(i, "allocation", [terms.shares[kind]], setting.largest_share)
+        yield ExpectedField(i, "tax", tax, money)
+        yield ExpectedField(i, "table", table, money)
