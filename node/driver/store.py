@@ -20,7 +20,8 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from pathlib import Path
 
-VERSION = 2
+VERSION = 3  # format 2 lacks the digest of the agent's inputs, and is still read
+_LOG_VERSION = 2
 _HEAD = struct.Struct("<II")  # length, crc32
 # A log entry holds one round's messages, each at most codec.SIZE_LIMIT.
 ENTRY_LIMIT = 1 << 28
@@ -112,9 +113,12 @@ class DiskStore:
         identity: run, agent and rules; a store of anything else is refused.
         sync: whether every log entry is on the disk (fdatasync) before ``append`` returns. Without it the
             log survives the death of the process, but not that of the machine.
+        inputs: digest of what the agent computes from. A state that was saved with another digest is not
+            loaded, so the agent opens a new epoch. A state without one is loaded and adopts this one.
     """
 
-    def __init__(self, directory: Path, identity: str, *, sync: bool) -> None:
+    def __init__(self, directory: Path, identity: str, *, sync: bool, inputs: str | None = None) -> None:
+        self._inputs = inputs
         self.directory, self.identity, self.sync = directory, identity, sync
         self._log = -1
 
@@ -135,12 +139,15 @@ class DiskStore:
         """See ``Store``."""
         self.directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         self._write("life", (incarnation,))
+        snapshot = self._read("snapshot")
+        if self._inputs is not None and snapshot and snapshot[-1] is None:
+            self._write("snapshot", (*snapshot[:-1], self._inputs))
 
     def reset(self, saved: Saved) -> None:
         """See ``Store``. A crash at any instant leaves the old state or the new one."""
         # The log names the snapshot it continues: an old log beside a new snapshot is known for what it is.
         where, words = (saved.epoch, saved.round), (saved.snapshot, saved.previous)
-        self._write("snapshot", (*where, *words, saved.telemetry, saved.newest, saved.absent))
+        self._write("snapshot", (*where, *words, saved.telemetry, saved.newest, saved.absent, self._inputs))
         self._open_log(saved, fresh=True)
 
     def append(self, heard: Sequence[bytes]) -> None:
@@ -170,7 +177,10 @@ class DiskStore:
                 (bytes() | None) as telemetry,
                 tuple() as newest,
                 tuple() as absent,
+                (str() | None) as inputs,
             ) if all(type(n) is bytes for n in newest) and all(type(j) is str for j in absent):
+                if None not in (inputs, self._inputs) and inputs != self._inputs:
+                    return None  # a replay would not reproduce the messages that the neighbours received
                 return Saved(epoch, round_, snapshot, previous, telemetry, newest, absent)
             case _:
                 return None
@@ -185,12 +195,14 @@ class DiskStore:
         if len(entries) != 1 or len(entries[0]) != 3:
             return None
         version, identity, content = entries[0]
-        if version != VERSION or identity != self.identity:
+        if version not in (2, VERSION) or identity != self.identity:
             raise StoreMismatch(
                 f"{self.directory / name} holds version {version!r} of {identity!r}, "
                 f"expected version {VERSION} of {self.identity!r}; it is refused and left as it is"
             )
-        return content if type(content) is tuple else None
+        if type(content) is not tuple:
+            return None
+        return (*content, None) if version == 2 and name == "snapshot" else content
 
     def _write(self, name: str, content: tuple[Any, ...]) -> None:
         """Replace a small file; after a crash it is the old one or the new one, whole."""
@@ -214,13 +226,13 @@ class DiskStore:
         if not fresh:
             # Cut a torn tail off, or what is appended behind it could not be read.
             entries, whole = _entries(path.read_bytes()) if path.exists() else ([], 0)
-            fresh = not entries or entries[0] != (VERSION, saved.epoch, saved.round)
+            fresh = not entries or entries[0] != (_LOG_VERSION, saved.epoch, saved.round)
             if not fresh:
                 os.truncate(path, whole)
         flags = os.O_WRONLY | os.O_CREAT | os.O_APPEND | (os.O_TRUNC if fresh else 0)
         self._log = os.open(path, flags, 0o600)
         if fresh:
-            _write_all(self._log, _entry((VERSION, saved.epoch, saved.round)))
+            _write_all(self._log, _entry((_LOG_VERSION, saved.epoch, saved.round)))
             if self.sync:
                 _datasync(self._log)
 
@@ -229,7 +241,7 @@ class DiskStore:
             entries, _ = _entries((self.directory / "log").read_bytes())
         except FileNotFoundError:
             return []
-        if not entries or entries[0] != (VERSION, saved.epoch, saved.round):
+        if not entries or entries[0] != (_LOG_VERSION, saved.epoch, saved.round):
             return []  # the log of the snapshot before
         return [entry for entry in entries[1:] if all(type(payload) is bytes for payload in entry)]
 

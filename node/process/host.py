@@ -24,7 +24,7 @@ from vicinal.broker.transport import Address, Will
 from vicinal.node.driver.agent import Agent
 from vicinal.node.driver.pacing import pace_of
 from vicinal.node.driver.states import GONE, JOINING, LINGERING
-from vicinal.node.driver.store import DiskStore
+from vicinal.node.process._stores import open_store
 from vicinal.node.process.connection import Connection, Gate
 from vicinal.node.process.players import Party, Player, Solo
 from vicinal.node.process.switchboard import Switchboard
@@ -160,8 +160,7 @@ class Host:
         directory = self._start.get("stores", {}).get(part.agent)
         store = None
         if directory is not None:
-            identity = f"{part.run}/{part.agent}/{part.digest()}"
-            store = DiskStore(Path(directory), identity, sync=self._start["sync"])
+            store = open_store(part, Path(directory), sync=self._start["sync"])
         return Agent(
             part,
             protocol,

@@ -233,7 +233,7 @@ def test_a_log_of_an_older_snapshot_is_not_replayed(tmp_path):
 
 def test_a_store_of_another_run_or_agent_is_refused_by_name(tmp_path):
     fill(tmp_path)
-    with pytest.raises(StoreMismatch, match="'run/agent', expected version 2 of 'other/agent'"):
+    with pytest.raises(StoreMismatch, match="'run/agent', expected version 3 of 'other/agent'"):
         disk(tmp_path, "other/agent").load()
 
 

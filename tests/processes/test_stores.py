@@ -57,7 +57,7 @@ async def test_store_of_another_run_is_refused_by_name_and_left_as_it_is(spy, tm
     assert outcome(result) == outcome(expected)
     (text,) = [text for text in live.warnings if "a03" in text and "killed by signal" not in text]
     assert text.startswith("agent a03 is no longer durable: ")
-    assert "holds version 2 of 'another run/a03', expected version 2 of" in text
+    assert "holds version 3 of 'another run/a03', expected version 3 of" in text
 
 
 @pytest.mark.parametrize("room", [0, 4000], ids=["read-only", "full"])

@@ -1,0 +1,34 @@
+"""Open an agent's store, bound to its run, its rules and its private inputs."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import sys
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from vicinal.node.driver.store import DiskStore
+from vicinal.node.protocol.imports import resolve
+
+if TYPE_CHECKING:
+    from vicinal.node.protocol import Part
+
+
+def open_store(part: Part, directory: Path, *, sync: bool) -> DiskStore:
+    """Return the store of the agent that has this part."""
+    digest = hashlib.sha256(json.dumps([part.utility, part.hears, part.heard_by], sort_keys=True).encode())
+    if part.utility.get("family") == "custom":
+        digest.update(_read_module(part.utility.get("class", "")))
+    identity = f"{part.run}/{part.agent}/{part.digest()}"
+    return DiskStore(directory, identity, sync=sync, inputs=digest.hexdigest())
+
+
+def _read_module(name: str) -> bytes:
+    """Return the file that holds ``module:Class``, or nothing if there is none."""
+    try:
+        resolve(name)
+    except ValueError:
+        return b""  # the protocol raises the same error, with the agent's name
+    path = Path(getattr(sys.modules[name.partition(":")[0]], "__file__", None) or "")
+    return path.read_bytes() if path.is_file() else b""
