@@ -317,6 +317,8 @@ class Family:
         agreed: keys of results that are the same at all agents of a part of the network.
         diagnostics: fields of an agent's result that describe the search and not its outcome.
             ``vicinal check`` must recompute all other fields.
+        outcome_keys: keys of ``judge`` that hold the outcome. ``vicinal check`` compares them with
+            ``result.json``; keys that ``judge`` does not return are ignored.
         takes_learning: whether [learning] belongs to it.
         leaving: after what the others go on: ``leave`` (for good, and said so), ``silence``.
         lies: absent where there is no payoff.
@@ -331,6 +333,10 @@ class Family:
     lives: ClassVar[Mapping[str, str]]
     agreed: ClassVar[tuple[str, ...]] = ("play_rounds",)
     diagnostics: ClassVar[frozenset[str]] = frozenset()
+    outcome_keys: ClassVar[frozenset[str]] = frozenset(
+        {"allocation", "values", "drawn", "actions_of", "believed", "utilities", "payoffs", "welfare"}
+        | {"price", "prices", "bids", "taxes", "spent", "used"}
+    )
     takes_learning: ClassVar[bool] = False
     leaving: ClassVar[frozenset[str]] = frozenset({"leave", "silence"})
     lies: ClassVar[Lies | None] = None

@@ -15,6 +15,8 @@ if TYPE_CHECKING:
 
 # A field whose numbers are all below this fraction of the outcome's largest number holds rounding errors.
 _NEGLIGIBLE = 1e-6
+# These describe the communication. They are bounded and compared between agents, but not recomputed.
+_COUNTS = frozenset({"diameter", "play_rounds"})
 
 _Keys = tuple[str | int, ...]
 
@@ -48,7 +50,8 @@ def undetected_alterations(
 
     Args:
         directory: a run that passes ``vicinal check``, with amounts and money of order 1.
-        fields: the fields to alter. By default, all that are not in ``Family.diagnostics``.
+        fields: the fields to alter. By default, all but ``diameter``, ``play_rounds`` and those in
+            ``Family.diagnostics``.
         shift: the change of a float, as a fraction of the field's largest value. Integers change by 1.
     Raises:
         ValueError: if the unaltered run fails, or no agent reports one of ``fields``.
@@ -57,12 +60,12 @@ def undetected_alterations(
 
     evidence = gather(Path(directory))
     if failed := _first_failure(evidence):
-        raise ValueError(f"{directory}: the unaltered run fails the check {failed!r}; use a run that passes")
+        raise ValueError(f"{directory}: the unaltered run fails ({failed}); use a run that passes")
     results = evidence.results
     reported = {name for result in results.values() for name in result}
     if unknown := set(fields or ()) - reported:
         raise ValueError(f"no agent reports {sorted(unknown)}; expected some of {sorted(reported)}")
-    outcome = reported - evidence.loaded.family.diagnostics
+    outcome = reported - evidence.loaded.family.diagnostics - _COUNTS
     largest = max(_magnitude(results, name) for name in outcome) or 1.0
     alterations: list[Alteration] = []
     for name in sorted(outcome if fields is None else fields):
@@ -73,9 +76,20 @@ def undetected_alterations(
 
 
 def _first_failure(evidence: Evidence) -> str | None:
+    """Return why ``vicinal check`` rejects these accounts, or None if it accepts them."""
+    from vicinal.runner.commands.check._consistency import check_accounts
     from vicinal.runner.commands.check.judging import _account_lines
+    from vicinal.runner.errors import UserError
 
-    return next((line.name for line in _account_lines(evidence) if line.verdict == "fail"), None)
+    try:
+        failures = (
+            f"{line.name}: {line.flaw or line.text}"
+            for line in _account_lines(evidence)
+            if line.verdict == "fail"
+        )
+        return check_accounts(evidence).flaw or next(failures, None)
+    except UserError as error:
+        return str(error)
 
 
 def _entries(value: Any, keys: _Keys) -> Iterator[tuple[_Keys, Any]]:

@@ -129,9 +129,10 @@ def read_tolerances(given: Sequence[str], own: Sequence[str] = ()) -> dict[str, 
     Raises:
         UserError: naming what is wrong and, for an unknown line, the nearest.
     """
-    from vicinal.runner.commands.check.judging import NAMES
+    from vicinal.runner.commands.check.judging import _FORMER_NAMES, NAMES
     from vicinal.topologies.nearest import did_you_mean
 
+    own = [*dict.fromkeys([*own, *(_FORMER_NAMES.get(name, name) for name in own)])]
     names, found = (*NAMES, *(name for name in own if name not in NAMES)), {}
     for text in given:
         name, _, value = text.partition("=")
@@ -174,9 +175,15 @@ def show(found: Judgement, console: Console) -> None:
         f"\n{found.scenario}: run {found.run}, judged anew", style="bold", markup=False, highlight=False
     )
     console.print(table)
+    if found.measurements:
+        console.print("\nmeasured, without a limit", style="dim")
+    for line in found.measurements:
+        console.print(Text.assemble(f"    {line.name}: {line.text}  ", (line.reason, "dim")))
     held = sum(line.verdict == "pass" for line in found.lines)
     rest = len(found.lines) - held - len(found.failed)
     words = f"\n{held} lines pass, {rest} without a verdict"
+    if rest:
+        words += f" ({', '.join(line.name for line in found.lines if line.verdict not in ('pass', 'fail'))})"
     words += f", {len(found.failed)} FAIL: {', '.join(found.failed)}" if found.failed else ""
     console.print(words, markup=False, highlight=False)
 

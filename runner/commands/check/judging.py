@@ -3,7 +3,7 @@ tolerances; and the laws of every run, whatever was played."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -19,10 +19,17 @@ from vicinal.mechanisms.laws import (
     Law,
     inapplicable,
     measured,
+    unchecked,
+)
+from vicinal.runner.commands.check._consistency import (
+    ACCOUNTS,
+    MALFORMED,
+    STORED_RESULT,
+    check_accounts,
+    check_stored_result,
 )
 from vicinal.runner.commands.check._components import judge_components
 from vicinal.runner.commands.check.evidence import gather
-from vicinal.runner.errors import RunFailed
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -45,8 +52,12 @@ NAMES = (
     CONTRACTION,
     STOP,
     DISTRIBUTED,
+    ACCOUNTS,
+    STORED_RESULT,
     PROBE,
 )
+# A tolerance given under a line's former name still applies to it.
+_FORMER_NAMES = {"prescribed-shares": EFFICIENCY, "welfare-guarantee": "welfare ratio"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,12 +67,14 @@ class Judgement:
     Attributes:
         run, scenario, mode: the run's id, its scenario's name, and how it was run.
         lines: in the order of ``NAMES``.
+        measurements: recomputed numbers that have no limit, such as the welfare.
     """
 
     run: str
     scenario: str
     mode: str
     lines: tuple[Line, ...]
+    measurements: tuple[Line, ...] = ()
 
     @property
     def failed(self) -> tuple[str, ...]:
@@ -78,11 +91,14 @@ class Judgement:
             "mode": self.mode,
             "verdict": verdict,
             "lines": lines,
+            "measurements": [line.as_dict() for line in self.measurements],
         }
 
 
 def under(lines: Sequence[Line], tolerances: Mapping[str, float]) -> tuple[Line, ...]:
     """The lines in order, those named under the user's tolerance."""
+    renamed = {name: tolerances[former] for name, former in _FORMER_NAMES.items() if former in tolerances}
+    tolerances = {**renamed, **tolerances}
     place = {name: k for k, name in enumerate(NAMES)}
     ordered = sorted(lines, key=lambda line: place.get(line.name, place[STOP] - 0.5))
     return tuple(line.within(tolerances[line.name]) if line.name in tolerances else line for line in ordered)
@@ -103,11 +119,18 @@ def judge(directory: Path, tolerances: Mapping[str, float] | None = None) -> Jud
 
 def judgement(evidence: Evidence, lines: list[Line], tolerances: Mapping[str, float]) -> Judgement:
     """The lines about one run, ordered, under the user's tolerances."""
-    return Judgement(evidence.run, str(evidence.loaded.spec.name), evidence.mode, under(lines, tolerances))
+    judged = under([line for line in lines if line.verdict != "shown"], tolerances)
+    if any(line.verdict == "fail" and line.name != PROBE for line in judged):
+        stored = unchecked(STORED_RESULT, "result.json is compared only with accounts that pass")
+    else:
+        stored = check_stored_result(evidence)
+    measurements = tuple(line for line in lines if line.verdict == "shown")
+    name = str(evidence.loaded.spec.name)
+    return Judgement(evidence.run, name, evidence.mode, under([*judged, stored], {}), measurements)
 
 
 def lines_of(evidence: Evidence) -> list[Line]:
-    """All lines but that of the probe.
+    """All lines but those of the probe and of ``result.json``.
 
     Raises:
         UserError: as ``judge``.
@@ -120,22 +143,26 @@ def _account_lines(evidence: Evidence) -> Iterator[Line]:
     if evidence.components:
         yield from judge_components(evidence, _account_lines)
         return
-    yield stop_round(evidence, lambda result: bool(result.get("satisfied")))
-    yield distributed(evidence)
-    if any(result.get("agents") != len(evidence.agents) for result in evidence.results.values()) and (
-        evidence.loaded is evidence.whole
-    ):
-        yield measured("accounts", 1.0, 0.0, "the accounts cannot be judged", "agents are miscounted")
-        return
-    family, there = evidence.loaded.family, set()
+    family, laws = evidence.loaded.family, []
+    accounts = check_accounts(evidence)
     try:
+        yield stop_round(evidence, lambda result: bool(result.get("satisfied")))
+        yield distributed(evidence)
         for law in family.checked(evidence):
+            laws.append(law)
             if law.verdict != "shown":
-                there.add(law.name)
                 yield law
-    except (RunFailed, LookupError, TypeError, ValueError, ArithmeticError) as error:
-        yield measured("accounts", 1.0, 0.0, "the accounts cannot be judged", repr(error))
-    yield from (inapplicable(name, why) for name, why in family.lacks.items() if name not in there)
+    except MALFORMED as error:
+        accounts = check_accounts(evidence, error)
+    yield accounts
+    names = {law.name for law in laws if law.verdict != "shown"}
+    for law in laws:
+        if law.verdict == "shown" and "not promised" in law.reason and law.name not in names:
+            names.add(law.name)
+            yield replace(law, verdict="does not apply")
+        elif law.verdict == "shown":
+            yield law
+    yield from (inapplicable(name, why) for name, why in family.lacks.items() if name not in names)
 
 
 def stop_round(evidence: Evidence, satisfied: Callable[[dict[str, Any]], bool]) -> Law:
@@ -155,8 +182,12 @@ def stop_round(evidence: Evidence, satisfied: Callable[[dict[str, Any]], bool]) 
     off = [i for i, stop in stops.items() if stop != common]
     restless = [i for i, result in results.items() if not satisfied(result)]
     reason = f"agents that did not stop with the others ({what}: {common}); none may"
+    stalled = {i: result["stalled"] for i, result in results.items() if result.get("stalled")}
     flaw = None
-    if restless:
+    if stalled:
+        why = "; ".join([*dict.fromkeys(map(str, stalled.values()))][:3])
+        flaw = f"{len(stalled)} agents stalled and had not converged ({_some([*stalled])}): {why}"
+    elif restless:
         flaw = f"{len(restless)} agents had not converged when they stopped: {_some(restless)}"
     elif off:
         flaw = f"stopped otherwise: {', '.join(f'{i} ({stops[i]})' for i in off[:5])}"

@@ -1,0 +1,146 @@
+"""Checks that apply to every mechanism: the common fields of the accounts, and ``result.json``."""
+
+from __future__ import annotations
+
+import json
+import math
+from collections import Counter
+from typing import TYPE_CHECKING, Any
+
+import networkx as nx
+
+from vicinal.mechanisms.laws import Law, measured, unchecked
+from vicinal.runner.errors import RunFailed
+from vicinal.runner.judge.facts import Ended
+from vicinal.runner.judge.result import judge
+from vicinal.runner.record.directory import read_object
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from vicinal.runner.commands.check.evidence import Evidence
+
+ACCOUNTS = "accounts"
+STORED_RESULT = "stored-result"
+# What a judge raises on a result that is incomplete, contradictory or of the wrong type.
+MALFORMED = (RunFailed, LookupError, TypeError, ValueError, ArithmeticError, AttributeError, AssertionError)
+# Sums such as the welfare may round differently on another machine.
+_ROUNDING = 1e-9
+_COUNTS = ("agents", "diameter", "rounds", "play_rounds", "stopped_unsatisfied")
+
+
+def check_accounts(evidence: Evidence, error: Exception | None = None) -> Law:
+    """Check the fields that all mechanisms report.
+
+    Args:
+        error: what the mechanism's judge raised on these accounts, if anything.
+    """
+    flaws = [*_wrong_types(evidence)] or [*_wrong_counts(evidence), *_disagreements(evidence)]
+    if error is not None:
+        flaws = (flaws or [*_unusual_fields(evidence)])[:2]
+        flaws.append(f"the mechanism's checks could not finish ({type(error).__name__}: {error})")
+    reason = "reported fields that are malformed, or contradict the graph or the other agents"
+    return measured(ACCOUNTS, float(len(flaws)), 0.0, reason, "; ".join(flaws[:3]) or None)
+
+
+def _wrong_types(evidence: Evidence) -> Iterator[str]:
+    for agent, result in evidence.results.items():
+        for name in ("agents", "diameter", "satisfied", *evidence.loaded.family.agreed):
+            if name not in result:
+                yield f"agent {agent}: {name} is missing"
+        for name in ("agents", "diameter", "play_rounds"):
+            if type(value := result.get(name, 0)) not in (int, float) or not value >= 0 or value % 1:
+                yield f"agent {agent}: {name} = {value!r}, expected a whole number >= 0"
+        if result.get("satisfied", True) not in (True, False):
+            yield f"agent {agent}: satisfied = {result['satisfied']!r}, expected true or false"
+
+
+def _wrong_counts(evidence: Evidence) -> Iterator[str]:
+    # An agent that died after the last round was counted, but has no account.
+    least, most = len(evidence.agents), len(evidence.whole.agents)
+    absent = {agent for account in evidence.accounts.values() for agent in account["absent"]}
+    most -= len(absent - set(evidence.agents))
+    # Users' mechanisms define `diameter` and `play_rounds` themselves.
+    bundled = type(evidence.loaded.family).__module__.startswith("vicinal.mechanisms.")
+    distance = _long_distance(evidence.graph) if least == len(evidence.graph) else 0
+    for agent, account in evidence.accounts.items():
+        result = account["result"]
+        if not least <= result["agents"] <= most:
+            yield f"agent {agent}: agents = {result['agents']}, expected {least}"
+        if bundled and result["diameter"] < distance:
+            yield f"agent {agent}: diameter = {result['diameter']}, expected at least {distance}"
+        if bundled and result.get("play_rounds", 0) > account["rounds"]:
+            yield f"agent {agent}: play_rounds = {result['play_rounds']} of {account['rounds']} rounds in all"
+
+
+def _long_distance(graph: nx.DiGraph) -> int:
+    """Return a lower bound of the diameter from two breadth-first searches; exact on trees."""
+    undirected = graph.to_undirected(as_view=True)
+    distances = nx.single_source_shortest_path_length(undirected, next(iter(graph)))
+    return int(
+        max(nx.single_source_shortest_path_length(undirected, max(distances, key=distances.get)).values())
+    )
+
+
+def _disagreements(evidence: Evidence) -> Iterator[str]:
+    for name in ("agents", "diameter", *evidence.loaded.family.agreed):
+        # The stop-round line judges `satisfied`. In free mode, each agent counts its own ticks.
+        if name == "satisfied" or (evidence.free and name in ("play_rounds", "rounds")):
+            continue
+        values = {agent: result[name] for agent, result in evidence.results.items()}
+        usual = json.loads(Counter(map(json.dumps, values.values())).most_common(1)[0][0])
+        for agent, value in values.items():
+            if value != usual:
+                yield f"agent {agent}: {name} = {value!r:.60}, but others report {usual!r:.60}"
+
+
+def _unusual_fields(evidence: Evidence) -> Iterator[str]:
+    """Name the fields whose type differs between agents, as the likely cause of an error in the judge."""
+    results = evidence.results
+    for name in sorted({name for result in results.values() for name in result}):
+        types = {agent: type(result.get(name, ...)) for agent, result in results.items()}
+        usual = Counter(types.values()).most_common(1)[0][0]
+        for agent, result in results.items():
+            if name not in result:
+                yield f"agent {agent}: {name} is missing"
+            elif types[agent] is not usual:
+                yield f"agent {agent}: {name} = {result[name]!r:.60} differs in type from the other agents'"
+
+
+def check_stored_result(evidence: Evidence) -> Law:
+    """Compare the outcome in ``result.json``, which figures and pages show, with that of the accounts."""
+    if any(result["agents"] != len(evidence.agents) for result in evidence.results.values()):
+        return unchecked(STORED_RESULT, "some agents that took part have no account")
+    family = evidence.loaded.family
+    stored = read_object(evidence.directory / "result.json")
+    ended = Ended(evidence.run, evidence.mode, evidence.accounts, 0.0)
+    reason = "outcome fields of result.json that differ from those recomputed from the accounts"
+    try:
+        expected = json.loads(json.dumps(judge(evidence.loaded, ended, evidence.record).as_dict()))
+    except MALFORMED as error:
+        flaws = [*_unusual_fields(evidence)][:2] + [f"the accounts give no result ({error!r})"]
+        return measured(STORED_RESULT, math.inf, 0.0, reason, "; ".join(flaws))
+    names = [name for name in (*_COUNTS, *sorted(family.outcome_keys)) if name in expected]
+    if evidence.loaded.spec.defaults == 1:
+        # Earlier versions wrote fewer fields, and judged by other limits.
+        names = [name for name in names if name in stored]
+    else:
+        names.append("kept_promise")
+    flaws = [flaw for name in names for flaw in _differences(name, stored.get(name), expected[name])]
+    return measured(STORED_RESULT, float(len(flaws)), 0.0, reason, "; ".join(flaws[:3]) or None)
+
+
+def _differences(name: str, stored: Any, expected: Any) -> Iterator[str]:
+    match stored, expected:
+        case dict(), dict() if stored.keys() == expected.keys():
+            for key in expected:
+                yield from _differences(f"{name}.{key}", stored[key], expected[key])
+        case list(), list() if len(stored) == len(expected):
+            for index, item in enumerate(expected):
+                yield from _differences(f"{name}[{index}]", stored[index], item)
+        case float(), float() if math.isclose(stored, expected, rel_tol=_ROUNDING):
+            pass
+        case None, float() if not math.isfinite(expected):
+            pass
+        case _ if stored != expected:
+            yield f"{name} = {stored!r:.60}, expected {expected!r:.60}"
