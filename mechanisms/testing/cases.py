@@ -1,0 +1,124 @@
+"""Run a problem with a known answer in several units, and compare answers, verdicts and rounds."""
+
+from __future__ import annotations
+
+import tempfile
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.mechanisms._comparison import relative_difference
+from vicinal.mechanisms.testing.report import Finding, Report, Worst
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping, Sequence
+
+    from vicinal.runner.judge.result import Result
+    from vicinal.topologies.overrides import Overrides
+
+# Rounding can change a line search or the last step, so rounds may differ by this factor between units.
+_ROUNDS_FACTOR = 1.5
+
+
+@dataclass(frozen=True, slots=True)
+class Case:
+    """A problem with a known answer that can be stated in any units.
+
+    Attributes:
+        name: the subject of the report.
+        scenario: ``scenario(amount, money)`` returns the scenario's sections, with every amount multiplied
+            by ``amount`` and every sum of money by ``money``. At (1, 1) both should be of order 1.
+        answer: each agent's correct amounts at (1, 1), from a solver that the mechanism does not use.
+        units: the further pairs (amount, money) to run.
+        key: the attribute of the result that holds the agents' amounts.
+        tolerance: the allowed error, relative to the largest correct value, or to 1 if that is larger.
+    """
+
+    name: str
+    scenario: Callable[[float, float], dict[str, Any]]
+    answer: Mapping[str, float | Sequence[float]]
+    units: Sequence[tuple[float, float]] = ((1e9, 1e-6), (1e-6, 1e9), (1e-6, 1e-6), (1e9, 1e9))
+    key: str = "allocation"
+    tolerance: float = 1e-4
+
+
+def check_case(case: Case, *, overrides: Overrides = ()) -> Report:
+    """Run a case in lockstep in each of its units, and run ``vicinal check`` on each record.
+
+    Args:
+        overrides: changes to the scenario, as for ``vicinal.run``; for example another ``mechanism.name``.
+    Returns:
+        A report whose broken findings name the units. A refused scenario breaks ``run passes``.
+    """
+    from vicinal.runner import run
+    from vicinal.runner.commands.check.judging import judge
+    from vicinal.runner.errors import RunFailed, UserError
+    from vicinal.topologies import ScenarioError
+
+    limits = {"run passes": 0.0, "check passes": 0.0, "correct answer": case.tolerance}
+    limits |= {"same taxes": case.tolerance, "same verdicts": 0.0, "similar rounds": _ROUNDS_FACTOR}
+    worst = {name: Worst() for name in limits}
+    runs = []
+    for amount, money in ((1.0, 1.0), *case.units):
+        units = f"amounts x {amount:g}, money x {money:g}"
+        with tempfile.TemporaryDirectory() as folder:
+            out = Path(folder) / "run"
+            try:
+                result = run(
+                    case.scenario(amount, money), overrides=overrides, lockstep=True, plot=False, out=out
+                )
+            except (ScenarioError, UserError, RunFailed) as error:
+                worst["run passes"].count(f"{units}: {error}")
+                continue
+            lines = judge(out).lines
+        if not result.kept_promise:
+            worst["run passes"].count(f"{units}: {result.verdict}")
+        for line in lines:
+            if line.verdict == "fail":
+                worst["check passes"].count(f"{units}: {line.name} {line.flaw or line.text}")
+        for agent, error_, amounts in _errors(case, result, amount):
+            worst["correct answer"].see(error_, f"{units}: {agent} has {amounts}, not {case.answer[agent]}")
+        verdicts = {f"run: {law.name}: {law.verdict}" for law in result.laws if law.verdict != "shown"}
+        verdicts |= {f"check: {line.name}: {line.verdict}" for line in lines}
+        taxes = [tax / money for _, tax in sorted(result.numbers.get("taxes", {}).items())]
+        runs.append(_Run(units, taxes, verdicts, result.rounds))
+    for other in runs[1:]:
+        _compare(runs[0], other, worst)
+    # Without a finished run only the first finding says anything, and the last three need two runs.
+    checked = list(limits)[: (1, 3, 6)[min(len(runs), 2)]]
+    findings = (
+        worst[name].finding(name, limit) if name in checked else Finding(name, None, limit, "too few runs")
+        for name, limit in limits.items()
+    )
+    return Report(case.name, tuple(findings))
+
+
+@dataclass(frozen=True, slots=True)
+class _Run:
+    """The properties of a run that must not depend on its units."""
+
+    units: str
+    taxes: list[float]
+    verdicts: set[str]
+    rounds: int
+
+
+def _errors(case: Case, result: Result, amount: float) -> list[tuple[str, float, list[float]]]:
+    """Return each agent's relative error and its amounts, converted back to the units of the answer."""
+    largest = max(float(np.abs(values).max()) for values in case.answer.values())
+    errors = []
+    for agent, expected in case.answer.items():
+        actual = np.ravel(getattr(result, case.key).get(agent, ())) / amount
+        errors.append((agent, relative_difference(actual, np.ravel(expected), largest, 1.0), actual.tolist()))
+    return errors
+
+
+def _compare(first: _Run, other: _Run, worst: Mapping[str, Worst]) -> None:
+    error = relative_difference(other.taxes, first.taxes, 1.0)
+    worst["same taxes"].see(error, f"{other.units}: {other.taxes}, not {first.taxes}")
+    if changed := other.verdicts ^ first.verdicts:
+        worst["same verdicts"].count(f"{other.units}: {', '.join(sorted(changed))}")
+    fewer, more = sorted((first.rounds, other.rounds))
+    worst["similar rounds"].see(more / max(fewer, 1), f"{other.units}: {other.rounds}, not {first.rounds}")

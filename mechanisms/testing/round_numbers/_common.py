@@ -1,0 +1,53 @@
+"""Sampling and bisection for the round-number problems."""
+
+from __future__ import annotations
+
+import itertools
+import random
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+SHAPES = ("random", "corner", "ties", "zeros", "two agents")
+MONEY_UNITS = ((1.0, 1e9), (1.0, 1e-6))
+AMOUNT_UNITS = ((1e9, 1.0), (1e-6, 1.0))
+
+
+class Sampler:
+    """The agents and the random numbers of one case."""
+
+    def __init__(self, mechanism: str, shape: str, seed: int) -> None:
+        self.mechanism, self.shape = mechanism, shape
+        self.name = f"{mechanism}, {shape}, seed {seed}"
+        self.random = random.Random(self.name)
+        self.agents = ["a1", "a2"] if shape == "two agents" else ["a1", "a2", "a3", "a4"]
+
+    def draw(self, low: int, high: int) -> float:
+        """Return a whole number from ``low`` to ``high``."""
+        return float(self.random.randint(low, high))
+
+    def draw_each(self, low: int, high: int) -> dict[str, float]:
+        """Return a whole number for each agent; the same for all if the shape is ``ties``."""
+        if self.shape == "ties":
+            return dict.fromkeys(self.agents, self.draw(low, high))
+        return {agent: self.draw(low, high) for agent in self.agents}
+
+    def build_scenario(
+        self, environment: dict[str, Any], *, hub: bool = False, **settings: Any
+    ) -> dict[str, Any]:
+        """Return a scenario in which the agents form a path, or talk through their links."""
+        path = {"nodes": self.agents, "edges": [list(edge) for edge in itertools.pairwise(self.agents)]}
+        return {
+            "topology": {"links": "hub"} if hub else path,
+            "environment": environment,
+            "mechanism": {"name": self.mechanism, **settings},
+        }
+
+
+def bisect(falling: Callable[[float], float], low: float, high: float) -> float:
+    """Return the first point at which a nonincreasing function is at most 0, or else ``high``."""
+    for _ in range(52):
+        middle = (low + high) / 2
+        low, high = (middle, high) if falling(middle) > 0 else (low, middle)
+    return high

@@ -1,0 +1,107 @@
+"""Round-number votes, assignments, games and averages whose answers follow from symmetry or dominance."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from vicinal.mechanisms.testing.cases import Case
+from vicinal.mechanisms.testing.round_numbers._common import AMOUNT_UNITS, MONEY_UNITS, Sampler
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+
+# Lotteries are averages over a finite number of auctions.
+_LOTTERY_TOLERANCE = 0.02
+
+
+def _build_lottery(
+    sampler: Sampler,
+    environment: dict[str, Any],
+    scores: Mapping[str, list[float]],
+    answer: Mapping[str, list[float]],
+) -> Case:
+    def scenario(amount: float, money: float) -> dict[str, Any]:
+        scaled = {i: [score * money for score in row] for i, row in scores.items()}
+        return sampler.build_scenario({**environment, "scores": scaled})
+
+    return Case(sampler.name, scenario, answer, MONEY_UNITS, tolerance=_LOTTERY_TOLERANCE)
+
+
+def build_vote(sampler: Sampler) -> Case:
+    """Let two equal camps vote. ``corner``: all agree. ``zeros``: all agree but one, who is indifferent."""
+    unanimous = sampler.shape in ("corner", "zeros")
+    scores = {i: [0.0, score] for i, score in sampler.draw_each(1, 10).items()}
+    if not unanimous:
+        for i in sampler.random.sample(sampler.agents, len(scores) // 2):
+            scores[i].reverse()
+    if sampler.shape == "zeros":
+        scores["a2"] = [0.0, 0.0]
+    answer = dict.fromkeys(scores, [0.0, 1.0] if unanimous else [0.5, 0.5])
+    return _build_lottery(sampler, {"kind": "alternatives", "alternatives": 2}, scores, answer)
+
+
+def build_assignment(sampler: Sampler) -> Case:
+    """Give everybody its favourite. ``ties``: all have the same scores, and equal chances.
+
+    ``corner``: only the favourite has any value. ``zeros``: one agent is indifferent.
+    """
+    matching = sampler.mechanism == "apex-matching"
+    size = len(sampler.agents) // (2 if matching else 1)
+    favourites = sampler.random.sample(range(size), size)
+    if matching:
+        favourites += [favourites.index(k) for k in range(size)]
+    answer = {
+        i: [float(k == best) for k in range(size)] for i, best in zip(sampler.agents, favourites, strict=True)
+    }
+    highest = 0 if sampler.shape == "corner" else 9
+    scores = {i: [10.0 if best else sampler.draw(0, highest) for best in row] for i, row in answer.items()}
+    if sampler.shape == "ties":
+        scores, answer = dict.fromkeys(scores, scores["a1"]), {i: [1 / size] * size for i in scores}
+    elif sampler.shape == "zeros":
+        scores["a2"] = [0.0] * size
+    return _build_lottery(sampler, {"kind": "partners" if matching else "items"}, scores, answer)
+
+
+def build_game(sampler: Sampler) -> Case:
+    """Play two stages in which type k has the dominant action k.
+
+    ``corner``: the types are common knowledge. ``zeros``: an action does not affect the other player.
+    """
+    gain, spillover = sampler.draw_each(1, 9), sampler.draw_each(0, 0 if sampler.shape == "zeros" else 9)
+    drawn, both = sampler.draw_each(0, 1), (0, 1)
+    types = {i: int(drawn[i]) for i in (sampler.agents[0], sampler.agents[-1])}
+
+    def describe(place: int, agent: str, money: float) -> dict[str, Any]:
+        def reward(kind: int, *actions: int) -> float:
+            return money * (gain[agent] * (actions[place] == kind) + spillover[agent] * actions[1 - place])
+
+        tables = [[[reward(kind, a, b) for b in both] for a in both] for kind in both]
+        return {
+            "types": ["t0", "t1"],
+            "type": f"t{types[agent]}",
+            "actions": ["left", "right"],
+            "prior": [float(k == types[agent]) if sampler.shape == "corner" else 0.5 for k in both],
+            "rewards": [[tables[(s, t)[place]] for t in both] for s in both],
+        }
+
+    def scenario(amount: float, money: float) -> dict[str, Any]:
+        players = {agent: describe(place, agent, money) for place, agent in enumerate(types)}
+        return sampler.build_scenario({"kind": "typed-game", "stages": 2, "players": players})
+
+    return Case(sampler.name, scenario, {i: [k, k] for i, k in types.items()}, MONEY_UNITS, key="actions_of")
+
+
+def build_consensus(sampler: Sampler) -> Case:
+    """Average by gossip. ``corner``: the values cancel out. ``zeros``: all values are 0."""
+    values = sampler.draw_each(0, 0 if sampler.shape == "zeros" else 10)
+    if sampler.shape == "corner":
+        values["a1"] -= sum(values.values())
+    primitive = sampler.random.choice(("ratio", "metropolis", "flow"))
+
+    def scenario(amount: float, money: float) -> dict[str, Any]:
+        scaled = {i: value * amount for i, value in values.items()}
+        return sampler.build_scenario({"kind": "consensus", "values": scaled}, primitive=primitive)
+
+    mean = sum(values.values()) / len(values)
+    return Case(sampler.name, scenario, dict.fromkeys(values, mean), AMOUNT_UNITS, key="values")

@@ -1,0 +1,118 @@
+"""Round-number problems about one divisible good."""
+
+from __future__ import annotations
+
+import itertools
+import math
+from typing import TYPE_CHECKING, Any
+
+from vicinal.mechanisms.testing.cases import Case
+from vicinal.mechanisms.testing.round_numbers._common import Sampler, bisect
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+
+def _quadratics(
+    curvature: Mapping[str, float], slope: Mapping[str, float], amount: float, money: float
+) -> dict[str, Any]:
+    agents = {
+        i: {"theta": -curvature[i] / 2 * money / amount**2, "sigma": slope[i] * money / amount} for i in slope
+    }
+    return {"utilities": {"family": "quadratic", "agents": agents}}
+
+
+def build_private(sampler: Sampler) -> Case:
+    """Share a capacity. ``corner``: all agents are at a bound. ``zeros``: one agent wants nothing."""
+    curvature, slope, capacity = sampler.draw_each(1, 3), sampler.draw_each(4, 10), sampler.draw(1, 8)
+    bounds = {}
+    if sampler.shape == "corner":
+        slope |= {"a1": 30.0, "a3": 25.0}
+        bounds = {"floor": 0.0, "ceiling": capacity / 2}
+    elif sampler.shape == "zeros":
+        slope["a2"], bounds = 0.0, {"floor": 0.0}
+
+    def demand(price: float) -> dict[str, float]:
+        low, high = bounds.get("floor", -math.inf), bounds.get("ceiling", math.inf)
+        return {i: min(max((slope[i] - price) / curvature[i], low), high) for i in slope}
+
+    def scenario(amount: float, money: float) -> dict[str, Any]:
+        environment = {"capacities": [capacity * amount], **{key: x * amount for key, x in bounds.items()}}
+        return sampler.build_scenario(environment) | _quadratics(curvature, slope, amount, money)
+
+    price = bisect(lambda price: sum(demand(price).values()) - capacity, -100, 100)
+    return Case(sampler.name, scenario, demand(price))
+
+
+def build_public(sampler: Sampler) -> Case:
+    """Choose a common level. ``corner``: the wishes cancel out. ``zeros``: all agents want level 0."""
+    curvature, slope = sampler.draw_each(1, 3), sampler.draw_each(0, 10)
+    if sampler.shape == "corner":
+        slope["a1"] -= sum(slope.values())
+    elif sampler.shape == "zeros":
+        slope = dict.fromkeys(slope, 0.0)
+
+    def scenario(amount: float, money: float) -> dict[str, Any]:
+        return sampler.build_scenario({"kind": "public-goods"}) | _quadratics(curvature, slope, amount, money)
+
+    return Case(sampler.name, scenario, dict.fromkeys(slope, sum(slope.values()) / sum(curvature.values())))
+
+
+def build_types(sampler: Sampler) -> Case:
+    """Supply agents of two types. ``corner``: the high type takes all. ``zeros``: the low type gets 0."""
+    low = sampler.draw(2, 5)
+    types = [low, 10 * low if sampler.shape == "zeros" else low + sampler.draw(1, 4)]
+    theta = {i: types[int(k)] for i, k in sampler.draw_each(0, 1).items()}
+    if sampler.shape in ("corner", "zeros"):
+        theta |= {"a1": types[0], "a2": types[1]}
+    if sampler.shape == "corner" and sampler.mechanism != "peak-price":
+        return _build_linear_types(sampler, types, theta)
+    cost = sampler.draw(1, 5) / 10
+    eps = 0.05 / types[1] ** 2 if sampler.mechanism.startswith("fair") else 0.0
+
+    def demand(price: float, t: float) -> float:
+        return bisect(lambda x: (1 - 2 * eps * (t * x - x * x / 4)) * (t - x / 2) - price, 0, 2 * t)
+
+    def scenario(amount: float, money: float) -> dict[str, Any]:
+        environment = {
+            "kind": "types",
+            "valuation": "grid",
+            "cost": cost,
+            **_scale_types(types, theta, amount),
+        }
+        settings: dict[str, Any] = {"eps": eps / money} if eps else {}
+        return sampler.build_scenario(environment, **settings)
+
+    if sampler.mechanism == "peak-price":
+        price = _find_monopoly_price(types, len(theta), cost)
+    else:
+        price = bisect(lambda p: 2 * cost * sum(demand(p, t) for t in theta.values()) - p, 0, types[1])
+    # The valuation t x - x^2/4 ties the unit of money to the square of the unit of amounts.
+    units = ((1e9, 1e18), (1e-6, 1e-12))
+    return Case(sampler.name, scenario, {i: demand(price, t) for i, t in theta.items()}, units)
+
+
+def _scale_types(types: Sequence[float], theta: Mapping[str, float], factor: float) -> dict[str, Any]:
+    return {"types": [t * factor for t in types], "values": {i: t * factor for i, t in theta.items()}}
+
+
+def _build_linear_types(sampler: Sampler, types: Sequence[float], theta: Mapping[str, float]) -> Case:
+    capacity, winners = sampler.draw(1, 10), [i for i in theta if theta[i] == types[1]]
+
+    def scenario(amount: float, money: float) -> dict[str, Any]:
+        environment = {"kind": "types", "valuation": "linear", "capacity": capacity * amount}
+        return sampler.build_scenario(environment | _scale_types(types, theta, money / amount))
+
+    return Case(sampler.name, scenario, {i: capacity / len(winners) * (i in winners) for i in theta})
+
+
+def _find_monopoly_price(types: Sequence[float], agents: int, cost: float) -> float:
+    """Maximise the profit summed over all type profiles. It is concave between two types."""
+
+    def profit(price: float) -> float:
+        profiles = itertools.product(types, repeat=agents)
+        totals = (sum(2 * max(t - price, 0) for t in profile) for profile in profiles)
+        return sum(price * total - cost * total**2 for total in totals)
+
+    pieces = itertools.pairwise((0.0, *types))
+    return max((bisect(lambda p: profit(p + 1e-7) - profit(p), *piece) for piece in pieces), key=profit)

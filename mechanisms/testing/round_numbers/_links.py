@@ -1,0 +1,94 @@
+"""Round-number problems about flows on two links."""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING, Any
+
+from vicinal.mechanisms.testing.cases import Case
+from vicinal.mechanisms.testing.round_numbers._common import AMOUNT_UNITS, Sampler, bisect
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+
+
+def _draw_links(sampler: Sampler) -> tuple[dict[str, float], dict[str, list[str]]]:
+    """Return the capacities and each agent's route."""
+    capacity = {"l1": sampler.draw(1, 10), "l2": sampler.draw(1, 10)}
+    routes = {"a1": ["l1", "l2"], "a2": ["l1"], "a3": ["l1"], "a4": ["l2"]}
+    if sampler.shape == "ties":  # both links are full, so their prices are not unique
+        capacity["l2"] = capacity["l1"]
+        routes = {i: ["l1", "l2"] for i in routes}
+    return capacity, {i: routes[i] for i in sampler.agents}
+
+
+def _find_prices(excess: Callable[[Mapping[str, float], str], float]) -> dict[str, float]:
+    """Minimise the dual function by nested bisection; ``excess(prices, link)`` is its negative gradient."""
+
+    def complete(first: float) -> dict[str, float]:
+        return {"l1": first, "l2": bisect(lambda second: excess({"l1": first, "l2": second}, "l2"), 0, 100)}
+
+    return complete(bisect(lambda first: excess(complete(first), "l1"), 0, 100))
+
+
+def build_network(sampler: Sampler) -> Case:
+    """Maximise the sum of w log(1 + x). ``corner``: a3 is just priced out. ``zeros``: a1 and a2 get 0."""
+    (capacity, routes), weight = _draw_links(sampler), sampler.draw_each(1, 6)
+    if sampler.shape == "corner":
+        weight |= {"a1": 1.0, "a2": capacity["l1"] + 1, "a3": 1.0}
+    elif sampler.shape == "zeros":
+        weight |= {"a1": 1.0, "a2": 1.0, "a3": 30.0}
+    groups = [[i] for i in routes]
+    if sampler.mechanism == "multicast" and len(routes) > 2:
+        groups[:2] = [["a1", "a2"]]
+
+    def demand(prices: Mapping[str, float]) -> dict[str, float]:
+        paid = {i: sum(prices[link] for link in route) for i, route in routes.items()}
+        rate = {i: weight[i] / paid[i] for i in routes}
+        if len(groups[0]) == 2:  # a1 rides on a2's stream, or both pay for the same rate
+            rate["a1"] = weight["a1"] / prices["l2"] if routes["a1"] != routes["a2"] else math.inf
+            if rate["a1"] > rate["a2"]:
+                rate["a1"] = rate["a2"] = (weight["a1"] + weight["a2"]) / paid["a1"]
+        return {i: max(x - 1, 0.0) for i, x in rate.items()}
+
+    def excess(prices: Mapping[str, float], link: str) -> float:
+        rate = demand(prices)
+        return sum(max(rate[i] * (link in routes[i]) for i in group) for group in groups) - capacity[link]
+
+    def scenario(amount: float, money: float) -> dict[str, Any]:
+        users = {link: [i for i in routes if link in routes[i]] for link in capacity}
+        links = {link: {"capacity": c * amount, "agents": users[link]} for link, c in capacity.items()}
+        valuations = {i: {"family": "log", "w": w * money, "s": amount} for i, w in weight.items()}
+        environment: dict[str, Any] = {
+            "kind": "network",
+            "links": links,
+            "valuations": {"agents": valuations},
+        }
+        if sampler.mechanism == "multicast":
+            environment["groups"] = {f"g{k}": group for k, group in enumerate(groups)}
+        return sampler.build_scenario(environment, hub=True)
+
+    return Case(sampler.name, scenario, demand(_find_prices(excess)))
+
+
+def build_bandwidth(sampler: Sampler) -> Case:
+    """Share links without money. ``corner``: l2 is just full at price 0. ``zeros``: l2 has spare capacity."""
+    capacity, routes = _draw_links(sampler)
+    if sampler.shape in ("corner", "zeros"):
+        routes["a4"] = ["l1", "l2"]
+        capacity["l2"] = capacity["l1"] * (0.5 if sampler.shape == "corner" else 2.0)
+
+    def demand(prices: Mapping[str, float]) -> dict[str, float]:
+        return {i: 1 / sum(prices[link] for link in route) for i, route in routes.items()}
+
+    def excess(prices: Mapping[str, float], link: str) -> float:
+        return sum(x for i, x in demand(prices).items() if link in routes[i]) - capacity[link]
+
+    def scenario(amount: float, money: float) -> dict[str, Any]:
+        links = {link: c * amount for link, c in capacity.items()}
+        return sampler.build_scenario({"kind": "bandwidth", "links": links, "needs": routes}, hub=True)
+
+    if sampler.mechanism == "maxmin":
+        share = min(c / sum(link in route for route in routes.values()) for link, c in capacity.items())
+        return Case(sampler.name, scenario, dict.fromkeys(routes, share), AMOUNT_UNITS)
+    return Case(sampler.name, scenario, demand(_find_prices(excess)), AMOUNT_UNITS)
