@@ -74,7 +74,7 @@ def test_every_line_passes_on_what_was_recorded(recorded, kind):
 def test_what_the_run_says_of_itself_is_not_believed(main_job):
     path = main_job / "result.json"
     path.write_text('{"mode": "virtual", "allocation_error": 7.0, "tolerance": 0.0}')
-    assert not failed(main_job)
+    assert failed(main_job) == ("stored-result",)
 
 
 def softest(evidence):

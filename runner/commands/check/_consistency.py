@@ -118,7 +118,7 @@ def check_stored_result(evidence: Evidence) -> Law:
     try:
         expected = json.loads(json.dumps(judge(evidence.loaded, ended, evidence.record).as_dict()))
     except MALFORMED as error:
-        flaws = [*_unusual_fields(evidence)][:2] + [f"the accounts give no result ({error!r})"]
+        flaws = [*list(_unusual_fields(evidence))[:2], f"the accounts give no result ({error!r})"]
         return measured(STORED_RESULT, math.inf, 0.0, reason, "; ".join(flaws))
     names = [name for name in (*_COUNTS, *sorted(family.outcome_keys)) if name in expected]
     if evidence.loaded.spec.defaults == 1:
