@@ -87,7 +87,8 @@ def _first_failure(evidence: Evidence) -> str | None:
             for line in _account_lines(evidence)
             if line.verdict == "fail"
         )
-        return check_accounts(evidence).flaw or next(failures, None)
+        flaws = (check_accounts(part).flaw for part in evidence.components or (evidence,))
+        return next(filter(None, flaws), None) or next(failures, None)
     except UserError as error:
         return str(error)
 
@@ -145,4 +146,5 @@ def _apply(alteration: Alteration, evidence: Evidence) -> Evidence:
         for key in alteration.keys[:-1]:
             container = container[key]
         container[alteration.keys[-1]] = value
-    return replace(evidence, accounts=accounts)
+    parts = (replace(part, accounts={i: accounts[i] for i in part.agents}) for part in evidence.components)
+    return replace(evidence, accounts=accounts, components=tuple(parts))

@@ -23,7 +23,7 @@ def flaws(directory):
     return {line.name: line.flaw for line in judge(directory).lines if line.verdict == "fail"}
 
 
-def report(directory, agents, **fields):
+def report(directory, agents, /, **fields):
     tampering.accounts(directory, lambda accounts: [accounts[i]["result"].update(fields) for i in agents])
 
 

@@ -11,6 +11,7 @@ import networkx as nx
 
 from vicinal.mechanisms.laws import Law, measured, unchecked
 from vicinal.runner.errors import RunFailed
+from vicinal.runner.judge.components import Roll
 from vicinal.runner.judge.facts import Ended
 from vicinal.runner.judge.result import judge
 from vicinal.runner.record.directory import read_object
@@ -109,14 +110,16 @@ def _unusual_fields(evidence: Evidence) -> Iterator[str]:
 
 def check_stored_result(evidence: Evidence) -> Law:
     """Compare the outcome in ``result.json``, which figures and pages show, with that of the accounts."""
-    if any(result["agents"] != len(evidence.agents) for result in evidence.results.values()):
+    parts = evidence.components or (evidence,)
+    if any(result["agents"] != len(part.agents) for part in parts for result in part.results.values()):
         return unchecked(STORED_RESULT, "some agents that took part have no account")
     family = evidence.loaded.family
     stored = read_object(evidence.directory / "result.json")
-    ended = Ended(evidence.run, evidence.mode, evidence.accounts, 0.0)
+    gone = {agent: 0.0 for agent in evidence.whole.agents if agent not in evidence.accounts}
+    ended = Ended(evidence.run, evidence.mode, evidence.accounts, 0.0, roll=Roll(died=gone))
     reason = "outcome fields of result.json that differ from those recomputed from the accounts"
     try:
-        expected = json.loads(json.dumps(judge(evidence.loaded, ended, evidence.record).as_dict()))
+        expected = json.loads(json.dumps(judge(evidence.whole, ended, evidence.record).as_dict()))
     except MALFORMED as error:
         flaws = [*list(_unusual_fields(evidence))[:2], f"the accounts give no result ({error!r})"]
         return measured(STORED_RESULT, math.inf, 0.0, reason, "; ".join(flaws))
@@ -124,7 +127,7 @@ def check_stored_result(evidence: Evidence) -> Law:
     if evidence.loaded.spec.defaults == 1:
         # Earlier versions wrote fewer fields, and judged by other limits.
         names = [name for name in names if name in stored]
-    else:
+    elif not gone:  # otherwise the verdict depends on why these agents have no result
         names.append("kept_promise")
     flaws = [flaw for name in names for flaw in _differences(name, stored.get(name), expected[name])]
     return measured(STORED_RESULT, float(len(flaws)), 0.0, reason, "; ".join(flaws[:3]) or None)

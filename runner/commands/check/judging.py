@@ -21,6 +21,7 @@ from vicinal.mechanisms.laws import (
     measured,
     unchecked,
 )
+from vicinal.runner.commands.check._components import judge_components
 from vicinal.runner.commands.check._consistency import (
     ACCOUNTS,
     MALFORMED,
@@ -28,7 +29,6 @@ from vicinal.runner.commands.check._consistency import (
     check_accounts,
     check_stored_result,
 )
-from vicinal.runner.commands.check._components import judge_components
 from vicinal.runner.commands.check.evidence import gather
 
 if TYPE_CHECKING:
