@@ -65,7 +65,10 @@ def judge(run: Played) -> dict[str, Any]:
         efficient: whether the mechanism promises the optimum.
         amount_scale, tax_scale: what errors of amounts and of money are relative to.
     """
-    held = [_hold(run.game.among(part.agents), run.results, part.heard) for part in run.parts]
+    held = [
+        _hold(run.game.among(part.agents), {i: run.results[i] for i in part.heard}, part.heard)
+        for part in run.parts
+    ]
     taxes = {i: float(run.results[i]["tax"]) for part in run.parts for i in part.heard}
     first, rules = held[0], run.game.rules
     return {

@@ -15,7 +15,8 @@ def capacity_use(game: Game, results: Results) -> dict[str, tuple[float, float]]
     for k, capacity in enumerate(game.rules.get("capacities", ())):
         total = math.fsum(result["allocation"][k] for result in results.values())
         # A negative capacity is a demand that the agents supply, and must not supply twice.
-        use[f"good {k}"] = (-total, -capacity) if capacity < 0 else (total, capacity)
+        demand = capacity < 0 and not game.rules.get("at_most")
+        use[f"good {k}"] = (-total, -capacity) if demand else (total, capacity)
     return use
 
 
@@ -23,10 +24,11 @@ def why_indivisible(game: Game) -> str | None:
     """Require each agent's bounds to admit an equal share, which makes every component feasible."""
     if "capacities" not in game.rules:
         return "a public good has no capacity"
+    bounds = {"floor": 1} if game.rules.get("at_most") else {"floor": 1, "ceiling": -1}
     for k, capacity in enumerate(game.rules["capacities"]):
         share = capacity / len(game.own)
         for agent, own in game.own.items():
-            for key, sign in (("floor", 1), ("ceiling", -1)):
+            for key, sign in bounds.items():
                 if key in own and sign * own[key][k] > sign * share:
                     return (
                         f"the {key} {own[key][k]:g} of agent {agent} excludes its equal share {share:g} of "

@@ -28,20 +28,17 @@ def measure_shared_capacity(loaded: LoadedScenario, components: Sequence[Results
     game = loaded.game()
     uses = [loaded.environment.capacity_use(game, results) for results in components]
     stopping = game.rules.get("stopping", {})
-    # Every share is accurate to tolerance * stopping.scale, by default the largest capacity per agent.
-    scales = [len(game.own) * (stopping.get("scale") or 0.0), *(c for _, c in uses[0].values())]
+    user_scale = len(game.own) * (stopping.get("scale") or 0.0)  # each share may be off by tolerance * scale
     shared: list[dict[str, Any]] = []
     for name, (_, capacity) in uses[0].items():
         amounts = [use[name][0] for use in uses if use[name][0] != 0.0]
-        if len(amounts) > 1:
-            shared.append({"resource": name, "used": math.fsum(amounts), "capacity": capacity})
+        if len(amounts) > 1 and capacity != 0.0:  # a capacity of 0 cannot be handed out twice
+            used = math.fsum(amounts)
+            excess = relative(max(used - capacity, 0.0), capacity, user_scale)
+            shared.append({"resource": name, "used": used, "capacity": capacity, "excess": excess})
     if not shared:
         return None
-    if not any(scales):  # a pure exchange: measure against the amounts traded
-        scales = [x for results in components for r in results.values() for x in r["allocation"]]
-    worst = max(shared, key=lambda resource: resource["used"] - resource["capacity"])
-    return worst | {
-        "excess": relative(max(worst["used"] - worst["capacity"], 0.0), *scales),
+    return max(shared, key=lambda resource: resource["excess"]) | {
         "tolerance": max(stopping.get("tolerance") or 0.0, _ROUNDING),
         "remedy": _suggest_remedy(loaded),
     }
@@ -63,5 +60,5 @@ def judge_shared_capacity(numbers: Mapping[str, Any]) -> Law:
     if excess > tolerance:
         flaw = f"{numbers['resource']}: the components together use {value}"
         flaw += f" ({remedy})" if remedy else ""
-    reason = "use beyond a capacity, summed over all components, relative to the largest capacity"
+    reason = "use beyond a capacity, summed over all components, relative to that capacity"
     return measured("shared-capacity", excess, tolerance, reason, flaw, value=value, group="all components")

@@ -57,6 +57,14 @@ def test_each_component_uses_its_members_share(name, tmp_path):
     assert (result.verdict, failed) == ("kept", ())
 
 
+def test_each_component_has_its_own_table_of_taxes(tmp_path):
+    overrides = scenario({}, "members")
+    result = vicinal.run(
+        "fair-weather-9", overrides=overrides, virtual=True, plot=False, out=tmp_path / "run"
+    )
+    assert (result.verdict, check(tmp_path / "run").failed) == ("kept", ())
+
+
 def test_check_judges_every_component(tmp_path):
     play(tmp_path, SUMMARY, "members")
     for agent in (AGENTS[0], AGENTS[-1]):
