@@ -13,6 +13,9 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal.node.consensus import run, windows
+from vicinal.node.consensus._progress import Progress
+from vicinal.node.consensus._progress_arrays import MonitoredRule
+from vicinal.node.consensus._scale import Bounds, agree_on_bounds, centre, restore
 from vicinal.node.consensus.average import Averaged, finite_input, measured
 from vicinal.node.consensus.average_arrays import Averages, Flows, Metropolis, Ratios
 from vicinal.node.consensus.census import census
@@ -44,7 +47,7 @@ def longest(part: Part, agents: int) -> int:
     entry = len(part.agent) + 16 + 16 * len(part.utility["value"])
     if part.contract["primitive"] in ("set", "diameter") or "diameter" in part.contract:
         return 600 + agents * entry
-    exact = 600 * len(part.utility["value"]) if part.contract["primitive"] == "tree" else 100
+    exact = 600 * len(part.utility["value"]) if part.contract["primitive"] == "tree" else 130
     return exact + max(agents // 8, (1 + len(part.hears)) * entry)
 
 
@@ -68,12 +71,21 @@ def block(parts: Mapping[AgentId, Part]) -> Block:
     else:
         agents, diameter = yield from census(edges)
     if first.contract["primitive"] in IN_ARRAYS:
-        return (yield from _averaging(parts, edges, agents, diameter))
+        bounds: Bounds = ()
+        if first.contract["stopping"].get("relative"):
+            found = yield from one_by_one(
+                {i: agree_on_bounds(part, diameter) for i, part in parts.items()}, hears
+            )
+            bounds = found[first.agent]
+        centred = {i: centre(part, bounds) for i, part in parts.items()}
+        return (yield from _averaging(centred, edges, agents, diameter, bounds))
     protocols = {i: run.surveyed(part, agents, diameter) for i, part in parts.items()}
     return (yield from one_by_one(protocols, hears))
 
 
-def _averaging(parts: Mapping[AgentId, Part], edges: Edges, agents: int, diameter: int) -> Block:
+def _averaging(
+    parts: Mapping[AgentId, Part], edges: Edges, agents: int, diameter: int, bounds: Bounds
+) -> Block:
     """An average beside its stopping rule."""
     first = next(iter(parts.values()))
     primitive, stopping, rule = first.contract["primitive"], first.contract["stopping"], run.rule_of(first)
@@ -84,13 +96,21 @@ def _averaging(parts: Mapping[AgentId, Part], edges: Edges, agents: int, diamete
     else:
         main = Ratios(edges, x) if primitive == "ratio" else Flows(edges, x)
     tolerance = float(stopping["tolerance"])
-    side = Windows(edges, diameter, tolerance) if rule == "windows" else Counters(edges, diameter)
-    accepts = paired(main.accepts, windows.accepts if rule == "windows" else counter)
+    progress = Progress(diameter, proved=True)
+    side = MonitoredRule(
+        edges,
+        Windows(edges, diameter, tolerance) if rule == "windows" else Counters(edges, diameter),
+        windows.accepts if rule == "windows" else counter,
+        progress,
+        lambda k: () if math.isnan(main.estimate[k]) else (float(main.estimate[k]),),
+        enabled="detect_stall" in stopping,
+    )
+    accepts = paired(main.accepts, side.accepts)
     any_pair, facts, round_ = paired(None, None), run.facts_of(agents, diameter), 0
 
     def say(k: int) -> Say:
         estimate = float(main.estimate[k])
-        known = None if math.isnan(estimate) else estimate
+        known = None if math.isnan(estimate) else restore(estimate, bounds)
         return Say(
             (main.word(k), side.word(k)),
             to={j: (told, None) for j, told in main.told(k).items()} if main.private else {},
@@ -107,14 +127,15 @@ def _averaging(parts: Mapping[AgentId, Part], edges: Edges, agents: int, diamete
         beside = {j: outside[j].body[1] for j in edges.outside}
         told = {(i, j): pair[0] for j in edges.outside for i, pair in outside[j].to.items()}
         with np.errstate(all="ignore"):  # both branches of a choice are computed
-            if isinstance(side, Windows):
+            if rule == "windows":
                 over = side.hear(main.report, beside, round_)
             else:
                 over = side.hear(main.residual <= tolerance / max(1, diameter), beside, round_)
             main.hear([outside[j].body[0] for j in edges.outside], told)
         round_ += 1
         if main.rounds and (over or main.rounds == stopping.get("max_rounds")):
+            ending = main.rounds, over and not progress.stalled, progress.stalled
             return {
-                i: run.agreed(primitive, Averaged(estimate, main.rounds, over), agents, diameter)
+                i: run.agreed(primitive, Averaged(restore(estimate, bounds), *ending), agents, diameter)
                 for i, estimate in zip(parts, main.estimate.tolist(), strict=True)
             }

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, ClassVar
 
+from vicinal.mechanisms._mismatches import judge_mismatches
 from vicinal.mechanisms.consensus import scenario
 from vicinal.mechanisms.consensus.sections import ConsensusEnvironment, ConsensusMechanism
 from vicinal.mechanisms.family import Environment, Family, Forecast, Quantity, later
@@ -16,6 +17,8 @@ if TYPE_CHECKING:
     import networkx as nx
 
     from vicinal.mechanisms.family import Amounts, Game, Own, Rules
+    from vicinal.mechanisms.laws import Law
+    from vicinal.runner.commands.check.evidence import Evidence
     from vicinal.runner.judge.result import Result
     from vicinal.topologies.generators import Section
     from vicinal.topologies.model import Scenario
@@ -39,7 +42,10 @@ class Values(Environment):
 
     def spelt(self, spec: Scenario, own: Mapping[str, Own]) -> dict[str, Any]:
         """Agent by agent."""
-        return {"environment": {"kind": self.kind, "values": {i: o["value"] for i, o in own.items()}}}
+        sections = {"environment": {"kind": self.kind, "values": {i: o["value"] for i, o in own.items()}}}
+        if scenario._has_relative_tolerance(spec):  # written out, it would be read back as absolute
+            sections["stopping"] = spec.stopping.model_dump(exclude_none=True, exclude={"tolerance"})
+        return sections
 
     def described(self, own: Own) -> tuple[str, Mapping[str, Any]]:
         """The value."""
@@ -90,6 +96,13 @@ class Consensus(Family):
 
     judge = later("vicinal.mechanisms.consensus.judge:judge")
     laws = later("vicinal.mechanisms.consensus.judge:laws")
+
+    def checked(self, evidence: Evidence) -> Iterator[Law]:
+        """Recompute the agents' results, and judge again."""
+        from vicinal.mechanisms.consensus._recompute import find_mismatches
+
+        yield judge_mismatches(find_mismatches(evidence))
+        yield from self.laws(evidence.judged())
 
     def silent(self, rules: Rules) -> bool:
         """Exact primitives measure nothing."""

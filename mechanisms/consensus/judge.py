@@ -3,18 +3,21 @@
 from __future__ import annotations
 
 import math
+import sys
 from typing import TYPE_CHECKING, Any
 
 import networkx as nx
 import numpy as np
 
+from vicinal.mechanisms._comparison import relative
 from vicinal.mechanisms.laws import EFFICIENCY, FEASIBILITY, Law, measured, shown
 from vicinal.node.consensus.expected import ConsensusEnvironment
+from vicinal.node.consensus.run import EXACT
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from vicinal.mechanisms.family import Played
+    from vicinal.mechanisms.family import Played, Rules
     from vicinal.runner.judge.result import Result
 
 # Of a network that fell apart, a line each.
@@ -48,8 +51,8 @@ def judge(run: Played) -> dict[str, Any]:
             for the first time; None for what is no average of all, or without a complete record.
     """
     rules, results, parts = run.game.rules, run.results, run.parts
-    primitive, first = rules["primitive"], results[parts[0].heard[0]]
-    exact = bool(first["exact"])
+    primitive = rules["primitive"]
+    exact = primitive in EXACT
     errors: list[float] = []
     spreads: list[float] = []
     identical, expected, inputs = True, {}, {}
@@ -72,7 +75,7 @@ def judge(run: Played) -> dict[str, Any]:
         "spread": max(spreads) if all(values.values()) else None,
         "identical": identical,
         "exact": exact,
-        "tolerance": 0.0 if exact or primitive == "trimmed" else rules["stopping"]["tolerance"],
+        "tolerance": max(_tolerance(rules, *bounds) for bounds in inputs.values()),
         "rounds_to_tolerance": None,
         "expected_in": [expected.get(part.agents, []) for part in run.components],
         "inputs_in": [inputs.get(part.agents, []) for part in run.components]
@@ -89,6 +92,17 @@ def judge(run: Played) -> dict[str, Any]:
     return numbers
 
 
+def _tolerance(rules: Rules, low: float, high: float) -> float:
+    """Return the promised absolute error for inputs between ``low`` and ``high``."""
+    if rules["primitive"] in (*EXACT, "trimmed"):
+        return 0.0
+    tolerance = float(rules["stopping"]["tolerance"])
+    if not rules["stopping"].get("relative"):
+        return tolerance
+    # The estimate is rounded once at the size of the inputs, and the reference mean twice.
+    return tolerance * (high - low) + 2.0 * math.ulp(max(abs(low), abs(high)))
+
+
 def _beyond(run: Played) -> float | None:
     rules = run.game.rules
     if run.record is None or rules["primitive"] not in CONVEX or rules.get("rho") is not None:
@@ -99,7 +113,7 @@ def _beyond(run: Played) -> float | None:
     if not estimates.size:
         return None
     off = max(min(inputs) - float(estimates.min()), float(estimates.max()) - max(inputs), 0.0)
-    return float(off / max(*map(abs, inputs), 1e-300))
+    return min(relative(off, *inputs), sys.float_info.max)
 
 
 def _converged(run: Played, found: dict[str, Any]) -> int | None:
@@ -135,6 +149,10 @@ def laws(found: Result) -> Iterator[Law]:
         flaw = "agents hold different bits"
     elif found.numbers.get("diameters"):
         flaw = f"agents found the diameters {found.diameters}, which the graph has not"
+    if found.error is not None and found.error > found.tolerance and not loose:
+        due = targets(found)
+        worst = max(found.values, key=lambda i: math.dist(found.values[i], due[i]))
+        text += f"; agent {worst} reports value = {found.values[worst]}"
     yield from _found(found, group)
     if found.rounds_to_tolerance is not None:
         after = f"{found.rounds_to_tolerance} rounds"

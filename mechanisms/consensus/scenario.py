@@ -49,7 +49,7 @@ def check_rules(spec: Scenario) -> None:
         raise invalid(
             "stopping.scale",
             f"got {shown(spec.stopping.scale)}",
-            "no such key; the tolerance of consensus is absolute",
+            "no such key; set stopping.tolerance, which is absolute for consensus",
         )
     exact = mechanism.primitive not in AVERAGES
     if spec.stopping.rule not in (("counters",) if exact else ("counters", "windows")):
@@ -156,9 +156,24 @@ def contract(spec: Scenario) -> dict[str, Any]:
     optional = ("rho", "f", "diameter")
     extra = {key: value for key in optional if (value := getattr(mechanism, key)) is not None}
     limit = {"max_rounds": stopping.max_rounds} if stopping.max_rounds is not None else {}
+    if _converges(spec):
+        limit["detect_stall"] = True
+    if _has_relative_tolerance(spec):
+        limit["relative"] = True
     return {
         "mechanism": "consensus",
         "primitive": mechanism.primitive,
         **extra,
         "stopping": {"rule": stopping.rule, "tolerance": stopping.tolerance, **limit},
     }
+
+
+def _converges(spec: Scenario) -> bool:
+    """Return whether the scenario iterates to a tolerance, under the current defaults."""
+    primitive = spec.mechanism.primitive if spec.mechanism.name == "consensus" else None
+    return spec.defaults > 1 and primitive in ("ratio", "metropolis", "flow")
+
+
+def _has_relative_tolerance(spec: Scenario) -> bool:
+    """Return whether the tolerance is the default, a fraction of the range of the inputs."""
+    return _converges(spec) and "tolerance" not in spec.stopping.model_fields_set

@@ -28,12 +28,14 @@ class Averaged:
         estimate: of the mean (or the sum, or a value between the inputs: as the protocol promises); the last
             one that stood. None if there never was one.
         rounds: rounds of averaging; the same at every agent in rounds mode.
-        agreed: whether the side protocol ended it; False if ``max_rounds`` did.
+        agreed: whether the side protocol ended it; False if ``max_rounds`` or a stall did.
+        stalled: the reason for a stall.
     """
 
     estimate: float | None
     rounds: int
     agreed: bool
+    stalled: str | None = None
 
 
 # Doubles end at 2^1024. Inputs up to here, however many and for however many rounds, are told in numbers

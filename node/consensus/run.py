@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
+from vicinal.node.consensus._progress import ProgressMonitor
+from vicinal.node.consensus._scale import Bounds, agree_on_bounds, centre, restore
 from vicinal.node.consensus.average import Averaged
 from vicinal.node.consensus.counters import counters
 from vicinal.node.consensus.diameter import confirm_diameter
@@ -45,6 +47,7 @@ class Agreed:
             has played its rounds; False if another primitive was ended by ``max_rounds``.
         root, parent, height: the tree and this agent's place in it; None elsewhere, and parent at the root.
         stopped: free mode: the round of the stopping rule, counted with the survey, in which all stopped.
+        stalled: why the agents gave up, if they did.
     """
 
     primitive: str
@@ -58,13 +61,15 @@ class Agreed:
     parent: str | None = None
     height: int | None = None
     stopped: int | None = None
+    stalled: str | None = None
 
 
 def consensus(part: Part) -> Generator[Say, Heard, Agreed]:
     """Learn what the run's primitive gives from everybody's private values, in rounds.
 
     The contract: ``primitive`` (one of ``EXACT`` and ``AVERAGES``); ``stopping`` for averages: ``rule``
-    (``windows`` or ``counters``), ``tolerance``: the spread of the estimates that ends the run (absolute),
+    (``windows`` or ``counters``), ``tolerance``: the spread of the estimates that ends the run (absolute,
+    or with ``relative`` a fraction of the range of the inputs), ``detect_stall``,
     ``max_rounds``; ``rho`` for Metropolis; ``f`` for trimmed, which always plays ``max_rounds``;
     a ``diameter`` takes the place of the survey and is checked.
 
@@ -120,11 +125,44 @@ def surveyed(part: Part, agents: int, diameter: int) -> Generator[Say, Heard, Ag
         case "trimmed":
             averaged: Averaged = yield from _trimmed(part, values[0], diameter, facts)
         case _:
+            bounds = yield from agree_on_bounds(part, diameter)
+            averaging = _Averaging(part)
             averaged = yield from together(
-                lambda resume: average(part, agents, diameter, resume),
-                lambda resume: stopping_rule(part, diameter, resume),
+                lambda resume: averaging.average(agents, diameter, bounds, resume),
+                lambda resume: averaging.stop(diameter, bounds, resume),
             )
     return agreed(primitive, averaged, agents, diameter)
+
+
+class _Averaging:
+    """An average and its stopping rule, with the agreed scale and with stall detection."""
+
+    def __init__(self, part: Part) -> None:
+        self._part = part
+        self._monitor = ProgressMonitor(enabled="detect_stall" in part.contract["stopping"], proved=True)
+
+    def average(self, agents: int, diameter: int, bounds: Bounds, resume: Any) -> Protocol:
+        """Run the main protocol."""
+        protocol = average(centre(self._part, bounds), agents, diameter, resume)
+        try:
+            say = next(protocol)
+            while True:
+                self._monitor.position = ()
+                if say.record and (offset := say.record.get("estimate")) is not None:
+                    self._monitor.position = (offset,)
+                    if bounds:
+                        say.record = {**say.record, "estimate": restore(offset, bounds)}
+                say = protocol.send((yield say))
+        except StopIteration as end:
+            result: Averaged = end.value
+        estimate = None if result.estimate is None else restore(result.estimate, bounds)
+        stalled = self._monitor.progress.stalled
+        return replace(result, estimate=estimate, agreed=result.agreed and not stalled, stalled=stalled)
+
+    def stop(self, diameter: int, bounds: Bounds, resume: Any) -> Protocol:
+        """Return the side protocol."""
+        part = centre(self._part, bounds)
+        return self._monitor.watch(lambda state: stopping_rule(part, diameter, state), diameter, resume)
 
 
 def recording(
@@ -229,7 +267,15 @@ def agreed(
     """The result of an average."""
     value = () if averaged.estimate is None else (averaged.estimate,)
     return Agreed(
-        primitive, value, agents, diameter, averaged.rounds, False, averaged.agreed, stopped=stopped
+        primitive,
+        value,
+        agents,
+        diameter,
+        averaged.rounds,
+        False,
+        averaged.agreed,
+        stopped=stopped,
+        stalled=averaged.stalled,
     )
 
 

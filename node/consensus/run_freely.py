@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from vicinal.node.consensus._scale import agree_on_bounds
 from vicinal.node.consensus.counters import counters
 from vicinal.node.consensus.flooding import exact_sum, set_flooding
 from vicinal.node.consensus.run import (
     FREE,
     Agreed,
+    _Averaging,
     agreed,
-    average,
     facts_of,
     known_so_far,
     primitive_of,
     recording,
-    stopping_rule,
 )
 from vicinal.node.consensus.survey import survey
 from vicinal.node.protocol.free_run import Plan, free_run
@@ -50,9 +50,10 @@ def consensus_freely(part: Part, resume: Any = None) -> Protocol:
 
     def surveyed() -> Protocol:
         routes = yield from survey(part.agent)
-        return len(routes.agents), routes.diameter
+        bounds = () if primitive == "set" else (yield from agree_on_bounds(part, routes.diameter))
+        return len(routes.agents), routes.diameter, *bounds
 
-    plan: Plan[Size]
+    plan: Plan[Any]  # a Size, followed by the bounds of the inputs if the tolerance is relative
     if primitive == "set":
         plan = Plan(
             set_up=surveyed,
@@ -70,13 +71,16 @@ def consensus_freely(part: Part, resume: Any = None) -> Protocol:
             unpack=tuple,
         )
     else:
+        averaging = _Averaging(part)
         windowed = part.contract["stopping"].get("rule", "windows") == "windows"
         plan = Plan(
             set_up=surveyed,
-            rule=lambda size, state: stopping_rule(part, size[1], state),
+            rule=lambda size, state: averaging.stop(size[1], size[2:], state),
             fold=newest if windowed else throughout,
-            work=lambda size, state: average(part, *size, state),
-            result=lambda size, averaged, stopped, ticks: agreed(primitive, averaged, *size, stopped),
+            work=lambda size, state: averaging.average(size[0], size[1], size[2:], state),
+            result=lambda size, averaged, stopped, ticks: agreed(
+                primitive, averaged, size[0], size[1], stopped
+            ),
             pack=tuple,
             unpack=tuple,
         )

@@ -1,0 +1,74 @@
+"""Recompute every agent's result of a consensus run from the scenario, for ``vicinal check``."""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING, Any
+
+import networkx as nx
+
+from vicinal.mechanisms._comparison import relative_difference
+from vicinal.mechanisms._mismatches import Mismatch
+from vicinal.mechanisms.consensus.judge import ROUNDING
+from vicinal.node.consensus.run import EXACT
+from vicinal.node.consensus.trimmed import trim
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from vicinal.mechanisms.family import Game, Rules
+    from vicinal.runner.commands.check.evidence import Evidence
+
+
+def find_mismatches(evidence: Evidence) -> Iterator[Mismatch]:
+    """Yield the fields that differ from what the primitive gives on the scenario's graph and values.
+
+    The values of all primitives but trimmed averaging are left to the line ``efficiency``.
+    """
+    game = evidence.loaded.game()
+    primitive = game.rules["primitive"]
+    tree = _build_tree(game.graph) if primitive == "tree" else {}
+    trimmed = _replay_trimmed(game) if primitive == "trimmed" else {}
+    size = max(abs(own["value"][0]) for own in game.own.values())
+    for i, result in evidence.results.items():
+        expected = {"primitive": primitive, "exact": primitive in EXACT}
+        expected |= tree.get(i, dict.fromkeys(("root", "parent", "height")))
+        if not evidence.free:
+            expected["rounds"] = evidence.accounts[i]["rounds"] - _setup_rounds(
+                game.rules, result["diameter"]
+            )
+        for name, value in expected.items():
+            if result.get(name) != value:
+                yield Mismatch(i, name, result.get(name), value)
+        if trimmed and relative_difference(result["value"], [trimmed[i]], size) > ROUNDING:
+            yield Mismatch(i, "value", result["value"], [trimmed[i]])
+
+
+def _setup_rounds(rules: Rules, diameter: int) -> int:
+    """Return the number of rounds before the primitive begins."""
+    if rules["primitive"] == "diameter":
+        return 0
+    rounds = diameter + 1 if "diameter" in rules else 2 * diameter + 2
+    if rules["primitive"] == "trimmed" or rules["stopping"].get("relative"):
+        rounds += diameter  # to flood the least degree, or the range of the inputs
+    return rounds + 1 if rules["primitive"] == "metropolis" else rounds
+
+
+def _build_tree(graph: nx.DiGraph) -> dict[str, dict[str, Any]]:
+    """Return each agent's place in the breadth-first tree in which the smallest id wins every tie."""
+    root = min(graph)
+    hops = nx.single_source_shortest_path_length(graph, root)
+    places = {i: {"root": root, "parent": None, "height": 0} for i in graph}
+    for i in sorted(hops.keys() - {root}, key=hops.__getitem__, reverse=True):
+        parent = places[i]["parent"] = min(j for j in graph.successors(i) if hops[j] < hops[i])
+        places[parent]["height"] = max(places[parent]["height"], places[i]["height"] + 1)
+    return places
+
+
+def _replay_trimmed(game: Game) -> dict[str, float]:
+    """Return the estimates of trimmed averaging after its fixed number of rounds."""
+    now = {i: float(own["value"][0]) for i, own in game.own.items()}
+    for _ in range(game.rules["stopping"]["max_rounds"]):
+        kept = {i: [x, *trim(x, [now[j] for j in game.graph[i]], game.rules["f"])] for i, x in now.items()}
+        now = {i: math.fsum(values) / len(values) for i, values in kept.items()}
+    return now

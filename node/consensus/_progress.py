@@ -1,0 +1,180 @@
+"""Stall detection for iterations: all agents reach the same decision in the same round.
+
+Rounds are divided into intervals, each as long as all earlier ones together. Every agent samples its position
+(an estimate, or its bids) during an interval. In the D rounds after it, three maxima are flooded in the
+messages of the stopping rule. An interval shows progress if the longest path that an agent travelled is
+clearly shorter than in all earlier intervals, or if some agent moved steadily in one direction. The second
+test recognises slow convergence, during which residuals can stay constant for thousands of rounds.
+"""
+
+from __future__ import annotations
+
+import math
+import sys
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from vicinal.node.protocol import Heard, Say
+from vicinal.node.protocol.protocol import paired
+from vicinal.node.protocol.shapes import AMOUNT, many
+
+if TYPE_CHECKING:
+    from vicinal.node.protocol import Factory, Protocol
+
+Position = tuple[float, ...]
+
+FIRST_INTERVAL = 256  # rounds; longer on graphs of large diameter
+SAMPLES = 16  # per interval
+SHRINKAGE = 0.7  # of the path, to count as progress
+PATIENCE = 2  # consecutive intervals without progress that make a stall
+# Bounds on the drift and the path that rounding can cause, per round played and relative to the positions.
+ROUNDING_DRIFT, ROUNDING_PATH = 1e-15, 1e-13
+SUMMARY = many(AMOUNT, 3, 3)
+
+
+class Trace(NamedTuple):
+    """One agent's movement in the current interval, and the largest coordinate it has ever had."""
+
+    start: Position = ()
+    last: Position = ()
+    path: float = 0.0
+    size: float = 0.0
+
+    def extend(self, position: Position) -> Trace:
+        """Add a sample. An empty position means that the agent has none."""
+        if not position:
+            return self
+        path = self.path + math.dist(self.last or position, position)
+        return Trace(self.start or position, position, path, max(self.size, *map(abs, position)))
+
+    def summarise(self) -> tuple[float, ...]:
+        """Return the path length, the displacement if the movement was steady (else 0), and the size."""
+        displacement = math.dist(self.start, self.last)
+        drift = displacement if 2.0 * displacement >= self.path else 0.0
+        return tuple(min(sys.float_info.max, x) for x in (self.path, drift, self.size))
+
+    def restart(self) -> Trace:
+        """Begin the next interval."""
+        return Trace(self.last, self.last, 0.0, self.size)
+
+
+class Progress:
+    """The schedule of intervals and the decisions taken so far, identical at all agents.
+
+    Args:
+        diameter: of the graph, or any larger number.
+        proved: whether the iteration always converges in exact arithmetic, so that only rounding stalls it.
+
+    Attributes:
+        faltered: whether any interval has passed without progress.
+        stalled: the reason to give up, or None.
+    """
+
+    def __init__(self, diameter: int, *, proved: bool) -> None:
+        self._hops, self._proved = max(1, diameter), proved
+        self._round, self._start, self._end = 0, 0, max(FIRST_INTERVAL, SAMPLES * diameter)
+        self._shortest, self._failures = sys.float_info.max, 0
+        self.faltered = False
+        self.stalled: str | None = None
+
+    @property
+    def state(self) -> tuple[Any, ...]:
+        """The mutable state as plain values, for snapshots."""
+        return (
+            (self._round, self._start, self._end),
+            self._shortest,
+            self._failures,
+            self.faltered,
+            self.stalled,
+        )
+
+    @state.setter
+    def state(self, state: tuple[Any, ...]) -> None:
+        schedule, self._shortest, self._failures, self.faltered, self.stalled = state
+        self._round, self._start, self._end = schedule
+
+    @property
+    def sampling(self) -> bool:
+        """Whether positions are sampled in this round."""
+        return self._round % ((self._end - self._start) // SAMPLES) == 0
+
+    @property
+    def deciding(self) -> bool:
+        """Whether this round completes the flooding of the maxima."""
+        return self._round + 1 == self._start + self._hops
+
+    def advance(self) -> bool:
+        """Count a round, and return whether it ended an interval."""
+        self._round += 1
+        if self._round < self._end:
+            return False
+        self._start, self._end = self._end, 2 * self._end
+        return True
+
+    def decide(self, path: float, drift: float, size: float) -> None:
+        """Evaluate the last interval from the maxima of all agents' summaries."""
+        noise = ROUNDING_DRIFT * self._start * size
+        rounding = path <= ROUNDING_PATH * self._start * size
+        progressed = drift > noise or noise < path < SHRINKAGE * self._shortest
+        self._shortest = min(self._shortest, path)
+        if progressed or (self._proved and not rounding):
+            self._failures = 0
+            return
+        if not self.faltered and not rounding:
+            self._shortest = sys.float_info.max  # the caller may change its method, which starts afresh
+        self.faltered = True
+        self._failures += 1
+        if self._failures >= PATIENCE:
+            self.stalled = (
+                "values change only by rounding and do not meet the tolerance; raise stopping.tolerance"
+                if rounding
+                else "values oscillate without converging"
+            )
+
+
+class ProgressMonitor:
+    """One agent's stall detection. The main protocol sets ``position`` before each message it sends.
+
+    Args:
+        enabled: if false, ``watch`` leaves the stopping rule as it is.
+        proved: see ``Progress``.
+    """
+
+    def __init__(self, *, enabled: bool, proved: bool = False) -> None:
+        self._enabled, self._proved = enabled, proved
+        self.position: Position = ()
+        self.progress = Progress(1, proved=proved)  # replaced once the diameter is known
+
+    def watch(self, rule: Factory, diameter: int, resume: Any = None) -> Protocol:
+        """Extend a stopping rule so that it also gives a verdict when ``progress.stalled`` is set."""
+        return self._watch(rule, diameter, resume) if self._enabled else rule(resume)
+
+    def _watch(self, rule: Factory, diameter: int, resume: Any) -> Protocol:
+        progress = self.progress = Progress(diameter, proved=self._proved)
+        trace, state = Trace(), None
+        maxima: tuple[float, ...] = ()
+        if resume is not None:
+            state, progress.state, samples, maxima = resume
+            trace = Trace(*samples)
+        stopping = rule(state)
+        say: Say = next(stopping)
+        while True:
+            say.snapshot = (say.snapshot, progress.state, tuple(trace), maxima)
+            if progress.stalled:
+                say.report = True
+            if maxima:
+                say.body, say.accepts = (say.body, maxima), paired(say.accepts, SUMMARY)
+            heard = yield say
+            if maxima:
+                for _, theirs in heard.said.values():
+                    maxima = tuple(map(max, maxima, theirs))
+                heard = Heard(
+                    {j: body[0] for j, body in heard.said.items()}, {}, heard.gone, report=heard.report
+                )
+            say = stopping.send(heard)
+            if maxima and progress.deciding and say.report is None:
+                progress.decide(*maxima)
+                maxima = ()
+            if progress.sampling:
+                trace = trace.extend(self.position)
+            if progress.advance():
+                maxima, trace = trace.summarise(), trace.restart()

@@ -1,0 +1,76 @@
+"""Stall detection for all members of a block, with the messages and decisions of ``ProgressMonitor``."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.node.consensus._progress import SUMMARY, Position, Progress, Trace
+from vicinal.node.protocol.protocol import paired
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+
+    from vicinal.node.consensus.counter_arrays import Counters, Windows
+    from vicinal.node.protocol import Accepts, AgentId
+    from vicinal.node.protocol.numbers import Vector
+    from vicinal.node.protocol.segments import Edges
+
+
+class MonitoredRule:
+    """A block's stopping rule, extended by stall detection.
+
+    Args:
+        edges: whom the members hear.
+        rule, accepts: the stopping rule, and the check of its messages.
+        progress: receives the decisions.
+        position: returns the current position of member k.
+        enabled: if false, the rule is left as it is.
+    """
+
+    def __init__(
+        self,
+        edges: Edges,
+        rule: Counters | Windows,
+        accepts: Accepts,
+        progress: Progress,
+        position: Callable[[int], Position],
+        *,
+        enabled: bool,
+    ) -> None:
+        self._edges, self._rule, self._progress, self._position = edges, rule, progress, position
+        self._plain, self._extended, self._enabled = accepts, paired(accepts, SUMMARY), enabled
+        self._traces = [Trace()] * edges.count
+        self._maxima: list[Vector] = []
+
+    def accepts(self, body: Any, src: AgentId) -> bool:
+        """Return whether a message is well-formed for the current round."""
+        return (self._extended if self._maxima else self._plain)(body, src)
+
+    def word(self, k: int) -> Any:
+        """Return the message of member k."""
+        word = self._rule.word(k)
+        return (word, tuple(float(column[k]) for column in self._maxima)) if self._maxima else word
+
+    def hear(self, reports: Any, said: Mapping[AgentId, Any], round_: int) -> bool:
+        """Advance by a round, and return whether all stop, converged or stalled."""
+        edges, progress = self._edges, self._progress
+        if self._maxima:
+            self._maxima = [
+                edges.max(edges.heard(own, [said[j][1][n] for j in edges.outside]), own)
+                for n, own in enumerate(self._maxima)
+            ]
+            said = {j: body[0] for j, body in said.items()}
+        converged = self._rule.hear(reports, said, round_)
+        if converged or not self._enabled:
+            return converged
+        if self._maxima and progress.deciding:
+            progress.decide(*(float(column.max()) for column in self._maxima))
+            self._maxima = []
+        if progress.sampling:
+            self._traces = [trace.extend(self._position(k)) for k, trace in enumerate(self._traces)]
+        if progress.advance():
+            self._maxima = list(np.array([trace.summarise() for trace in self._traces]).T)
+            self._traces = [trace.restart() for trace in self._traces]
+        return progress.stalled is not None

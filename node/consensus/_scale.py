@@ -1,0 +1,48 @@
+"""The default tolerance of averages, which is relative to the range of all inputs.
+
+Agents flood the smallest and the largest input, and average their offsets from the middle of that range.
+Rounding errors then scale with the range too, even for inputs such as timestamps.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from vicinal.node.consensus.average import finite_input
+from vicinal.node.consensus.extremes import maximum
+
+if TYPE_CHECKING:
+    from collections.abc import Generator
+
+    from vicinal.node.protocol import Heard, Part, Say
+
+# The smallest and the largest input; empty if the tolerance is absolute.
+Bounds = tuple[float, ...]
+
+
+def agree_on_bounds(part: Part, diameter: int) -> Generator[Say, Heard, Bounds]:
+    """Find the range of the inputs in D rounds, or in none if the tolerance is absolute."""
+    if not part.contract["stopping"].get("relative"):
+        return ()
+    x = finite_input(part.utility["value"][0])
+    negated, high = yield from maximum((-x, x), diameter)
+    return -negated, high
+
+
+def centre(part: Part, bounds: Bounds) -> Part:
+    """Return the part with its input as an offset from the middle, and with an absolute tolerance."""
+    if not bounds:
+        return part
+    (low, high), (x,), stopping = bounds, part.utility["value"], part.contract["stopping"]
+    absolute = {**stopping, "tolerance": stopping["tolerance"] * (high - low), "relative": False}
+    return replace(
+        part,
+        utility={**part.utility, "value": [x - 0.5 * (low + high)]},
+        contract={**part.contract, "stopping": absolute},
+    )
+
+
+def restore(offset: float, bounds: Bounds) -> float:
+    """Convert an offset from the middle back to an estimate."""
+    return offset + 0.5 * (bounds[0] + bounds[1]) if bounds else offset
