@@ -184,7 +184,9 @@ class LoadedScenario:
         """
         spec = self.spec
         spelt = self.environment.spelt(spec, self.utilities)
-        plain = spec.model_dump(mode="json", exclude_none=True, exclude={"topology", "utilities", *spelt})
+        plain = spec.model_dump(
+            mode="json", exclude_none=True, exclude={"topology", "utilities", *spelt} - {"mechanism"}
+        )
         edges = [[a, b] for a, b in self.graph.edges if self.directed or a < b]
         if spec.defaults == 1:
             del plain["defaults"]  # version 0.1 had no such key, and its runs must keep their hash

@@ -6,6 +6,7 @@ import sys
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
+from vicinal.mechanisms.maxmin._dominant import fill
 from vicinal.mechanisms.maxmin.shares import by_witnesses
 from vicinal.mechanisms.trading.strategies import claimed
 from vicinal.node.consensus.extremes import minimum
@@ -63,8 +64,13 @@ def maxmin(part: Part, resume: Any = None, strategy: Strategy | None = None) -> 
         there = all(holder in (part.agent, *part.hears) for holder in played.values())
         if needs and not there:
             reports[part.agent] = ()
-        amount = yield from _report(part, played if there else {}, routes.diameter)
-        rounds = 1 + routes.diameter
+        if "coefficients" in part.contract:
+            amount, rounds = yield from fill(
+                part, played if there else {}, len(routes.agents), routes.diameter
+            )
+        else:
+            amount = yield from _report(part, played if there else {}, routes.diameter)
+            rounds = 1 + routes.diameter
         amount = amount if there else 0.0
     else:
         known = part.utility.get("known", {})
@@ -72,6 +78,8 @@ def maxmin(part: Part, resume: Any = None, strategy: Strategy | None = None) -> 
         amount = yield from _witness(part, reports, routes.diameter)
         rounds = routes.diameter
     got = (amount if needs.keys() <= played.keys() else 0.0,) if needs else ()
+    if "idle" in part.utility:
+        got = (0.0,)
     return Dealt(got, reports, len(routes.agents), routes.diameter, rounds)
 
 

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, Literal
 
 from pydantic import Field
 
+from vicinal.mechanisms._mismatches import judge_mismatches
 from vicinal.mechanisms.family import Family, Quantity, later
 from vicinal.mechanisms.maxmin.lies import Reporting
 from vicinal.mechanisms.trading.environment import Bandwidth
@@ -16,7 +17,7 @@ from vicinal.topologies.generators import Section
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-    from vicinal.mechanisms.family import Game, Workload
+    from vicinal.mechanisms.family import Game, Rules, Workload
     from vicinal.mechanisms.laws import Law
     from vicinal.runner.commands.check.evidence import Evidence
     from vicinal.runner.judge.result import Result
@@ -46,17 +47,26 @@ class Maxmin(Family):
     def check(self, spec: Scenario) -> None:
         """Whoever is to report what others need must know it."""
         check_stopping(spec)
+        if spec.mechanism.truth == "nash" and (tables := spec.environment._coefficients()):
+            expected = f'"dominant", because environment.needs.{min(tables)} has coefficients'
+            raise Invalid(Problem("mechanism.truth", 'got "nash"', expected))
         if spec.mechanism.truth == "nash" and not spec.environment.informed:
             expected = 'true, because mechanism.truth = "nash": agents report what all others need'
             raise Invalid(Problem("environment.informed", "got false", expected))
+
+    def rules(self, spec: Scenario) -> Rules:
+        """Return the public rules. Needs with coefficients select dominant resource fairness."""
+        return super().rules(spec) | ({"coefficients": True} if spec.environment._coefficients() else {})
 
     judge = later("vicinal.mechanisms.maxmin.judge:judge")
     laws = later("vicinal.mechanisms.maxmin.judge:laws")
 
     def checked(self, evidence: Evidence) -> Iterator[Law]:
-        """The same, and what does not apply."""
+        """Recompute the agents' results, judge again, and list the laws that do not apply."""
+        from vicinal.mechanisms.maxmin._recompute import find_mismatches
         from vicinal.mechanisms.maxmin.judge import absent
 
+        yield judge_mismatches(find_mismatches(evidence))
         yield from self.laws(evidence.judged())
         yield from absent()
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING, Any
 
+from vicinal.mechanisms._comparison import relative
 from vicinal.mechanisms.laws import (
     CONTRACTION,
     DEVIATION,
@@ -20,6 +21,8 @@ from vicinal.mechanisms.laws import (
 )
 from vicinal.mechanisms.maxmin.lies import amounts, reports_of
 from vicinal.mechanisms.trading import optimum
+from vicinal.mechanisms.trading.environment import Bandwidth
+from vicinal.mechanisms.trading.judge import ENDLESS
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -30,6 +33,8 @@ if TYPE_CHECKING:
 
 # A sum of as many equal parts of a supply as it was divided into.
 ROUNDING = 1e-12
+# Progressive filling subtracts from supplies stage by stage, which amplifies rounding.
+_FILLING = 1e-9
 
 
 def judge(run: Played) -> dict[str, Any]:
@@ -41,6 +46,8 @@ def judge(run: Played) -> dict[str, Any]:
         welfare, optimal_welfare: the least amount.
         gain: the most that an agent gains by a report about itself with one link more or less.
         overshoot: largest excess over a supply, relative.
+        dominant_shares: present under dominant resource fairness. Welfare is then the least dominant share,
+            and ``off`` and ``gain`` are relative to each agent's own amount.
     """
     got: dict[str, list[float]] = {}
     best: dict[str, list[float]] = {}
@@ -51,20 +58,30 @@ def judge(run: Played) -> dict[str, Any]:
         own = {i: [float(r["allocation"][0])] for i, r in results.items() if r["allocation"]}
         aim = optimum.best(game, -math.inf)
         got, best = got | own, best | {i: [aim[i]] for i in own}
+        demands = optimum._demands(game)
         for link, supply in optimum.links_of(game.own).items():
-            used = math.fsum(x[0] for i, x in own.items() if link in game.own[i]["needs"])
+            used = math.fsum(demands[i][link] * x[0] for i, x in own.items() if link in demands.get(i, ()))
             overshoot = max(overshoot, used / supply - 1.0)
         if not part.unheard:
             gain = max(gain, _gain(game, reports_of(results)))
+    served = [i for i, (x,) in best.items() if x]
     return {
         "allocation": got,
         "optimal_allocation": best,
-        "off": max(abs(x[0] - best[i][0]) for i, x in got.items()),
-        "welfare": min(x[0] for x in got.values()),
-        "optimal_welfare": min(x[0] for x in best.values()),
+        "off": max(abs(_difference(run.game, x[0], best[i][0])) for i, x in got.items()),
+        "welfare": Bandwidth().welfare(run.game, {i: got[i] for i in served}),
+        "optimal_welfare": Bandwidth().welfare(run.game, {i: best[i] for i in served}),
         "gain": gain,
         "overshoot": overshoot,
+        **({"dominant_shares": True} if "coefficients" in run.game.rules else {}),
     }
+
+
+def _difference(game: Game, amount: float, reference: float) -> float:
+    """Return ``amount - reference``: relative for jobs, whose unit differs from agent to agent."""
+    if "coefficients" not in game.rules:
+        return amount - reference
+    return math.copysign(min(relative(amount - reference, reference), ENDLESS), amount - reference)
 
 
 def _gain(game: Game, reports: Reports) -> float:
@@ -75,20 +92,24 @@ def _gain(game: Game, reports: Reports) -> float:
             continue  # somebody that holds a link of its own is gone: nothing is of use to it
         for link in game.own[i].get("reach", {}).keys() & there:
             after = amounts(game, {**reports, i: {**said, i: said[i] | {link}}})
-            found = max(found, after[i] - before[i])
+            found = max(found, _difference(game, after[i], before[i]))
     return found
 
 
 def laws(found: Result) -> Iterator[Law]:
     """Exact, and safe from lies."""
     group = "outcome against the planner's optimum"
-    yield shown("least amount", found.welfare, f"{found.optimal_welfare:.9g} at most", group=group)
-    yield measured(EFFICIENCY, found.off, 0.0, "largest |amount - optimum|; exact", group=group)
+    name, limit, text = "least amount", 0.0, "largest |amount - optimum|; exact"
+    if found.numbers.get("dominant_shares"):
+        name, limit = "least dominant share", _FILLING
+        text = "largest relative error of jobs under dominant resource fairness; rounding"
+    yield shown(name, found.welfare, f"{found.optimal_welfare:.9g} at most", group=group)
+    yield measured(EFFICIENCY, found.off, limit, text, group=group)
     group = "what is promised"
     yield measured(
         DEVIATION,
         found.gain,
-        0.0,
+        limit,
         "the most that a report with one link more would gain; none may",
         group=group,
     )

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from vicinal.mechanisms.family import Lies
+from vicinal.mechanisms.maxmin._dominant import allocate
 from vicinal.mechanisms.maxmin.shares import by_dominance, by_witnesses
 from vicinal.mechanisms.trading.optimum import links_of
 from vicinal.mechanisms.trading.strategies import Need, claimed
@@ -21,6 +22,9 @@ Reports = dict[str, dict[str, frozenset[str]]]
 def amounts(game: Game, reports: Reports) -> dict[str, float]:
     """What everybody gets of each link that it reports."""
     links = links_of(game.own)
+    if "coefficients" in game.rules:
+        given = {i: game.own[i].get("coefficients", {}) for i in reports}
+        return allocate(links, {i: {j: given[i].get(j, 1.0) for j in said[i]} for i, said in reports.items()})
     if game.rules["truth"] == "dominant":
         return by_dominance(links, {i: said[i] for i, said in reports.items()})
     return by_witnesses(links, reports)
@@ -31,7 +35,7 @@ def reports_of(results: Results) -> Reports:
     return {
         i: {k: frozenset(links) for k, links in result["reports"].items()}
         for i, result in results.items()
-        if result["allocation"]
+        if result["allocation"] and result["reports"]
     }
 
 

@@ -7,11 +7,12 @@ more. An agent knows its links and whom to ask for them.
 from __future__ import annotations
 
 from collections import deque
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
 from vicinal.mechanisms.trading.bidder import Bidder
 from vicinal.mechanisms.trading.link import Held
+from vicinal.node.consensus._progress import ProgressMonitor
 from vicinal.node.consensus.counters import counters
 from vicinal.node.consensus.survey import survey
 from vicinal.node.protocol import Heard, Say, together
@@ -35,6 +36,7 @@ class Traded:
         agents, diameter: as surveyed, links included. play_rounds: rounds of bids.
         satisfied: whether these are the bids of a round with which all were satisfied.
         stopped: free mode: the round of the stopping rule in which all stopped.
+        stalled: why the agents gave up, if they did.
     """
 
     allocation: tuple[float, ...]
@@ -46,6 +48,7 @@ class Traded:
     play_rounds: int
     satisfied: bool
     stopped: int | None = None
+    stalled: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,15 +85,16 @@ def surveyed(
     part: Part, agents: int, diameter: int, strategy: Strategy | None = None
 ) -> Generator[Say, Heard, Traded]:
     """The rest of ``trading``, once N and D are known."""
+    monitor = ProgressMonitor(enabled="detect_stall" in part.contract)
     traded: Traded = yield from together(
-        lambda resume: _bidding(part, agents, diameter, strategy),
-        lambda resume: counters(diameter, resume),
+        lambda resume: _bidding(part, agents, diameter, strategy, monitor),
+        lambda resume: monitor.watch(lambda state: counters(diameter, state), diameter, resume),
     )
     return traded
 
 
 def _bidding(
-    part: Part, agents: int, diameter: int, strategy: Strategy | None
+    part: Part, agents: int, diameter: int, strategy: Strategy | None, monitor: ProgressMonitor
 ) -> Generator[Say, Heard, Traded]:
     """Rounds of bids and of prices in turn.
 
@@ -109,8 +113,13 @@ def _bidding(
         """The profile of a round, out of the last ones of those that are closed."""
         return profiles[index - closed].traded(agents, diameter, round_ + 1, satisfied=satisfied)
 
+    def stop(verdict: int) -> Traded:
+        if monitor.progress.stalled:
+            return replace(ended(closed - 1, False), stalled=monitor.progress.stalled)
+        return ended(satisfying_round(verdict, diameter), True)
+
     while True:
-        bids = bidder.bids()
+        bids, monitor.position = bidder.bids(), bidder._position()
         heard = yield Say(
             None,
             to={src: own for src, own in bids.items() if src != me},
@@ -121,14 +130,16 @@ def _bidding(
             record=measured,
         )
         if heard.verdict is not None:
-            return ended(satisfying_round(heard.verdict, diameter), True)
+            return stop(heard.verdict)
+        if monitor.progress.faltered:
+            links._fall_back()
         links.hear(heard.told, bids.get(me, ()))
         grants = links.grants
         heard = yield Say(
             grants, kind="prices", accepts=bidder.accepts, accepts_told=lambda told, src: False, report=quiet
         )
         if heard.verdict is not None:
-            return ended(satisfying_round(heard.verdict, diameter), True)
+            return stop(heard.verdict)
         bidder.hear({**heard.said, me: grants})
         quiet = False
         if round_:

@@ -74,9 +74,11 @@ class Bidder:
         there = all(holder in (part.agent, *part.hears) for holder in played.values())
         self._links: dict[str, str] = dict(sorted(played.items())) if there else {}
         self._costs: Costs = _opening(self._links, own.get("opening", {}), self._power)
+        given = own.get("coefficients", {})
+        self._coefficients = {j: given.get(j, 1.0) for j in self._links} if "coefficients" in rules else {}
         self._amount = 1.0
         self._last: _Round | None = None
-        self.allocation: tuple[float, ...] = (0.0,) if self._needs else ()
+        self.allocation: tuple[float, ...] = (0.0,) if self._needs or "idle" in own else ()
         self.costs: Costs = {}
         self.could, self.satisfied = 0.0, not self._links
         self.regret: float | None = 0.0
@@ -103,8 +105,13 @@ class Bidder:
         for link, holder in self._links.items():
             cost = self._costs[link]
             weight = 0.5 * (min(cost or 0.0, 1.0) + 1.0 / len(self._links))
-            said[holder] = (*said.get(holder, ()), (link, cost, self._amount, weight, claim))
+            coefficient = (self._coefficients[link],) if self._coefficients else ()
+            said[holder] = (*said.get(holder, ()), (link, cost, self._amount, weight, claim, *coefficient))
         return said
+
+    def _position(self) -> tuple[float, ...]:
+        """Return the costs of the current bids, for stall detection."""
+        return tuple(cost or 0.0 for cost in self._costs.values())
 
     def accepts(self, body: Any, src: str) -> bool:
         """Whether a neighbour says well-formed prices: of all links that this agent wants of it, and of none
@@ -118,6 +125,15 @@ class Bidder:
         if not self._links:
             return
         grants = {name: rest for own in said.values() for name, *rest in own if name in self._links}
+        for j, need in self._coefficients.items():  # from here on, all amounts count jobs
+            price, paid, others, supply, fits = grants[j]
+            grants[j] = [
+                need * price,
+                need * paid,
+                others * raised(need, 1.0 - self._power),
+                supply / need,
+                fits,
+            ]
         if self._last is not None:
             self._close(self._last, all(grants[j][4] for j, cost in self._last.costs.items() if cost is None))
         self._last = self._seen(grants)

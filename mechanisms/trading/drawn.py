@@ -46,5 +46,6 @@ def loads(record: Record, game: Game, part: Component | None) -> Lines:
     at = {j: k for k, j in enumerate(links)}
     uses = np.zeros((len(users), len(links)))
     for row, i in zip(uses, users, strict=True):
-        row[[at[j] for j in game.own[i]["needs"] if j in at]] = 1.0
+        for j in game.own[i]["needs"].keys() & at:
+            row[at[j]] = game.own[i].get("coefficients", {}).get(j, 1.0)
     return rounds[known], amounts[known] @ uses / np.array([*links.values()]), tuple(links)

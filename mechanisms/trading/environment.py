@@ -1,4 +1,4 @@
-"""Links with supplies as an environment: an agent needs the same amount of each of its links."""
+"""Links with supplies as an environment: an agent needs its links in fixed proportions."""
 
 from __future__ import annotations
 
@@ -8,9 +8,10 @@ from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Literal
 
 import networkx as nx
 import numpy as np
-from pydantic import Field, model_validator
+from pydantic import Discriminator, Field, Tag, model_validator
 
 from vicinal.mechanisms.family import Environment
+from vicinal.mechanisms.trading.sections import TradingMechanism
 from vicinal.topologies.errors import Invalid, Problem, listed, shown
 from vicinal.topologies.generators import Section, agent_ids
 from vicinal.topologies.graphs import build_graph
@@ -28,6 +29,12 @@ if TYPE_CHECKING:
     from vicinal.topologies.model import Scenario
 
 Needs = dict[str, tuple[str, ...]]
+
+_Need = Annotated[
+    Annotated[tuple[AgentId, ...], Field(strict=False), Tag("list")]
+    | Annotated[dict[AgentId, Number], Tag("table")],
+    Discriminator(lambda need: "table" if isinstance(need, dict) else "list"),
+]
 
 # A link needs a name that sorts as its number does, in an id of at most 64 characters.
 MOST = 100_000
@@ -65,8 +72,10 @@ class BandwidthSection(Section):
         default=None,
         description=f"a table: for every link its supply, a finite number > 0; links are named by {ID_RULE}",
     )
-    needs: dict[AgentId, Annotated[tuple[AgentId, ...], Field(strict=False)]] | None = Field(
-        default=None, description="a table: for every agent a list of the links that it needs"
+    needs: dict[AgentId, _Need] | None = Field(
+        default=None,
+        description="a table: for every agent a list of the links that it needs, "
+        "or a table of how much of each one job needs",
     )
     draw: Draw | None = Field(default=None, description="a table with `agents` and `links`, how many")
     hosted: bool = Field(
@@ -97,6 +106,11 @@ class BandwidthSection(Section):
             raise crossed("draw", "a table", "no such table beside environment.links and environment.needs")
         return self
 
+    def _coefficients(self) -> dict[str, dict[str, float]]:
+        """Return the nonzero coefficients of the agents whose needs are a table."""
+        tables = {i: own for i, own in (self.needs or {}).items() if isinstance(own, dict)}
+        return {i: {j: float(x) for j, x in sorted(own.items()) if x} for i, own in tables.items()}
+
 
 def resolve(section: BandwidthSection, seed: int) -> tuple[dict[str, float], Needs]:
     """Supplies and needs, names ascending.
@@ -118,22 +132,28 @@ def resolve(section: BandwidthSection, seed: int) -> tuple[dict[str, float], Nee
             for j in links
             if j in needs
         ]
-    if not needs:
-        problems.append(Problem("environment.needs", "is empty", "a list of links for at least one agent"))
+    tables = section._coefficients()
+    used = {i: tuple(sorted(tables.get(i, own))) for i, own in needs.items()}
+    if not any(used.values()):
+        got = "names no link" if needs else "is empty"
+        problems.append(Problem("environment.needs", got, "a list of links for at least one agent"))
     for i, own in needs.items():
         key = f"environment.needs.{i}"
-        if not own:
-            problems.append(Problem(key, "got []", "at least one link: who needs none has no utility"))
+        problems += [
+            Problem(f"{key}.{j}", f"got {x:g}", "a number >= 0")
+            for j, x in tables.get(i, {}).items()
+            if x < 0
+        ]
         for j in own:
             if j not in links:
                 problems.append(
                     Problem(key, f"got {shown(j)}", f"one of {listed([*links])}{did_you_mean(j, links)}")
                 )
-        if twice := sorted({j for j in own if own.count(j) > 1}):
+        if twice := sorted({j for j in own if used[i].count(j) > 1}):
             problems.append(Problem(key, f"got {shown(twice[0])} twice", "every link once"))
     if problems:
         raise Invalid(*problems)
-    return links, {i: tuple(sorted(own)) for i, own in needs.items()}
+    return links, used
 
 
 def _drawn(draw: Draw, seed: int) -> tuple[dict[str, float], Needs]:
@@ -159,7 +179,7 @@ def holders_of(needs: Needs, *, hosted: bool) -> dict[str, str]:
 
 
 class Bandwidth(Environment):
-    """Links, of each of which an agent needs the same amount as of its others."""
+    """Links that agents need in fixed proportions, by default equal ones."""
 
     kind = "bandwidth"
     wants = "environment.needs"
@@ -222,9 +242,13 @@ class Bandwidth(Environment):
             }
             if wanted and reach:
                 own[i]["reach"] = {j: holders[j] for j in reach}
+            if i in needs and not wanted:
+                own[i]["idle"] = True
+        for i, table in spec.environment._coefficients().items():
+            own[i]["coefficients"] = table
         if spec.environment.informed:
-            for i in needs:
-                own[i]["known"] = {k: list(wanted) for k, wanted in needs.items() if k != i}
+            for i in filter(needs.get, needs):
+                own[i]["known"] = {k: list(wanted) for k, wanted in needs.items() if k != i and wanted}
         if spec.environment.opening is not None:
             _open(own, [*needs], [*links], spec.environment.opening)
         return own
@@ -234,7 +258,12 @@ class Bandwidth(Environment):
         section = spec.environment
         links, needs = resolve(section, spec.seed)
         plain = section.model_dump(mode="json", exclude_none=True, exclude={"draw", "seed"})
-        return {"environment": {**plain, "links": links, "needs": {i: list(js) for i, js in needs.items()}}}
+        wanted = {i: list(js) for i, js in needs.items()} | section._coefficients()
+        sections = {"environment": {**plain, "links": links, "needs": wanted}}
+        if isinstance(spec.mechanism, TradingMechanism):
+            mechanism = spec.mechanism.model_dump(mode="json", exclude_none=True)
+            sections["mechanism"] = {**mechanism, "response": spec.mechanism._response(spec.defaults)}
+        return sections
 
     def optimum(self, game: Game) -> Amounts:
         """The amounts with the largest welfare by the rules' rho; without one, the largest least amount."""
@@ -246,10 +275,26 @@ class Bandwidth(Environment):
         """The amount itself; nothing to a link."""
         return float(amounts[0]) if len(amounts) else 0.0
 
+    def welfare(self, game: Game, amounts: Amounts) -> float:
+        """Return the objective that ``optimum`` maximises: a power mean, the least amount or dominant share.
+
+        Agents that need nothing, or cannot reach all their links, do not count.
+        """
+        from vicinal.mechanisms.maxmin._dominant import share_per_job
+        from vicinal.mechanisms.trading.judge import power_mean
+        from vicinal.mechanisms.trading.optimum import _demands, links_of
+
+        rho, links, demands = game.rules.get("rho", -math.inf), links_of(game.own), _demands(game)
+        values = {i: float(amounts[i][0]) for i, demand in demands.items() if demand and i in amounts}
+        if rho == -math.inf and "coefficients" in game.rules:
+            values = {i: jobs * share_per_job(links, demands[i]) for i, jobs in values.items()}
+        return power_mean([*values.values()], rho) if values else 0.0
+
     def described(self, own: Own) -> tuple[str, Mapping[str, Any]]:
         """Needs, and what it holds."""
+        table = own.get("coefficients")
         told = {
-            "needs": ", ".join(own["needs"]),
+            "needs": ", ".join(f"{j} ({table[j]:g})" if table else j for j in own["needs"]),
             "holds": ", ".join(f"{j} ({s:g})" for j, s in own["holds"].items()),
         }
         return "[environment]  private: the links that an agent needs, or holds (supply)", {
@@ -277,7 +322,7 @@ def _made(links: str, needs: Needs, holders: Mapping[str, str]) -> nx.DiGraph:
         graph.add_edges_from((i, holder) for holder in wanted if holder != i)
     if len(graph) < 2:
         raise Invalid(Problem("environment.needs", f"has {len(graph)} agent", "at least 2, links included"))
-    parts = sorted(min(part & set(every)) for part in map(set, nx.connected_components(graph)))
+    parts = sorted(min(part & set(every) or part) for part in map(set, nx.connected_components(graph)))
     graph.add_edges_from(itertools.pairwise(parts))
     both: nx.DiGraph = nx.DiGraph()
     both.add_nodes_from(graph)

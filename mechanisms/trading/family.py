@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING, ClassVar
 
+from vicinal.mechanisms._mismatches import judge_mismatches
 from vicinal.mechanisms.family import Family, Quantity, later
 from vicinal.mechanisms.trading.environment import Bandwidth
 from vicinal.mechanisms.trading.lies import Bidding
@@ -16,7 +17,7 @@ if TYPE_CHECKING:
 
     import networkx as nx
 
-    from vicinal.mechanisms.family import Amounts, Game
+    from vicinal.mechanisms.family import Amounts, Game, Rules
     from vicinal.mechanisms.laws import Law
     from vicinal.runner.commands.check.evidence import Evidence
     from vicinal.runner.judge.result import Result
@@ -27,6 +28,8 @@ if TYPE_CHECKING:
 LARGEST = 300.0
 # Nearer to rho = 1 the amounts that a first guess of prices affords do not.
 NEAREST = 0.005
+# The amounts of two agents may differ by a factor of exp(this) without underflow.
+_WIDEST = 400.0
 
 
 class TradingPost(Family):
@@ -53,23 +56,43 @@ class TradingPost(Family):
             return
         response, relaxation = spec.mechanism.response, spec.mechanism.relaxation
         why = 'because synchrony.mode = "free": longer steps go too far where bids answer old prices'
-        if response not in ("price", "curvature"):
+        if response not in ("auto", "price", "curvature"):
             raise Invalid(
                 Problem("mechanism.response", f"got {shown(response)}", f'"price" or "curvature", {why}')
             )
         if relaxation != 1.0:
             raise Invalid(Problem("mechanism.relaxation", f"got {shown(relaxation)}", f"1, {why}"))
 
+    def rules(self, spec: Scenario) -> Rules:
+        """Return the public rules, with the response in effect."""
+        rules = {**super().rules(spec), "response": spec.mechanism._response(spec.defaults)}
+        if spec.defaults > 1 or rules["response"] == "auto":
+            rules["detect_stall"] = True
+        if spec.environment._coefficients():
+            rules["coefficients"] = True
+        return rules
+
     def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
         """Whether prices fit into numbers of the machine."""
         from vicinal.mechanisms.trading.environment import resolve
 
-        rho, (links, _) = spec.mechanism.rho, resolve(spec.environment, spec.seed)
-        largest = max(abs(math.log(supply)) for supply in links.values()) + math.log(len(graph))
-        if (1.0 - rho) * largest > LARGEST or 1.0 - rho < NEAREST:
+        rho, (links, needs) = spec.mechanism.rho, resolve(spec.environment, spec.seed)
+        logs, tables = [math.log(supply) for supply in links.values()], spec.environment._coefficients()
+        sizes: dict[str, list[float]] = {}
+        for i, own in needs.items():
+            for link in own:
+                size = math.log(tables.get(i, {}).get(link, 1.0))
+                sizes.setdefault(link, []).append(size)
+                logs += [size, math.log(links[link]) - size]
+        # The users of a link get amounts in the ratio of their coefficients to the power -1 / (1 - rho).
+        spread = max(max(own) - min(own) for own in sizes.values())
+        nearest = max(NEAREST, math.ceil(1000.0 * spread / _WIDEST) / 1000.0)
+        largest = max(max(logs), math.log(len(graph)) - min(logs))  # an amount may be a supply over N
+        if (1.0 - rho) * largest > LARGEST or rho > round(1.0 - nearest, 3):
             low = 1.0 - LARGEST / largest
             expected = (
-                f"a number from {math.ceil(low)} to {1.0 - NEAREST}, or prices leave the range of doubles"
+                f"a number from {math.ceil(low)} to {1.0 - nearest:g}, or prices leave the range of doubles"
+                '; for a lower rho use units in which supplies are near 1, or mechanism.name = "maxmin"'
             )
             raise Invalid(Problem("mechanism.rho", f"got {shown(rho)}", expected))
 
@@ -77,9 +100,11 @@ class TradingPost(Family):
     laws = later("vicinal.mechanisms.trading.judge:laws")
 
     def checked(self, evidence: Evidence) -> Iterator[Law]:
-        """The same, and what does not apply."""
+        """Recompute the agents' results, judge again, and list the laws that do not apply."""
+        from vicinal.mechanisms.trading._recompute import find_mismatches
         from vicinal.mechanisms.trading.judge import absent
 
+        yield judge_mismatches(find_mismatches(evidence))
         yield from self.laws(evidence.judged())
         yield from absent()
 

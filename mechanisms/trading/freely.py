@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal.mechanisms.trading.agent import Traded, measurements
 from vicinal.mechanisms.trading.bidder import Bidder
 from vicinal.mechanisms.trading.link import Held
+from vicinal.node.consensus._progress import ProgressMonitor
 from vicinal.node.consensus.counters import counters
 from vicinal.node.consensus.survey import survey
 from vicinal.node.protocol import Heard, Protocol, Say
@@ -27,11 +28,14 @@ def trading_freely(part: Part, resume: Any = None) -> Protocol:
     Nothing is proved of prices that answer old bids. All stop only if every agent and every link was
     satisfied with what it had heard, for two rounds of the stopping rule at least.
     """
+    monitor = ProgressMonitor(enabled="detect_stall" in part.contract)
     plan = Plan(
         set_up=lambda: survey(part.agent),
-        rule=lambda routes, state: counters(routes.diameter + 1, state),
+        rule=lambda routes, state: monitor.watch(
+            lambda inner: counters(routes.diameter + 1, inner), routes.diameter, state
+        ),
         fold=throughout,
-        work=lambda routes, state: _bidding(part, routes, state),
+        work=lambda routes, state: _bidding(part, routes, state, monitor),
         result=lambda routes, traded, stopped, ticks: replace(traded, stopped=stopped, play_rounds=ticks),
         pack=Routes.pack,
         unpack=Routes.unpack,
@@ -39,7 +43,9 @@ def trading_freely(part: Part, resume: Any = None) -> Protocol:
     return free_run(plan, part, resume)
 
 
-def _bidding(part: Part, routes: Routes, resume: Any) -> Generator[Say, Heard, Traded]:
+def _bidding(
+    part: Part, routes: Routes, resume: Any, monitor: ProgressMonitor
+) -> Generator[Say, Heard, Traded]:
     """Bids and prices in the same messages, at every tick."""
     bidder, links, me = Bidder(part), Held(part), part.agent
     limit, ticks, quiet = part.contract["stopping"].get("max_rounds"), 0, False
@@ -49,7 +55,7 @@ def _bidding(part: Part, routes: Routes, resume: Any) -> Generator[Say, Heard, T
         bidder.state, links.state, (ticks, quiet, priced) = resume
         measured = measurements(links.prices, bidder.allocation, bidder.regret)
     while True:
-        bids = bidder.bids()
+        bids, monitor.position = bidder.bids(), bidder._position()
         heard = yield Say(
             links.grants if priced else None,
             to={src: own for src, own in bids.items() if src != me},
@@ -77,7 +83,8 @@ def _bidding(part: Part, routes: Routes, resume: Any) -> Generator[Say, Heard, T
                 len(routes.agents),
                 routes.diameter,
                 ticks,
-                heard.verdict is not None,
+                heard.verdict is not None and not monitor.progress.stalled,
+                stalled=monitor.progress.stalled,
             )
         quiet, measured = (
             bidder.satisfied and links.settled,

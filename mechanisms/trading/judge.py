@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING, Any
 
+from vicinal.mechanisms._comparison import relative
 from vicinal.mechanisms.laws import (
     CONTRACTION,
     DEVIATION,
@@ -19,6 +20,7 @@ from vicinal.mechanisms.laws import (
     shown,
 )
 from vicinal.mechanisms.trading import drawn, optimum
+from vicinal.mechanisms.trading.environment import Bandwidth
 from vicinal.mechanisms.trading.post import Post
 
 if TYPE_CHECKING:
@@ -54,6 +56,7 @@ def judge(run: Played) -> dict[str, Any]:
         and
             in every round that is on record.
         tolerance: as asked for. proved: whether it bounds anything: not in free mode.
+        declared_coefficients: present if the cost of a bid depends on a coefficient that its bidder declares.
     """
     rules, results = run.game.rules, run.results
     rho = float(rules["rho"])
@@ -67,16 +70,17 @@ def judge(run: Played) -> dict[str, Any]:
         served = {i: own for i, own in needs.items() if own and i in part.heard}
         amounts = {i: float(results[i]["allocation"][0]) for i in needs if i in part.heard}
         bids = {i: dict(results[i]["costs"]) for i in served}
-        if (
-            run.free and not part.unheard
-        ):  # agents stop at different times: what counts are the bids that stand
-            amounts |= Post(links, served, rho).utilities(bids)
+        demands = optimum._demands(game)
+        post = Post(links, served, rho, demands)
+        if run.free and not part.unheard:  # agents stop at different times, so their last bids count
+            amounts |= post.utilities(bids)
         found["allocation"] |= {i: [u] for i, u in amounts.items()}
         found["optimal_allocation"] |= {i: [ideal[i]] for i in amounts}
         found["bids"] |= bids
         found["prices"] |= {j: q for i in part.heard for j, q in results[i]["prices"].items()}
         load = {
-            j: math.fsum(amounts[i] for i, own in served.items() if j in own) / s for j, s in links.items()
+            j: math.fsum(demands[i][j] * amounts[i] for i, own in served.items() if j in own) / s
+            for j, s in links.items()
         }
         found["used"] |= load
         if not served:
@@ -89,7 +93,6 @@ def judge(run: Played) -> dict[str, Any]:
             "regret": max(_gain(float(results[i]["could"]), amounts[i]) for i in served),
         }
         if not part.unheard:  # else some bids are not known
-            post = Post(links, served, rho)
             numbers["regret"] = min(max(post.regrets(bids).values()), ENDLESS)
             given = post.utilities(bids)
             numbers["misreport"] = max(abs(_gain(amounts[i], x)) for i, x in given.items())
@@ -99,16 +102,17 @@ def judge(run: Played) -> dict[str, Any]:
     if run.record is not None and run.parts and not run.free:
         worst["overshoot"] = max(worst["overshoot"], _overshoot(run))
     # Whoever is cut off from a link has nothing, whatever the others do.
-    there = [i for i, x in best.items() if x] or [*best]
+    there = [i for i, x in best.items() if x]
     return {
         **found,
         **worst,
-        "allocation_error": off / (max(best.values()) or 1.0),
+        "allocation_error": min(relative(off, *best.values()), ENDLESS),
         "free_links": sum(not q for q in found["prices"].values()),
-        "welfare": power_mean([found["allocation"][i][0] for i in there], rho),
-        "optimal_welfare": power_mean([best[i] for i in there], rho),
+        "welfare": Bandwidth().welfare(run.game, {i: found["allocation"][i] for i in there}),
+        "optimal_welfare": Bandwidth().welfare(run.game, {i: [best[i]] for i in there}),
         "tolerance": float(rules["stopping"]["tolerance"]),
         "proved": not run.free,
+        **({"declared_coefficients": True} if rho and "coefficients" in rules else {}),
     }
 
 
@@ -177,6 +181,9 @@ def laws(found: Result) -> Iterator[Law]:
     yield measured(
         "budgets", found.budget, SPENT, "largest |sum of what bids cost - 1|; rounding", group=group
     )
+    if found.numbers.get("declared_coefficients"):
+        text = "with rho other than 0, costs depend on declared coefficients: false ones may pay"
+        yield inapplicable("truthful-coefficients", text)
     links = f"{found.free_links} of {len(found.prices)}"
     yield shown(
         "free links", found.free_links, "nobody pays for what is not scarce", value=links, group=group

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from vicinal.mechanisms.family import Lies
-from vicinal.mechanisms.trading.optimum import links_of, needs_of
+from vicinal.mechanisms.trading.optimum import _demands, links_of, needs_of
 from vicinal.mechanisms.trading.post import Post
 from vicinal.mechanisms.trading.strategies import Need, claimed
 
@@ -24,14 +24,14 @@ class Bidding(Lies):
 
     def held(self, game: Game, results: Results, agents: Sequence[str]) -> Mapping[str, Payoff]:
         """Every agent against the others' last bids; a link has nothing to gain."""
-        links, needs = links_of(game.own), needs_of(game)
+        links, needs = links_of(game.own), {i: own for i, own in needs_of(game).items() if own}
         bids = {i: dict(results[i]["costs"]) for i in needs}
-        truth = Post(links, needs, game.rules["rho"])
+        truth = Post(links, needs, game.rules["rho"], _demands(game))
 
         def held(agent: str) -> Payoff:
             def payoff(strategy: Strategy, round_: int) -> float:
                 said = tuple(claimed(game.own[agent], strategy))
-                post = Post(links, {**needs, agent: said}, game.rules["rho"])
+                post = Post(links, {**needs, agent: said}, truth.rho, truth.coefficients)
                 return truth.utilities({**bids, agent: post.best(bids, agent).costs})[agent]
 
             return payoff

@@ -24,8 +24,8 @@ LARGEST = 1e145
 def rule_of(contract: Mapping[str, Any], supply: float) -> Rule:
     """How the public rules have a link set its price."""
     power, response = 1.0 - contract["rho"], contract["response"]
-    if response in ("curvature", "momentum"):
-        return Curvature(supply, power, momentum=response == "momentum")
+    if response in ("auto", "curvature", "momentum"):
+        return Curvature(supply, power, momentum=response != "curvature")
     return Response(supply, power, contract.get("relaxation", 1.0))
 
 
@@ -51,6 +51,14 @@ class Link:
         self._bids: Mapping[str, Sequence[Any]] = {}
         self._price, self._paid, self._rest, self._fits = math.nan, 0.0, 0.0, True
         self.was, self.settled = 0.0, False
+        self._automatic = contract["response"] == "auto"
+        if lasting:
+            self._fall_back()  # momentum overshoots if bids answer old prices
+
+    def _fall_back(self) -> None:
+        """Continue without momentum, if the response is ``"auto"``."""
+        if self._automatic:
+            self._rule = Curvature(self._supply, self._power, momentum=False)
 
     @property
     def state(self) -> tuple[Any, ...]:
@@ -70,11 +78,18 @@ class Link:
             return False
         if not all(type(number) is float for number in rest):
             return False
-        amount, weight, claim = rest
-        if not (amount > 0.0 and LIGHTEST <= weight <= 1.0 and 0.0 <= claim <= self._supply * (1.0 + FITS)):
+        amount, weight, claim = rest[:3]
+        coefficient = _coefficient(bid)
+        if not 1.0 / LARGEST < coefficient < LARGEST:
+            return False
+        most = self._supply / coefficient * (1.0 + FITS)
+        if not (amount > 0.0 and LIGHTEST <= weight <= 1.0 and 0.0 <= claim <= most):
             return False
         # What it is raised to must leave room for sums and products.
-        worth = raised(amount, -self._power), raised(claim, self._rho) if claim else 1.0
+        # A claim may be worth arbitrarily little: near rho = 1 honest agents get next to nothing.
+        worth = [raised(amount, -self._power), max(raised(claim, self._rho), 1.0) if claim else 1.0]
+        if coefficient != 1.0:
+            worth += [raised(coefficient * amount, -self._power), raised(coefficient, self._rho)]
         return all(1.0 / LARGEST < number < LARGEST for number in worth)
 
     def hear(self, bids: Mapping[str, Sequence[Any]]) -> None:
@@ -82,24 +97,35 @@ class Link:
 
         Args:
             bids: agent -> cost or None, the amount that it can afford, its weight, and what it got last.
+                If needs have coefficients, amounts count jobs and the coefficient follows.
         """
-        self._close({i: float(claim) for i, (_, _, _, claim) in bids.items()})
+        self._close(
+            {i: float(bid[3]) for i, bid in bids.items()},
+            {i: _coefficient(bid) * bid[3] for i, bid in bids.items()},
+        )
         self._bids = bids
-        costs = [cost or 0.0 for cost, _, _, _ in bids.values()]
+        wanted = [self._read(bid) for bid in bids.values()]
+        costs = [one.cost / one.factor for one in wanted]
         size = raised(self._supply, self._power)
         top = max(costs, default=0.0)
         rest = list(costs)
         if rest:
             rest.remove(top)
         self._paid, self._rest = pooled(costs, self._power) / size, pooled(rest, self._power)
-        if math.isnan(self._price):
+        # In free mode an opening bid can be read twice. Its amount is a placeholder, not a demand.
+        opening = self._automatic and self._lasting and any(b[1] == 1.0 and not b[3] for b in bids.values())
+        if math.isnan(self._price) or opening:
             self._price = self._paid  # nobody has responded to anything yet
         elif bids:
-            wanted = [Wanted(amount, weight, cost or 0.0) for cost, amount, weight, _ in bids.values()]
             self._price = self._rule.next(self._price, self._paid, wanted)
             if self._lasting:
-                least = min(raised(one.amount, -self._power) for one in wanted)
+                least = min(raised(one.amount, -self._power) / one.factor for one in wanted)
                 self._price = max(self._price, WORTHLESS * least)
+
+    def _read(self, bid: Sequence[Any]) -> Wanted:
+        """Convert a bid to the unit of this link."""
+        coefficient = _coefficient(bid)
+        return Wanted(coefficient * bid[1], bid[2], bid[0] or 0.0, raised(coefficient, self._rho))
 
     @property
     def grant(self) -> tuple[float, float, float, float, bool]:
@@ -108,7 +134,7 @@ class Link:
         """
         return self._price, self._paid, self._rest, self._supply, self._fits
 
-    def _close(self, got: Mapping[str, float]) -> None:
+    def _close(self, got: Mapping[str, float], loads: Mapping[str, float]) -> None:
         """Judge the last round.
 
         A link with a price is to be used up, or hardly anybody's budget goes there. That brings the amounts
@@ -117,7 +143,7 @@ class Link:
         its users. Summed up over all links that bounds what is missing: docs/trading.md.
         """
         there = {i: bid for i, bid in self._bids.items() if i in got}
-        free = math.fsum(got[i] for i, bid in there.items() if bid[0] is None)
+        free = math.fsum(loads[i] for i, bid in there.items() if bid[0] is None)
         self.was, self._fits = self._paid, bool(self._paid) or free <= self._supply * (1.0 + FITS)
         if not all(got[i] > 0.0 for i in there):
             self.settled = False
@@ -125,17 +151,22 @@ class Link:
         worth = {i: raised(got[i], self._rho) for i in there}
         spent = math.fsum((there[i][0] or 0.0) * v for i, v in worth.items())
         allowed = math.fsum(there[i][2] * v for i, v in worth.items())
-        used = math.fsum(got.values()) >= self._supply * (1.0 - self._tolerance)
-        dear = any((cost or 0.0) > self._tolerance for cost, _, _, _ in there.values())
+        used = math.fsum(loads.values()) >= self._supply * (1.0 - self._tolerance)
+        dear = any((cost or 0.0) > self._tolerance for cost, *_ in there.values())
         worthy = self._paid * self._supply <= spent + self._tolerance * allowed
         self.settled = self._fits and (used or not dear) and worthy
+
+
+def _coefficient(bid: Sequence[Any]) -> float:
+    """Return how much of the link one job of the bidder needs."""
+    return float(bid[4]) if len(bid) > 4 else 1.0
 
 
 class Held:
     """All links that one agent holds; none for most."""
 
     def __init__(self, part: Part) -> None:
-        self._me = part.agent
+        self._me, self._fields = part.agent, 6 if "coefficients" in part.contract else 5
         self._links = {
             name: Link(part.contract, supply, lasting=part.free)
             for name, supply in part.utility["holds"].items()
@@ -151,11 +182,16 @@ class Held:
         for link, own in zip(self._links.values(), state, strict=True):
             link.state = own
 
+    def _fall_back(self) -> None:
+        """Continue without momentum, if the response is ``"auto"``."""
+        for link in self._links.values():
+            link._fall_back()
+
     def accepts(self, told: Any, src: str) -> bool:
         """Whether what a neighbour tells are well-formed bids on links that are here."""
         return type(told) is tuple and all(
             type(bid) is tuple
-            and len(bid) == 5
+            and len(bid) == self._fields
             and type(bid[0]) is str
             and bid[0] in self._links
             and self._links[bid[0]].accepts(bid[1:])

@@ -13,6 +13,8 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from vicinal.mechanisms.maxmin._dominant import allocate
+
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
@@ -40,7 +42,15 @@ def needs_of(game: Game) -> dict[str, tuple[str, ...]]:
         if all(h == i or game.graph.has_edge(i, h) for h in own["needs"].values())
         else ()
         for i, own in sorted(game.own.items())
-        if own["needs"]
+        if own["needs"] or "idle" in own
+    }
+
+
+def _demands(game: Game) -> dict[str, dict[str, float]]:
+    """Return agent -> link -> how much of it one job needs, for the agents and links of ``needs_of``."""
+    return {
+        i: {j: game.own[i].get("coefficients", {}).get(j, 1.0) for j in links}
+        for i, links in needs_of(game).items()
     }
 
 
@@ -50,18 +60,26 @@ def best(game: Game, rho: float) -> dict[str, float]:
     served = {i: own for i, own in needs.items() if own}
     if not served:
         return dict.fromkeys(needs, 0.0)
+    if rho == -math.inf and "coefficients" in game.rules:
+        return allocate(links, _demands(game))
     if rho == -math.inf:
         users = {j: sum(j in own for own in served.values()) for j in links}
         least = min(s / users[j] for j, s in links.items() if users[j])
         return {i: least if own else 0.0 for i, own in needs.items()}
-    amounts, _ = solve(served, links, rho)
+    amounts, _ = solve(served, links, rho, _demands(game))
     return {i: amounts.get(i, 0.0) for i in needs}
 
 
 def solve(
-    needs: Mapping[str, tuple[str, ...]], links: Mapping[str, float], rho: float
+    needs: Mapping[str, tuple[str, ...]],
+    links: Mapping[str, float],
+    rho: float,
+    coefficients: Mapping[str, Mapping[str, float]] | None = None,
 ) -> tuple[dict[str, float], dict[str, float]]:
     """The optimal amounts, which are unique, and prices q that support them; rho < 1.
+
+    Args:
+        coefficients: agent -> link -> how much of it one job needs; without them, 1.
 
     Raises:
         ArithmeticError: if the iteration does not end.
@@ -70,17 +88,19 @@ def solve(
     at, power = {j: k for k, j in enumerate(names)}, 1.0 - rho
     pairs = [(i, at[j]) for i, own in enumerate(needs.values()) for j in own]
     who, what = np.array(pairs).T
-    prices = _prices(who, what, np.array([links[j] for j in names]), power)
-    amounts = np.bincount(who, prices[what]) ** (-1.0 / power)
+    need = np.array([coefficients[i][j] if coefficients else 1.0 for i, own in needs.items() for j in own])
+    prices = _prices(who, what, need, np.array([links[j] for j in names]), power)
+    amounts = np.bincount(who, need * prices[what]) ** (-1.0 / power)
     return dict(zip(needs, amounts.tolist(), strict=True)), dict(zip(names, prices.tolist(), strict=True))
 
 
-def _prices(who: Index, what: Index, supplies: Vector, power: float) -> Vector:
+def _prices(who: Index, what: Index, need: Vector, supplies: Vector, power: float) -> Vector:
     """The multipliers q by Newton's iteration on D(q) + z = s, q z = centre, q and z > 0, centre falling to
     0.
 
     Args:
         who, what: agent and link of every pair that belongs together, agents ascending.
+        need: the coefficient of every pair.
     """
     size = len(supplies)
     counts = np.bincount(who)
@@ -89,28 +109,33 @@ def _prices(who: Index, what: Index, supplies: Vector, power: float) -> Vector:
     couples = [
         (i, j, k)
         for i, end in enumerate(ends)
-        for j in what[end - counts[i] : end]
-        for k in what[end - counts[i] : end]
+        for j in range(end - counts[i], end)
+        for k in range(end - counts[i], end)
     ]
     agent, one, other = np.array(couples).T
+    one, other, product = what[one], what[other], need[one] * need[other]
     # With these all demands fit.
-    prices = (np.bincount(what) / supplies) ** power
+    least = np.full(size, np.inf)
+    np.minimum.at(least, what, need)
+    prices = (np.bincount(what, need) / supplies) ** power / least
     slack = np.full(size, np.nan)
     for _ in range(STEPS):
-        worth = np.bincount(who, prices[what])
+        worth = np.bincount(who, need * prices[what])
         amounts = worth ** (-1.0 / power)
-        demand = np.bincount(what, amounts[who])
+        demand = np.bincount(what, need * amounts[who])
         if np.isnan(slack[0]):
             slack = np.maximum(supplies - demand, 0.01 * supplies)
         off = np.abs(demand + slack - supplies) / supplies
         # Nobody spends anything there, or nothing is left: prices span many decades, so budgets tell.
         spent = np.zeros(size)
-        np.maximum.at(spent, what, prices[what] / worth[who])
+        np.maximum.at(spent, what, need * prices[what] / worth[who])
         left = slack / supplies
         if off.max() < ACCURACY and np.minimum(left, spent).max() < ACCURACY:
             return np.where(left > spent, 0.0, prices)
         centre = 0.1 * float(np.mean(prices * slack))
-        flat = np.bincount(one * size + other, (amounts / worth / power)[agent], size * size).astype(float)
+        flat = np.bincount(
+            one * size + other, product * (amounts / worth / power)[agent], size * size
+        ).astype(float)
         bend: Vector = flat.reshape(size, size) + np.diag(slack / prices)
         scale = np.sqrt(np.diag(bend))
         # Prices need not be unique; whichever way the iteration goes among them, amounts are the same.
@@ -120,7 +145,11 @@ def _prices(who: Index, what: Index, supplies: Vector, power: float) -> Vector:
         falls = [
             (0.995, prices, step),
             (0.995, slack, change),
-            (0.7, worth, np.bincount(who, step[what])),  # amounts are a high power of that
+            (
+                min(0.7, 5.0 * power),
+                worth,
+                np.bincount(who, need * step[what]),
+            ),  # amounts are a high power of that
         ]
         length = min(1.0, *(part / max(float((-by / of).max()), 1e-300) for part, of, by in falls))
         prices, slack = prices + length * step, slack + length * change

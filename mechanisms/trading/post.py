@@ -8,7 +8,7 @@ the supply. Bids are told by what they cost, as in ``bids``.
 from __future__ import annotations
 
 import math
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.trading.bids import Costs, Offer, best_response, most, pooled, raised, share
@@ -30,23 +30,39 @@ class Post:
         supplies: link -> s_j > 0.
         needs: agent -> its links, at least one.
         rho: < 1.
+        coefficients: agent -> link -> how much of it one job needs; 1 where absent. All amounts count jobs,
+            and u jobs cost coefficient q u^power on a link.
     """
 
     supplies: Mapping[str, float]
     needs: Mapping[str, Sequence[str]]
     rho: float
+    coefficients: Mapping[str, Mapping[str, float]] = field(default_factory=dict)
 
     @property
     def power(self) -> float:
         """What a bid is raised to in the constraint on an agent's bids."""
         return 1.0 - self.rho
 
+    def _need(self, agent: str, link: str) -> float:
+        return self.coefficients[agent].get(link, 1.0) if agent in self.coefficients else 1.0
+
+    def _weigh(self, agent: str, link: str, cost: float | None) -> float:
+        """Return what the same bid would cost an agent whose coefficient is 1."""
+        return cost / raised(self._need(agent, link), self.rho) if cost else 0.0
+
+    def _offer(self, agent: str, link: str, costs: Mapping[str, float | None]) -> Offer:
+        """Return a link in the agent's own units, given the costs of everybody's bids on it."""
+        others = pooled((self._weigh(i, link, cost) for i, cost in costs.items() if i != agent), self.power)
+        need = self._need(agent, link)
+        return Offer(self.supplies[link] / need, others * raised(need, self.rho))
+
     def prices(self, bids: Bids) -> dict[str, float]:
         """Link -> the factor q of its price curve q x^power; 0 where nobody bids money."""
         every: dict[str, list[float | None]] = {j: [] for j in self.supplies}
-        for own in bids.values():
+        for i, own in bids.items():
             for j, cost in own.items():
-                every[j].append(cost)
+                every[j].append(self._weigh(i, j, cost))
         return {
             j: pooled(costs, self.power) / raised(self.supplies[j], self.power) for j, costs in every.items()
         }
@@ -57,12 +73,15 @@ class Post:
         got: dict[str, dict[str, float]] = {}
         asked: dict[str, float] = dict.fromkeys(self.supplies, 0.0)
         for i, own in bids.items():
-            paid = {j: share(c, prices[j], self.supplies[j], self.power) for j, c in own.items() if c}
+            room = {j: self.supplies[j] / self._need(i, j) for j in own}
+            paid = {
+                j: share(c, self._need(i, j) * prices[j], room[j], self.power) for j, c in own.items() if c
+            }
             free = [j for j, cost in own.items() if cost is None and not prices[j]]
-            claim = min([*paid.values(), *(self.supplies[j] for j in free)]) if paid else 0.0
+            claim = min([*paid.values(), *(room[j] for j in free)]) if paid else 0.0
             got[i] = {**dict.fromkeys(own, 0.0), **paid, **dict.fromkeys(free, claim)}
             for j in free:
-                asked[j] += claim
+                asked[j] += self._need(i, j) * claim
         over = {j for j, amount in asked.items() if amount > self.supplies[j] * (1.0 + FITS)}
         for i, own in bids.items():
             if any(cost is None and j in over for j, cost in own.items()):
@@ -77,10 +96,7 @@ class Post:
     def offers(self, bids: Bids, agent: str) -> dict[str, Offer]:
         """An agent's links beside the bids of all others; sums, not differences."""
         return {
-            j: Offer(
-                self.supplies[j],
-                pooled((own.get(j, 0.0) for i, own in bids.items() if i != agent), self.power),
-            )
+            j: self._offer(agent, j, {i: own[j] for i, own in bids.items() if j in own})
             for j in sorted(self.needs[agent])
         }
 
@@ -103,10 +119,7 @@ class Post:
                 users[j][i] = cost
         found = {}
         for i, amount in self.utilities(bids).items():
-            offers = [
-                Offer(self.supplies[j], pooled((c for k, c in users[j].items() if k != i), self.power))
-                for j in self.needs[i]
-            ]
+            offers = [self._offer(i, j, users[j]) for j in self.needs[i]]
             found[i] = max(most(offers, self.power) / amount - 1.0, 0.0) if amount else math.inf
         return found
 

@@ -32,14 +32,16 @@ class Wanted:
     """What a link knows of one of its bidders.
 
     Attributes:
-        amount: what the bidder can afford of each of its links.
+        amount: what the bidder can afford of this link.
         weight: how much of its reaction to prices it lends to this link; over its links they add up to 1.
         cost: what its bid costs; 0 for beta.
+        factor: its coefficient on this link to the power rho; an amount x costs it factor q x^power.
     """
 
     amount: float
     weight: float
     cost: float
+    factor: float = 1.0
 
 
 class Rule(Protocol):
@@ -129,9 +131,12 @@ class Curvature:
         power = self._power
         budgets = [raised(one.amount, -power) for one in wanted]
         sides = [_side(total, one.cost, 1.0 / one.weight) for total, one in zip(budgets, wanted, strict=True)]
+        sides = [(rest, slope * one.factor) for (rest, slope), one in zip(sides, wanted, strict=True)]
         # The price that a bid answers is its cost by the sum of the agent's prices. Without rounds it may be
         # an older one; from the highest of them on everybody has a budget.
-        start = max(price, *(total * one.cost for total, one in zip(budgets, wanted, strict=True)))
+        start = max(
+            price, *(total * one.cost / one.factor for total, one in zip(budgets, wanted, strict=True))
+        )
         goal = raised(self._supply, -power)
         lowest = max(-rest / slope for rest, slope in sides)
         x = start

@@ -19,8 +19,8 @@ class TradingMechanism(Section):
         lt=1,
         description="a finite number < 1, the exponent of the power mean of utilities that is maximised",
     )
-    response: Literal["price", "curvature", "momentum", "best"] = Field(
-        default="price", description='"price", "curvature", "momentum" or "best"'
+    response: Literal["auto", "price", "curvature", "momentum", "best"] = Field(
+        default="auto", description='"auto", "price", "curvature", "momentum" or "best"'
     )
     relaxation: float = Field(
         default=1.0, ge=1, lt=2, description='a number from 1 to less than 2, with response = "price"'
@@ -28,8 +28,14 @@ class TradingMechanism(Section):
 
     @model_validator(mode="after")
     def _belongs(self) -> TradingMechanism:
-        if self.relaxation != 1.0 and self.response != "price":
+        if self.relaxation != 1.0 and self.response != "price" and "response" in self.model_fields_set:
             raise crossed(
                 "relaxation", self.relaxation, f'no such key, because mechanism.response = "{self.response}"'
             )
         return self
+
+    def _response(self, defaults: int) -> str:
+        """Return the response in effect. Old defaults, or a relaxation alone, select ``"price"``."""
+        if "response" not in self.model_fields_set and (defaults == 1 or self.relaxation != 1.0):
+            return "price"
+        return self.response

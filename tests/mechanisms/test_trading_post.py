@@ -139,7 +139,7 @@ TABLE = [
 
 @pytest.mark.parametrize(("name", "rho", "how", "expected"), TABLE)
 def test_rounds_are_those_on_record(tmp_path, name, rho, how, expected):
-    loaded = scenario(tmp_path, name, rho, environment={"opening": 7}, **how)
+    loaded = scenario(tmp_path, name, rho, environment={"opening": 7}, **{"response": "price", **how})
     best = optimum.best(loaded.game(), rho)
     ended, rounds = play(loaded)
     assert first_within(rounds, best, 1e-6) == expected
@@ -237,7 +237,11 @@ def test_links_that_agents_hold_are_the_same_game(tmp_path):
         ("environment.links.l1=0", "environment.links.l1: got 0; expected a number > 0"),
         ("environment.links.l1=-1", "environment.links.l1: got -1; expected a number > 0"),
         ("environment.links.l1=inf", "environment.links.l1: got inf"),
-        ("environment.needs.a2=[]", "environment.needs.a2: got []; expected at least one link"),
+        ("environment.needs={a1=[]}", "environment.needs: names no link"),
+        ("environment.needs.a2={l1=-1}", "environment.needs.a2.l1: got -1; expected a number >= 0"),
+        ('environment.needs.a2={l1="x"}', 'environment.needs.a2.l1: got "x"'),
+        ("environment.needs.a2={l9=0}", 'environment.needs.a2: got "l9"; expected one of l1, l2, l3'),
+        ('environment.needs.a2="l1"', 'environment.needs.a2: got "l1"'),
         ('environment.needs.a2=["l9"]', 'environment.needs.a2: got "l9"; expected one of l1, l2, l3'),
         (
             'environment.needs.a2=["l1","l1"]',

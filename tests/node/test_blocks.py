@@ -47,6 +47,14 @@ GAMES = {
         for primitive in ("ratio", "metropolis", "flow")
         for rule in ("windows", "counters")
     },
+    "the default tolerance": (AVERAGE, "stopping={}"),
+    "an average that stalls": (AVERAGE, "topology={generator='path', agents=4}", "stopping.tolerance=1e-30"),
+    "trading that falls back and stalls": (
+        "trading-links-10",
+        "environment.draw={agents=5, links=4}",
+        "mechanism.rho=-0.7",
+        "stopping.tolerance=1e-18",
+    ),
     "Chebyshev's weights": ("consensus-chebyshev-tree-31",),
     "flows of one round": ("consensus-flow-tree-31", "stopping.max_rounds=1"),
     "a diameter that is given": (AVERAGE, "mechanism.diameter=5"),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -11,6 +12,8 @@ from vicinal.mechanisms.trading.agent import measurements, satisfying_round, sur
 from vicinal.mechanisms.trading.arrays.market import Closed, Market
 from vicinal.mechanisms.trading.bidder import Bidder
 from vicinal.mechanisms.trading.link import Held
+from vicinal.node.consensus._progress import Progress
+from vicinal.node.consensus._progress_arrays import MonitoredRule
 from vicinal.node.consensus.census import census
 from vicinal.node.consensus.counter_arrays import Counters
 from vicinal.node.consensus.counters import counter
@@ -38,14 +41,14 @@ def fits(part: Part) -> bool:
 def longest(part: Part, agents: int) -> int:
     """See ``vicinal.mechanisms.registry.longest``."""
     bids = sum(
-        60 + len(f"{link}{holder}{part.agent}".encode()) for link, holder in part.utility["needs"].items()
+        70 + len(f"{link}{holder}{part.agent}".encode()) for link, holder in part.utility["needs"].items()
     )
     grants = sum(50 + len(link.encode()) for link in part.utility["holds"])
-    return 40 + len(part.agent) + max(agents // 8, bids, grants)
+    return 70 + len(part.agent) + max(agents // 8, bids, grants)
 
 
 def block(parts: Mapping[AgentId, Part]) -> Block:
-    """Play agents as ``trading`` would. Exact best responses are found one by one.
+    """Play agents as ``trading`` would. Best responses and needs with coefficients are not vectorised.
 
     Raises:
         Misaligned: if members stop in different rounds.
@@ -54,7 +57,8 @@ def block(parts: Mapping[AgentId, Part]) -> Block:
     hears = {i: part.hears for i, part in parts.items()}
     edges = Edges(hears)
     agents, diameter = yield from census(edges)
-    if len(parts) >= FEWEST and next(iter(parts.values())).contract["response"] != "best":
+    rules = next(iter(parts.values())).contract
+    if len(parts) >= FEWEST and rules["response"] != "best" and "coefficients" not in rules:
         return (yield from _bidding(list(parts.values()), edges, agents, diameter))
     return (yield from one_by_one({i: surveyed(part, agents, diameter) for i, part in parts.items()}, hears))
 
@@ -62,34 +66,39 @@ def block(parts: Mapping[AgentId, Part]) -> Block:
 def _bidding(parts: list[Part], edges: Edges, agents: int, diameter: int) -> Block:
     """Rounds of bids and of prices in turn, beside counters."""
     market, counters = Market(parts), Counters(edges, diameter)
+    progress, monitored = Progress(diameter, proved=False), "detect_stall" in parts[0].contract
+    side = MonitoredRule(edges, counters, counter, progress, market._position, enabled=monitored)
     profiles: deque[Closed] = deque(maxlen=diameter + 3)
     facts = {"N": float(agents), "diameter": float(diameter)}
     quiet, limit = np.zeros(len(parts), dtype=bool), parts[0].contract["stopping"].get("max_rounds")
     round_ = closed = 0
     silent, untold = (
-        paired(lambda body, src: body is None, counter),
+        paired(lambda body, src: body is None, side.accepts),
         paired(lambda told, src: told is None, None),
     )
     sound_bids = [paired(or_none(Held(part).accepts), None) for part in parts]
-    sound_prices = [paired(Bidder(part).accepts, counter) for part in parts]
+    sound_prices = [paired(Bidder(part).accepts, side.accepts) for part in parts]
 
     def record(k: int) -> dict[str, float]:
         return measurements(*market.measured(profiles[-1], k)) if profiles else facts
 
     def bid(k: int) -> Say:
         to = {holder: (bids, None) for holder, bids in sorted(market.bids(k).items())}
-        return Say((None, counters.word(k)), to, BIDS, silent, sound_bids[k], record=record(k))
+        return Say((None, side.word(k)), to, BIDS, silent, sound_bids[k], record=record(k))
 
     def price(k: int) -> Say:
-        return Say((market.grants(k), counters.word(k)), {}, PRICES, sound_prices[k], untold)
+        return Say((market.grants(k), side.word(k)), {}, PRICES, sound_prices[k], untold)
 
     def over(outside: Outside, messages: int) -> bool:
-        return counters.hear(quiet, {j: say.body[1] for j, say in outside.items()}, messages)
+        return side.hear(quiet, {j: say.body[1] for j, say in outside.items()}, messages)
 
     def ended(index: int, satisfied: list[bool]) -> dict[AgentId, object]:
         last = profiles[index - closed]
         return {
-            i: market.profile(last, k).traded(agents, diameter, round_ + 1, satisfied=satisfied[k])
+            i: replace(
+                market.profile(last, k).traded(agents, diameter, round_ + 1, satisfied=satisfied[k]),
+                stalled=progress.stalled,
+            )
             for i, k in edges.members.items()
         }
 
@@ -97,6 +106,8 @@ def _bidding(parts: list[Part], edges: Edges, agents: int, diameter: int) -> Blo
         outside = yield Spoken(BIDS, Says(edges.members, bid), market.telling)
         if over(outside, 2 * round_):
             break
+        if progress.faltered:
+            market._fall_back()
         market.hear_bids(
             (j, i, bids)
             for j, say in outside.items()
@@ -114,4 +125,6 @@ def _bidding(parts: list[Part], edges: Edges, agents: int, diameter: int) -> Blo
         if limit is not None and round_ >= max(limit, 1):
             return ended(round_ - 1, quiet.tolist())
         round_ += 1
+    if progress.stalled:
+        return ended(closed - 1, [False] * len(parts))
     return ended(satisfying_round(counters.word(0)[1], diameter), [True] * len(parts))

@@ -68,7 +68,13 @@ class Links:
             new = self._responded(wanted, price, links.sum(amount), links.max(costs))
         else:
             new = _minimum(links, price, self._supply[wanted], (costs, amount, weight), self._power)
-        self._price[wanted] = self._pushed(wanted, price, new) if self._response == "momentum" else new
+        pushed = self._response in ("auto", "momentum")
+        self._price[wanted] = self._pushed(wanted, price, new) if pushed else new
+
+    def _fall_back(self) -> None:
+        """Continue without momentum, if the response is ``"auto"``."""
+        if self._response == "auto":
+            self._response = "curvature"
 
     def _close(self, links: Segments, claims: Vector, before: Matrix) -> None:
         supply, tolerance = self._supply, self._tolerance

@@ -78,6 +78,14 @@ class Market:
                 said[holder] = (*said.get(holder, ()), (link, _or_beta(cost), *rest))
         return said
 
+    def _position(self, k: int) -> tuple[float, ...]:
+        """Return the costs of member k's current bids, for stall detection."""
+        return tuple(_or_beta(cost) or 0.0 for cost in self._bids[self._by_bidder.slices[k], 0].tolist())
+
+    def _fall_back(self) -> None:
+        """Continue without momentum, if the response is ``"auto"``."""
+        self._links._fall_back()
+
     def hear_bids(self, told: Iterable[tuple[AgentId, AgentId, Any]]) -> None:
         """Let links hear members, and agents outside: (bidder, holder, bids that ``Held`` accepts)."""
         foreign = {(self._number[bid[0], i], j): bid[1:] for j, i, bids in told for bid in bids}
@@ -128,9 +136,10 @@ class Market:
     def measured(self, closed: Closed, k: int) -> tuple[dict[str, float], tuple[float, ...], float | None]:
         """Prices, allocation and regret of member k in a round."""
         held, regret = self._by_holder.slices[k], closed.regret[k]
+        own = self._parts[k].utility
         return (
             dict(zip(self._names[held], closed.prices[held], strict=True)),
-            (closed.allocation[k],) if self._parts[k].utility["needs"] else (),
+            (closed.allocation[k],) if own["needs"] or "idle" in own else (),
             None if math.isnan(regret) else regret,
         )
 

@@ -1,0 +1,107 @@
+"""Dominant resource fairness by progressive filling, as a protocol and as a central computation.
+
+An agent's dominant share is the largest fraction of any one supply that it uses. All dominant shares rise
+together. When a link is full its users keep their shares, and the others continue.
+"""
+
+from __future__ import annotations
+
+import math
+import sys
+from typing import TYPE_CHECKING, Any
+
+from vicinal.node.consensus.extremes import minimum
+from vicinal.node.protocol import Heard, Say
+from vicinal.node.protocol.shapes import POSITIVE, TEXT, many, optional, real, row
+
+if TYPE_CHECKING:
+    from collections.abc import Generator, Mapping, Sequence
+
+    from vicinal.node.protocol.part import Part
+
+# The level of a link whose users all have their final share.
+UNLIMITED = sys.float_info.max
+# Links that fill at levels this close, relatively, fill in the same stage.
+TIE = 1e-13
+_SUPPLIES, _LINKS = many(row(TEXT, POSITIVE)), many(TEXT)
+# Link; the fraction of it used per unit of dominant share; the final dominant share, once there is one.
+_DEMANDS = many(row(TEXT, real(5e-324, 1.0), optional(real(0.0, 1.0))))
+
+
+def share_per_job(supplies: Mapping[str, float], demand: Mapping[str, float]) -> float:
+    """Return the dominant share that one job takes."""
+    return max((amount / supplies[link] for link, amount in demand.items()), default=0.0)
+
+
+def allocate(supplies: Mapping[str, float], demands: Mapping[str, Mapping[str, float]]) -> dict[str, float]:
+    """Return every agent's number of jobs, given what one of its jobs needs of each link."""
+    speed = {i: 1.0 / share_per_job(supplies, demand) for i, demand in demands.items() if demand}
+    jobs, left = dict.fromkeys(demands, 0.0), dict(supplies)
+    while speed:
+        drain: dict[str, float] = {}
+        for i, rate in speed.items():
+            for link, amount in demands[i].items():
+                drain[link] = drain.get(link, 0.0) + rate * amount
+        step, first = min((left[link] / rate, link) for link, rate in drain.items())
+        for link, rate in drain.items():
+            left[link] = max(left[link] - step * rate, 0.0)
+        for i, rate in speed.items():
+            jobs[i] += step * rate
+        speed = {i: rate for i, rate in speed.items() if first not in demands[i]}
+    return jobs
+
+
+def fill(
+    part: Part, wanted: Mapping[str, str], agents: int, diameter: int
+) -> Generator[Say, Heard, tuple[float, int]]:
+    """Return this agent's number of jobs, and the rounds taken: D + 2 for each stage, and for a last one.
+
+    Args:
+        wanted: link -> its holder, for the links that this agent reports.
+        agents, diameter: as surveyed.
+    """
+    me, holds, coefficients = part.agent, part.utility["holds"], part.utility.get("coefficients", {})
+
+    def accepts_supplies(body: Any, src: str) -> bool:
+        return _SUPPLIES(body) and {j for j, holder in wanted.items() if holder == src} <= dict(body).keys()
+
+    def accepts_demands(told: Any, src: str) -> bool:
+        return _DEMANDS(told) and len({entry[0] for entry in told} & holds.keys()) == len(told)
+
+    heard = yield Say(tuple(holds.items()), kind="supplies", accepts=accepts_supplies)
+    fractions = {
+        j: coefficients.get(j, 1.0) / (holds if holder == me else dict(heard.said[holder]))[j]
+        for j, holder in wanted.items()
+    }
+    per_job = max(fractions.values(), default=0.0)
+    share: float | None = None
+    level, rounds = 0.0, 1
+    for _ in range(agents + 1):  # every stage but the last fixes at least one agent's share
+        to: dict[str, tuple[Any, ...]] = {}
+        for j, holder in wanted.items():
+            to[holder] = (*to.get(holder, ()), (j, fractions[j] / per_job, share))
+        own = to.pop(me, ())
+        heard = yield Say(
+            None, to=to, kind="demands", accepts=lambda body, src: body is None, accepts_told=accepts_demands
+        )
+        entries = [entry for told in (own, *heard.told.values()) for entry in told]
+        levels = {j: _level([entry[1:] for entry in entries if entry[0] == j]) for j in holds}
+        (lowest,) = yield from minimum((min(levels.values(), default=UNLIMITED),), diameter)
+        rounds += 1 + diameter
+        if lowest == UNLIMITED:
+            break
+        level = min(max(level, lowest), 1.0)
+        full = tuple(j for j in holds if levels[j] <= level * (1.0 + TIE))
+        heard = yield Say(full, kind="full-links", accepts=_LINKS)
+        rounds += 1
+        said = {**heard.said, me: full}
+        if share is None and any(j in said[holder] for j, holder in wanted.items()):
+            share = level
+    return (share / per_job if share else 0.0), rounds
+
+
+def _level(users: Sequence[tuple[float, float | None]]) -> float:
+    """Return the dominant share at which a link is full."""
+    rising = math.fsum(rate for rate, share in users if share is None)
+    taken = math.fsum(rate * share for rate, share in users if share is not None)
+    return min(max(1.0 - taken, 0.0) / rising, UNLIMITED) if rising else UNLIMITED

@@ -1,0 +1,64 @@
+"""Recompute every agent's result of a trading post from the reported bids, for ``vicinal check``."""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING
+
+from vicinal.mechanisms._comparison import relative, relative_difference
+from vicinal.mechanisms._mismatches import Mismatch
+from vicinal.mechanisms.trading.bids import most, raised
+from vicinal.mechanisms.trading.judge import SPENT
+from vicinal.mechanisms.trading.optimum import _demands, links_of
+from vicinal.mechanisms.trading.post import Post
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from vicinal.runner.commands.check.evidence import Evidence
+
+
+def find_mismatches(evidence: Evidence) -> Iterator[Mismatch]:
+    """Yield the fields that differ from what the mechanism gives for the reported bids.
+
+    In free mode each agent reports a slightly different moment, so the limit there is the square root of the
+    stopping tolerance. Otherwise only rounding is allowed.
+    """
+    game, results = evidence.loaded.game(), evidence.results
+    demands = _demands(game)
+    served = {i: tuple(demand) for i, demand in demands.items() if demand}
+    for i, result in results.items():
+        costs = [cost or 0.0 for cost in result["costs"].values()]
+        spent = not costs or (min(costs) >= 0.0 and abs(math.fsum(costs) - 1.0) <= SPENT)
+        if result["costs"].keys() != set(served.get(i, ())) or not spent:
+            yield Mismatch(i, "costs", result["costs"], "one budget, spent on the links that it needs")
+            return  # nothing else can be recomputed from such bids
+    limit = math.sqrt(game.rules["stopping"]["tolerance"]) if evidence.free else SPENT
+    post = Post(links_of(game.own), served, game.rules["rho"], demands)
+    bids = {i: dict(results[i]["costs"]) for i in served}
+    amounts, prices = post.utilities(bids), post.prices(bids)
+    for i, result in results.items():
+        expected: dict[str, float | list[float]] = {
+            "allocation": [amounts.get(i, 0.0)] if i in demands else [],
+            "could": most(post.offers(bids, i).values(), post.power) if i in served else 0.0,
+        }
+        for name, value in expected.items():
+            if relative_difference(result[name], value) > limit:
+                yield Mismatch(i, name, result[name], value)
+        due = {j: prices[j] for j in game.own[i]["holds"]}
+        # A vanishing price still changes in free mode. Its scale is the price that takes a whole budget.
+        scales = {
+            j: min(
+                (raised(amounts[k], -post.power) / demands[k][j] for k in served if j in served[k]),
+                default=0.0,
+            )
+            for j in (due if evidence.free else ())
+        }
+        if result["prices"].keys() != due.keys() or any(
+            relative(result["prices"][j] - q, q, scales.get(j, 0.0)) > limit for j, q in due.items()
+        ):
+            yield Mismatch(i, "prices", result["prices"], due)
+        # The survey takes 2 D + 2 message rounds, and each round of bids two.
+        rounds = (evidence.accounts[i]["rounds"] - 2 * result["diameter"] - 1) // 2
+        if not evidence.free and result["play_rounds"] != rounds:
+            yield Mismatch(i, "play_rounds", result["play_rounds"], rounds)
