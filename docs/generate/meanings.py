@@ -173,7 +173,8 @@ MEANINGS: dict[str, dict[str, str]] = {
     },
     "Stopping": {
         "rule": "how all find out that all are done",
-        "tolerance": "the accuracy that is promised, relative to `scale`; of averages, absolute",
+        "tolerance": "the accuracy that is promised, relative to `scale`; of averages, absolute if set, "
+        "else relative to the range of the inputs",
         "scale": "the size of allocation that the tolerance is relative to",
         "max_rounds": "when to leave in any case, promise or not",
     },

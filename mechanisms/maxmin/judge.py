@@ -68,7 +68,7 @@ def judge(run: Played) -> dict[str, Any]:
     return {
         "allocation": got,
         "optimal_allocation": best,
-        "off": max(abs(_difference(run.game, x[0], best[i][0])) for i, x in got.items()),
+        "off": max((abs(_difference(run.game, x[0], best[i][0])) for i, x in got.items()), default=0.0),
         "welfare": Bandwidth().welfare(run.game, {i: got[i] for i in served}),
         "optimal_welfare": Bandwidth().welfare(run.game, {i: best[i] for i in served}),
         "gain": gain,

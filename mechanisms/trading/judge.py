@@ -98,7 +98,7 @@ def judge(run: Played) -> dict[str, Any]:
             numbers["misreport"] = max(abs(_gain(amounts[i], x)) for i, x in given.items())
         worst = {key: max(value, numbers.get(key, 0.0)) for key, value in worst.items()}
     best = {i: x for i, (x,) in found["optimal_allocation"].items()}
-    off = max(abs(found["allocation"][i][0] - x) for i, x in best.items())
+    off = max((abs(found["allocation"][i][0] - x) for i, x in best.items()), default=0.0)
     if run.record is not None and run.parts and not run.free:
         worst["overshoot"] = max(worst["overshoot"], _overshoot(run))
     # Whoever is cut off from a link has nothing, whatever the others do.

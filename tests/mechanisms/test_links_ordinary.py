@@ -138,3 +138,15 @@ def test_every_law_fails_beyond_its_limit(tmp_path, name, number, law):
     result.numbers[number] = 2e-6
     family = load_scenario(tmp_path / "run" / "resolved.json").family
     assert [line.name for line in family.laws(result) if line.verdict == "fail"] == [law]
+
+
+@pytest.mark.parametrize("name", ["trading-links-10", "maxmin-links-10"])
+@pytest.mark.parametrize("leaver", ["a1", "l1"])
+def test_check_passes_when_a_link_or_an_agent_is_left_alone(tmp_path, name, leaver):
+    overrides = {
+        "environment": {"kind": "bandwidth", "links": FULL[0], "needs": FULL[1]},
+        "faults": {"event": [{"kind": "leave", "at": 0.001, "agents": [leaver]}]},
+    }
+    result = run(name, overrides=overrides, virtual=True, plot=False, out=tmp_path / "run")
+    assert result.allocation["a2"] == pytest.approx([10.0 if leaver == "a1" else 0.0])
+    assert not judge(tmp_path / "run").failed

@@ -48,7 +48,13 @@ GAMES = {
         for rule in ("windows", "counters")
     },
     "the default tolerance": (AVERAGE, "stopping={}"),
-    "an average that stalls": (AVERAGE, "topology={generator='path', agents=4}", "stopping.tolerance=1e-30"),
+    "an average that stalls": (
+        AVERAGE,
+        "topology={generator='path', agents=6}",
+        "mechanism.primitive=flow",
+        "stopping={tolerance=1e-9}",
+        "environment={kind='consensus', values={a00=1.3e9,a01=2.7e9,a02=9.1e9,a03=4.4e9,a04=5.9e9,a05=7.2e9}}",
+    ),
     "trading that falls back and stalls": (
         "trading-links-10",
         "environment.draw={agents=5, links=4}",
