@@ -164,7 +164,12 @@ def _network(result: Result) -> list[Row]:
     # No message is that short: agents of a host have talked without any.
     sizes = f"{bytes_text(each)} a message" if each >= SHORTEST else "said by hosts; most stayed within them"
     pace = f"{a_second:{',.0f' if a_second >= 10 else '.2g'}} {unit}s/s" if a_second else ""
-    rest = f"{result.stopped_unsatisfied} agents not" if result.stopped_unsatisfied else "all"
+    stop_text = getattr(result.family, "stop_text", "converged")
+    rest = (
+        f"{result.stopped_unsatisfied} agents not converged"
+        if result.stopped_unsatisfied
+        else f"all {stop_text}"
+    )
     return [
         Row("agents", f"{result.agents}", f"diameter {result.diameter}"),
         *_members(result),
@@ -172,7 +177,7 @@ def _network(result: Result) -> list[Row]:
         Row(
             "stopped in round",
             f"{result.stopped_in_round}",
-            f"{rest} converged{'; rounds of the stopping rule' if free else ''}",
+            f"{rest}{'; rounds of the stopping rule' if free else ''}",
             not result.stopped_unsatisfied,
         ),
         *([Row("stalled", "no progress", result.stalled, False)] if result.stalled else []),

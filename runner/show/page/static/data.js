@@ -117,7 +117,8 @@ export class Data {
     const source = name === "" ? this.times : this.series.get(name);
     if (source === undefined) return found;
     let missing = this.agents;
-    for (let k = frame; k >= 0 && missing > 0 && frame - k < 100; k--) {
+    const reach = frame === this.last ? Infinity : 100; // the result may come long after the last recorded round
+    for (let k = frame; k >= 0 && missing > 0 && frame - k < reach; k--) {
       for (let i = 0; i < this.agents; i++) {
         const value = source[k * this.agents + i];
         if (Number.isNaN(found[i]) && !Number.isNaN(value)) {
