@@ -5,25 +5,26 @@ Orders say who is liked better, and not how much; ``Ranks`` is the map from the 
 
 from __future__ import annotations
 
-import csv
 import re
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 import numpy as np
 
+from vicinal.mechanisms.apex._score_table import parse_table
 from vicinal.topologies.errors import Invalid, Problem, listed, shown
 from vicinal.topologies.nearest import did_you_mean
+from vicinal.topologies.text import NotText, decode
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Mapping, Sequence
     from pathlib import Path
 
 KEY = "environment.file"
 # Suffix -> whether everything is ranked, whether places may be shared.
 ORDERS = {".soc": (True, False), ".soi": (False, False), ".toc": (True, True), ".toi": (False, True)}
 CATEGORIES, TABLE = ".cat", ".csv"
-SUFFIXES = (*ORDERS, CATEGORIES, TABLE)
+SUFFIXES = (*ORDERS, CATEGORIES, TABLE, ".tsv")
 
 _HEADER = re.compile(r"#\s*([A-Z ]+?)\s*(\d+)?\s*:\s*(.*)")
 _PLACES = re.compile(r"\s*(?:\{([\d,\s]*)\}|(\d+))\s*(?:,|$)")
@@ -41,12 +42,16 @@ class Ballots:
         orders: each with the number of voters who have it; empty of a table.
         categories: how many there are; 0 of orders.
         table: (id or "", scores) of each voter; empty of orders and categories.
+        voter_column: the header of the column that names the voters.
+        notes: what the reader ignored or filled in.
     """
 
     names: tuple[str, ...]
     orders: tuple[tuple[int, Order], ...] = ()
     categories: int = 0
     table: tuple[tuple[str, tuple[float, ...]], ...] = ()
+    voter_column: str = ""
+    notes: tuple[str, ...] = ()
 
 
 def worth(order: Order, count: int, ranks: str | Sequence[float], categories: int = 0) -> list[float]:
@@ -82,19 +87,24 @@ def worth(order: Order, count: int, ranks: str | Sequence[float], categories: in
     return found
 
 
-def read(path: Path) -> Ballots:
+def read(path: Path, columns: Sequence[str] | None = None) -> Ballots:
     """Read a file; its suffix says of what kind it is.
 
     Raises:
         Invalid: naming file, line, what was seen and what was expected.
     """
-    if path.suffix not in SUFFIXES:
+    if path.suffix.lower() not in SUFFIXES:
         raise Invalid(Problem(KEY, f"got {shown(path.name)}", f"a file that ends in {listed(SUFFIXES)}"))
     try:
-        text = path.read_text("utf-8-sig")
-    except (OSError, UnicodeDecodeError) as error:
+        text = decode(path.read_bytes())
+    except (OSError, NotText) as error:
         raise Invalid(Problem(KEY, f"{path} cannot be read: {error}", "a text file in UTF-8")) from None
-    return _table(path, text) if path.suffix == TABLE else _orders(path, text)
+    if path.suffix.lower() in (TABLE, ".tsv"):
+        table = parse_table(path.name, text, columns)
+        return Ballots(table.names, table=table.rows, voter_column=table.voter_column, notes=table.notes)
+    if columns is not None:
+        raise Invalid(Problem("environment.columns", f"given for {path.name}", "it only with a .csv file"))
+    return _orders(path, text)
 
 
 def rows(
@@ -109,16 +119,36 @@ def rows(
     Raises:
         Invalid: as ``read``; for fewer voters than agents, and ranks that do not fit.
     """
-    found, where = read(path), path.name
+    found = read(path)
+    voters = _match(found, path.name, agents, {}) or _deal(found, path.name, agents, ranks, seed)
+    return found.names, {i: scores for i, (_, scores) in voters.items()}
+
+
+def _match(
+    found: Ballots, where: str, agents: Sequence[str], labels: Mapping[str, str]
+) -> dict[str, tuple[str, list[float]]] | None:
+    """Return each agent's voter and scores by id or label; None if the file does not name the agents."""
+    known = {label: i for i, label in labels.items()} | {i: i for i in agents}
+    folded = {name.casefold() for name in known}
+    names = [name for name, _ in found.table]
+    if found.voter_column.casefold() != "agent" and not any(name.casefold() in folded for name in names):
+        return None
+    if strange := sorted(set(names) - set(known)):
+        near = f"one of {listed(agents)}{did_you_mean(strange[0], known)}"
+        raise Invalid(Problem(KEY, f"{where}: no agent {strange[0]} in the topology", near))
+    named = {known[name]: (name, list(scores)) for name, scores in found.table}
+    if missing := [i for i in agents if i not in named]:
+        raise Invalid(Problem(KEY, f"{where}: nothing for {listed(missing)}", "a row for every agent"))
+    if twice := [name for name in names if named[known[name]][0] != name]:
+        raise Invalid(Problem(KEY, f"{where}: two rows for {twice[0]}", "one row for every agent"))
+    return {i: named[i] for i in agents}
+
+
+def _deal(
+    found: Ballots, where: str, agents: Sequence[str], ranks: str | Sequence[float], seed: int
+) -> dict[str, tuple[str, list[float]]]:
+    """Return each agent's voter and scores in the order of the file, sampling if there are more voters."""
     width = len(found.names)
-    if found.table and found.table[0][0]:
-        named = dict(found.table)
-        if strange := sorted(set(named) - set(agents)):
-            near = f"one of {listed(agents)}{did_you_mean(strange[0], agents)}"
-            raise Invalid(Problem(KEY, f"{where}: no agent {strange[0]} in the topology", near))
-        if missing := [i for i in agents if i not in named]:
-            raise Invalid(Problem(KEY, f"{where}: nothing for {listed(missing)}", "a row for every agent"))
-        return found.names, {i: list(named[i]) for i in agents}
     places = found.categories or width
     if not isinstance(ranks, str) and len(ranks) != places:
         raise Invalid(
@@ -131,13 +161,16 @@ def rows(
         every = [row for count, row in scored for _ in range(count)]
     if len(every) < len(agents):
         raise Invalid(
-            Problem(KEY, f"{where}: {len(every)} voters for {len(agents)} agents", "as many or more")
+            Problem(KEY, f"{where}: {len(every)} voters for {len(agents)} agents", "a voter for every agent")
         )
     chosen = range(len(every))
     if len(every) > len(agents):
         rng = np.random.default_rng(seed)
         chosen = np.sort(rng.choice(len(every), len(agents), replace=False)).tolist()
-    return found.names, {i: list(every[k]) for i, k in zip(agents, chosen, strict=True)}
+    return {
+        i: (found.table[k][0] if found.table else "", list(every[k]))
+        for i, k in zip(agents, chosen, strict=True)
+    }
 
 
 def _orders(path: Path, text: str) -> Ballots:
@@ -177,7 +210,7 @@ def _orders(path: Path, text: str) -> Ballots:
     if len(set(unique)) < count:
         unique = tuple(f"{k} {name}" for k, name in enumerate(unique, 1))
     return Ballots(
-        unique, tuple(orders), said.get("NUMBER CATEGORIES", 0) if path.suffix == CATEGORIES else 0
+        unique, tuple(orders), said.get("NUMBER CATEGORIES", 0) if path.suffix.lower() == CATEGORIES else 0
     )
 
 
@@ -199,42 +232,16 @@ def _order(path: Path, number: int, line: str, count: int, categories: int) -> t
         raise _wrong(path, number, line, f"alternatives from 1 to {count}")
     if len(set(every)) < len(every):
         raise _wrong(path, number, line, "every alternative at most once")
-    if path.suffix == CATEGORIES:
+    if path.suffix.lower() == CATEGORIES:
         if not categories >= 2 or len(places) != categories:
             raise _wrong(path, number, line, f"{categories or 'at least 2'} categories, as the head says")
     else:
-        complete, shared = ORDERS[path.suffix]
+        complete, shared = ORDERS[path.suffix.lower()]
         if complete and len(every) < count:
-            raise _wrong(path, number, line, f"all {count} alternatives in a file {path.suffix}")
+            raise _wrong(path, number, line, f"all {count} alternatives in a file {path.suffix.lower()}")
         if not shared and any(len(place) != 1 for place in places):
-            raise _wrong(path, number, line, f"no shared places in a file {path.suffix}")
+            raise _wrong(path, number, line, f"no shared places in a file {path.suffix.lower()}")
     return int(many), tuple(places)
-
-
-def _table(path: Path, text: str) -> Ballots:
-    lines = [line for line in csv.reader(text.splitlines()) if any(cell.strip() for cell in line)]
-    if len(lines) < 2:
-        raise Invalid(
-            Problem(KEY, f"{path.name}: {len(lines)} lines", "a line of names, then one for each voter")
-        )
-    head = [cell.strip() for cell in lines[0]]
-    named = head[0] == "agent"
-    names = tuple(head[named:])
-    if len(names) < 2 or len(set(names)) < len(names) or not all(names):
-        raise _wrong(path, 1, ",".join(head), "at least 2 names, all different; before them perhaps 'agent'")
-    found: list[tuple[str, tuple[float, ...]]] = []
-    for number, line in enumerate(lines[1:], 2):
-        try:
-            row = tuple(float(cell) for cell in line[named:])
-        except ValueError:
-            row = ()
-        if len(row) != len(names) or not np.isfinite(row).all():
-            raise _wrong(path, number, ",".join(line), f"{len(names)} finite numbers")
-        agent = line[0].strip() if named else ""
-        if named and agent in dict(found):
-            raise _wrong(path, number, ",".join(line), f"one row for agent {agent}")
-        found.append((agent, row))
-    return Ballots(names, table=tuple(found))
 
 
 def _wrong(path: Path, number: int, line: str, expected: str) -> Invalid:

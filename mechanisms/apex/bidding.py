@@ -176,6 +176,9 @@ class Terms:
         eta: None: that of the rule. half, power: the step after t charges is eta / (1 + t/half)^power.
         lag: a bid may depend on charges of that many rounds before, and of no later one, once there have been
             ``patient`` rounds.
+        unit: the number of tokens that count as 1 in budget, cap, start, bids and charges.
+        damped: whether the step is at most budget / bid. Otherwise, when many agents want one place, all
+            losers raise their bids exponentially and overshoot its price before each has won once.
     """
 
     rounds: int
@@ -186,6 +189,8 @@ class Terms:
     half: float
     power: float
     lag: int = 1
+    unit: float = 1.0
+    damped: bool = False
 
     @property
     def patient(self) -> int:
@@ -220,6 +225,10 @@ class Purse:
     ) -> None:
         self._terms, self._rule, self._ceiling, self._highest = terms, rule, ceiling, highest
         self._bend = bend
+        # A user's own rule sees tokens, and so does `dual` with a user's step, which has a unit.
+        in_tokens = type(rule) not in RULES.values() or (type(rule) is Dual and terms.eta is not None)
+        self._scale = terms.unit if in_tokens else 1.0
+        self.unit = terms.unit
         self._eta = rule.eta if terms.eta is None else terms.eta
         self._wanted = min(max(terms.start, LOWEST), terms.cap)
         self._known, self._counted = 0.0, 0  # charges that count already, and of how many rounds
@@ -248,22 +257,25 @@ class Purse:
             self._counted = count = counting + 1
             half, power = self._rule.fading or (terms.half, terms.power)
             step = max(self._rule.least, self._eta / math.pow(1.0 + count / lag / half, power))
+            if terms.damped:
+                step = min(step, terms.budget / self._wanted)
+            scale = self._scale
             wanted = self._rule.next(
                 Seen(
-                    bid=self._wanted,
-                    charge=charge,
+                    bid=scale * self._wanted,
+                    charge=scale * charge,
                     utility=self.utilities[counting],
                     charges=count,
                     # What is heard late is answered in smaller steps, or everybody overshoots.
                     step=step / lag,
-                    budget=terms.budget,
-                    left=max(0.0, budget - self._known) / (terms.rounds - count),
-                    saved=terms.budget * count - self._known,
+                    budget=scale * terms.budget,
+                    left=scale * max(0.0, budget - self._known) / (terms.rounds - count),
+                    saved=scale * (terms.budget * count - self._known),
                 )
             )
             if math.isnan(wanted):
                 raise ValueError(f"round {t}: the rule bids {wanted}; expected a number")
-            self._wanted = min(max(wanted, LOWEST), terms.cap)
+            self._wanted = min(max(wanted / scale, LOWEST), terms.cap)
         bid = min(max(0.0, self._bend(self._wanted, t)), terms.cap)
         # No bid takes more than its share of those that are on their way at once: nothing would be left for
         # the next ones.

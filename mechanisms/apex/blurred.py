@@ -10,7 +10,7 @@ import numpy as np
 
 from vicinal.mechanisms.apex.ballot import ROUNDING, Smooth
 from vicinal.mechanisms.apex.market import WEIGHT
-from vicinal.mechanisms.apex.transport import solve
+from vicinal.mechanisms.apex.transport import decompose, solve
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -67,7 +67,22 @@ def share(market: Market, bids: tuple[int, ...], kind: str, beta: float) -> Shar
         if cost < -ROUNDING * len(bids):
             raise ArithmeticError(f"agent {agent}: a charge of {cost}; expected none below 0")
         charges[agent] = max(0.0, cost)
+    if (pools := market.pools(bids)) is not None:
+        # Charges within a pool differ only by rounding, which would let the bids drift apart.
+        first: dict[tuple[int, int], float] = {}
+        for agent, (side, k) in market.seats.items():
+            charges[agent] = first.setdefault((side, int(pools[side, k])), charges[agent])
     return Shared(chances[0], charges)
+
+
+def _draw(
+    market: Market, bids: Sequence[Sequence[int]], number: float, agent: str, regulariser: tuple[str, float]
+) -> int:
+    """Draw a round and an assignment from its lottery, and return the agent's item or partner."""
+    whole = number * len(bids)
+    column = decompose(share(market, tuple(bids[int(whole)]), *regulariser).chances, whole - int(whole))
+    side, k = market.seats[agent]
+    return market.outcome(agent, column[k] if side == 0 else column.index(k))
 
 
 class Menu(Smooth):

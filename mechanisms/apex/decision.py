@@ -27,7 +27,7 @@ class Decided:
         spent: tokens, of ``budget``.
         regret, bound, best: see ``ballot.Certificate``.
         certified: the rounds that the certificate is of: all, or a sample of many.
-        bids: of every round, in units of 2^-20 tokens.
+        bids: of every round, in units of 2^-20 of the budget per round (of a token with ``defaults = 1``).
         beta: the weight of the regulariser; 0 without one.
         mark: hash of the rules and of all sums.
         alarm: where sums differed; see ``waves.Alarm``.

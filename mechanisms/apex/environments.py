@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from statistics import mode
 from typing import TYPE_CHECKING, Any, ClassVar
 
 import numpy as np
@@ -9,7 +10,7 @@ import numpy as np
 from vicinal.mechanisms.apex import ballots, sections
 from vicinal.mechanisms.apex.units import UNIT, normalised
 from vicinal.mechanisms.family import Environment, later
-from vicinal.topologies.errors import Invalid, Problem, listed
+from vicinal.topologies.errors import Invalid, Problem, invalid, listed, shown
 from vicinal.topologies.nearest import did_you_mean
 from vicinal.topologies.values import Uniform
 
@@ -23,6 +24,9 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.legend import Legend
     from vicinal.topologies.generators import Section
     from vicinal.topologies.model import Scenario
+
+# Every round solves an assignment problem of this size, in cubic time.
+_MOST_PLACES = 1024
 
 
 class Alternatives(Environment):
@@ -38,7 +42,7 @@ class Alternatives(Environment):
         """Scores, drawn or given."""
         environment, agents = spec.environment, tuple(graph)
         if environment.file is not None:
-            names, rows = ballots.rows(folder / environment.file, agents, environment.ranks, spec.seed)
+            names, rows = _read_scores(spec, graph, folder)
         else:
             names = environment.alternatives
             rows = rows_of(environment.scores, agents, len(names), spec.seed)
@@ -69,6 +73,54 @@ class Alternatives(Environment):
     def legend(self, game: Game) -> Legend:
         """The alternatives' names."""
         return _named("alternative", game)
+
+
+def _read_scores(
+    spec: Scenario, graph: nx.DiGraph, folder: Path
+) -> tuple[tuple[str, ...], dict[str, list[float]]]:
+    """Read ``environment.file``, and attach the reader's notes and the voters' names to the graph."""
+    environment, agents, labels = spec.environment, tuple(graph), graph.graph.get("labels", {})
+    path = folder / environment.file
+    found = ballots.read(path, environment.columns)
+    notes = list(found.notes)
+    voters = ballots._match(found, path.name, agents, labels)
+    if voters is None:
+        count = len(found.table) or sum(many for many, _ in found.orders)
+        voters = ballots._deal(found, path.name, agents, environment.ranks, spec.seed)
+        if count > len(agents):
+            if not (spec.defaults == 1 if environment.sample is None else environment.sample):
+                expected = f"topology.agents = {count}, or environment.sample = true to draw {len(agents)}"
+                raise invalid(ballots.KEY, f"{path.name}: {count} voters for {len(agents)} agents", expected)
+            notes.append(f"a sample of {len(agents)} of {count} voters takes part (seed {spec.seed})")
+        if names := {i: name for i, (name, _) in voters.items() if name}:
+            column = shown(found.voter_column or 1)
+            notes.append(f"column {column} names the voters; they are {listed(agents)} in the order of rows")
+            graph.graph["labels"] = labels or names
+    graph.graph["notes"] = (*graph.graph.get("notes", ()), *(f"{path.name}: {note}" for note in notes))
+    return found.names, {i: scores for i, (_, scores) in voters.items()}
+
+
+def _capacities(
+    given: int | list[int] | dict[str, int] | None, items: Sequence[str], agents: int
+) -> list[int]:
+    """Return the number of places in each item, and check that every agent can have one."""
+    key = "environment.capacities"
+    if isinstance(given, dict):
+        if unknown := [name for name in given if name not in items]:
+            expected = f"one of {listed(items)}{did_you_mean(unknown[0], items)}"
+            raise invalid(key, f"no item {shown(unknown[0])}", expected)
+        given = [given.get(name, 1) for name in items]
+    counts = given if isinstance(given, list) else [given or 1] * len(items)
+    if len(counts) != len(items):
+        raise invalid(key, f"got {len(counts)} numbers", f"{len(items)}, one for each of {listed(items)}")
+    places = sum(min(count, agents) for count in counts)
+    got = f"{len(items)} items have {places} places for {agents} agents"
+    if places < agents:
+        example = f"capacities = {-(-agents // len(items))}"
+        raise invalid(key, got, f"a place for every agent: set {example}, or add an item for getting nothing")
+    if places > _MOST_PLACES:
+        raise invalid(key, got, f"at most {_MOST_PLACES} places")
+    return counts
 
 
 def rows_of(
@@ -120,27 +172,29 @@ class Items(Environment):
         """Scores, drawn or given.
 
         Raises:
-            Invalid: as ``rows_of``, and if there are not as many items as agents.
+            Invalid: as ``rows_of``, and if there are fewer places than agents.
         """
         environment, agents = spec.environment, tuple(graph)
         if environment.file is not None:
-            items, rows = ballots.rows(folder / environment.file, agents, environment.ranks, spec.seed)
+            items, rows = _read_scores(spec, graph, folder)
         else:
-            items = environment.items or tuple(f"{k}" for k in range(1, len(agents) + 1))
-            rows = {}
-        if len(items) != len(agents):
-            key = "environment.items" if environment.file is None else ballots.KEY
-            got = f"got {len(items)} items for {len(agents)} agents"
-            raise Invalid(
-                Problem(key, got, "as many as agents; add items that nobody likes, or leave some out")
-            )
-        rows = rows or rows_of(environment.scores, agents, len(items), spec.seed, environment.common)
-        return {i: {"family": "scores", "scores": row, "names": list(items)} for i, row in rows.items()}
+            scores = environment.scores
+            if isinstance(scores, dict) and scores:
+                count = mode(map(len, scores.values()))
+            else:
+                count = len(environment.capacities if isinstance(environment.capacities, list) else agents)
+            items = environment.items or tuple(f"{k + 1}" for k in range(max(count, 2)))
+            rows = rows_of(scores, agents, len(items), spec.seed, environment.common)
+        capacities = _capacities(environment.capacities, items, len(agents))
+        public = {"names": list(items), **({"capacities": capacities} if max(capacities) > 1 else {})}
+        return {i: {"family": "scores", "scores": row, **public} for i, row in rows.items()}
 
     def spelt(self, spec: Scenario, own: Mapping[str, Own]) -> dict[str, Any]:
         """Agent by agent."""
-        items = spec.environment.items
-        named = {"items": list(items)} if items is not None else {}
+        first = next(iter(own.values()))
+        named = {"capacities": first["capacities"]} if "capacities" in first else {}
+        if spec.environment.items is not None or (spec.environment.file is not None and spec.defaults > 1):
+            named["items"] = first["names"]
         return {
             "environment": {"kind": self.kind, **named, "scores": {i: o["scores"] for i, o in own.items()}}
         }
@@ -236,12 +290,14 @@ def _named(each: str, game: Game) -> Legend:
 
 def _assigned(game: Game) -> Amounts:
     from vicinal.mechanisms.apex.assignment import assign
-    from vicinal.mechanisms.apex.market import market_of
-    from vicinal.mechanisms.apex.places import sides_of, wish_of
+    from vicinal.mechanisms.apex.places import _market_for, wish_of
 
     agents = sorted(game.own)
-    market = market_of(tuple(wish_of(i, game.own[i]) for i in agents), sides_of(game.own[agents[0]]))
+    market = _market_for(game.rules, game.own[agents[0]], tuple(wish_of(i, game.own[i]) for i in agents))
     column, ones = assign(market.own + market.theirs).column, np.eye(market.size)
     row = np.argsort(column)
     seats = {i: market.seats[i] for i in agents}
-    return {i: ones[(column if side == 0 else row)[k]].tolist() for i, (side, k) in seats.items()}
+    return {
+        i: market.by_outcome(i, ones[(column if side == 0 else row)[k]]).tolist()
+        for i, (side, k) in seats.items()
+    }

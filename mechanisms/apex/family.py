@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import math
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from vicinal.mechanisms.apex import sections
@@ -27,6 +29,8 @@ if TYPE_CHECKING:
 
 # Wishes of all agents travel in one message of at most 1 MiB.
 MOST_PLACES = 400
+# Sums of bids up to this many budgets per round are exact in float64 for the largest market.
+_HIGHEST_BID = 4000
 
 
 class Tokens(Lies):
@@ -62,9 +66,11 @@ class Deciding(Family):
 
     Class attributes:
         again: ``module:Class`` that plays a run again for the judge.
+        stop_text: replaces "converged" in the table, since the number of rounds is fixed.
     """
 
     again: ClassVar[str]
+    stop_text: ClassVar[str] = "played every round"
     agreed = ("play_rounds", "beta")
     says = "sums of bids, in tokens, on their way up or down a spanning tree"
     measures: ClassVar[Mapping[str, str]] = {
@@ -90,7 +96,26 @@ class Deciding(Family):
 
     def rules(self, spec: Scenario) -> Rules:
         """The section, and what is drawn by."""
-        return {**super().rules(spec), "draw": spec.seed}
+        rules = {**super().rules(spec), "draw": spec.seed}
+        if spec.defaults > 1:
+            rules["revision"] = 2
+            rules.setdefault("cap", max(self._default_cap(rules) * rules["budget"], rules.get("start", 0.0)))
+        return rules
+
+    def _default_cap(self, rules: Rules) -> float:
+        """Return the highest bid in budgets per round: the budget of the whole run, so that it never binds.
+
+        With a regulariser bids stay lower, because the solver loses accuracy as bid / beta grows.
+        """
+        return 50.0 if "regulariser" in rules else float(min(rules["rounds"], _HIGHEST_BID))
+
+    def check(self, spec: Scenario) -> None:
+        """Refuse amounts that overflow the integers of version 0.1, which does not rescale tokens."""
+        for key in ("budget", "cap", "beta") if spec.defaults == 1 else ():
+            if (value := getattr(spec.mechanism, key) or 0.0) > 1e6:
+                raise Invalid(
+                    Problem(f"mechanism.{key}", f"got {shown(value)}", "at most 1e6, or defaults = 2")
+                )
 
     def forecast(self, game: Game, *, thorough: bool = False) -> Forecast | None:
         """Who has no influence."""
@@ -113,9 +138,12 @@ class Deciding(Family):
 
     def checked(self, evidence: Evidence) -> Iterable[Law]:
         """With what such a run has no laws about."""
-        from vicinal.mechanisms.apex.judge import checked
+        from vicinal.mechanisms.apex._reports import wrong_diameter
+        from vicinal.mechanisms.apex.judge import REPORTS, checked
 
-        return checked(self.laws(evidence.judged()))
+        for law in checked(self.laws(evidence.judged())):
+            flaw = wrong_diameter(evidence) if law.name == REPORTS and law.verdict == "pass" else None
+            yield law if flaw is None else replace(law, verdict="fail", flaw=flaw)
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
         """How certificates came down; outcomes, bids and charges."""
@@ -156,10 +184,17 @@ class Voting(Deciding):
         """Whether sums can travel on it, and fit."""
         super().check_graph(spec, graph, directed)
         cap, n = spec.mechanism.cap, len(graph)
-        if n * cap * UNIT * UNIT > 2**63 - 1:
-            most = (2**63 - 1) / UNIT / UNIT / n
+        most = (2**63 - 1) / UNIT / UNIT / n
+        if spec.defaults > 1:
+            # A cap that was accepted in tokens stays valid with a small budget; the agents lower it to fit.
+            most = max(most, most * spec.mechanism.budget)
+        if cap is not None and cap > most:
             expected = f"at most {most:.6g}: sums have 63 bits"
             raise Invalid(Problem("mechanism.cap", f"got {shown(cap)} for {n} agents", expected))
+
+    def _default_cap(self, rules: Rules) -> float:
+        """Return 200 budgets per round, or ten times the default first bid if a large beta makes that more."""
+        return max(200.0, 40.0 * math.sqrt(rules.get("beta", 0.0) / rules["budget"]))
 
     def outcomes(self, found: Result) -> Iterator[Quantity]:
         """The chances of all alternatives."""

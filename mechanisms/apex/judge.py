@@ -3,8 +3,14 @@
 from __future__ import annotations
 
 import math
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Protocol
 
+import numpy as np
+
+from vicinal.mechanisms.apex import places, voting
+from vicinal.mechanisms.apex._reports import differences, invalid_bids
+from vicinal.mechanisms.apex._scaling import is_revised
 from vicinal.mechanisms.apex.waves import ALTERED, FALSE
 from vicinal.mechanisms.laws import (
     CONTRACTION,
@@ -20,11 +26,13 @@ from vicinal.mechanisms.laws import (
     shown,
     unchecked,
 )
+from vicinal.topologies.errors import listed
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
 
     from vicinal.mechanisms.apex.ballot import Certificate
+    from vicinal.mechanisms.apex.bidding import Terms
     from vicinal.mechanisms.apex.lies import Bent
     from vicinal.mechanisms.family import Played, Results
     from vicinal.node.protocol.numbers import Vector
@@ -42,12 +50,31 @@ OVERSPENT = 1e-9
 # False reports that a thorough judge tries, shared out among the agents, and at least so many for each it
 # looks at.
 TRIES, LEAST = 300, 12
+_CERTIFICATE, _EQUAL_TREATMENT = "certificate", "equal-treatment"
+# The chances of identical agents differ only by the accuracy of the regularised solver.
+_EQUAL_CHANCES = 1e-6
+# Online learning has a mean regret of the order sqrt(lag / rounds); the default limit is this multiple of it.
+_GAIN_FACTOR = 2.5
+# A default limit above this would pass almost any outcome, so the certificate is then left unjudged.
+_WEAKEST_LIMIT = 0.25
 
 
 class Again(Protocol):
     """The same decisions, played again by somebody who knows all bids and all utilities."""
 
     agents: list[str]
+    terms: Terms
+    beta: float
+    certified: int
+
+    def drawn(self, agent: str, number: float) -> int:
+        """Return the outcome that a number in [0, 1) draws for an agent."""
+
+    def utility(self, agent: str) -> float:
+        """Return an agent's mean utility per round."""
+
+    def identical(self) -> list[list[str]]:
+        """Return the groups of agents that must have equal chances."""
 
     def mark(self) -> str:
         """What every agent's hash has to be."""
@@ -89,12 +116,19 @@ def judge(run: Played, again: Play) -> dict[str, Any]:
         mistaken: the largest difference between a report and what was played again; None, as ``differing``,
             where
             bids are missing because their agent is gone.
+        mistake: the agent and field with that difference, if it exceeds rounding.
+        drawn_names: agent -> the name of its alternative, item or partner; None for no partner.
+        max_gain: the limit of ``bound``, which follows from the rules alone; None if there is none.
+        inequality, unequal: the largest difference between the chances of two identical agents, and their
+            ids; None if equal treatment is not judged.
         delta, price_scale, support: of items: see ``placed.Placed.equilibrium``; of the largest part.
         gain: the largest gain a round that ``tried`` false reports have found; excess: by how much one of
             them is
             above the certificate of its agent. None unless it was looked for.
     """
-    results = run.results
+    results, rules = run.results, run.game.rules
+    terms = _terms(run, run.parts[0].size)
+    budget = rules["budget"] * terms.rounds
     utilities = {i: float(r["utility"]) for i, r in results.items()}
     lotteries = {i: list(r["allocation"]) for i, r in results.items()}
     alarms = sorted(tuple(r["alarm"]) for r in results.values() if r["alarm"] is not None)
@@ -110,14 +144,20 @@ def judge(run: Played, again: Play) -> dict[str, Any]:
         "utility": math.fsum(utilities.values()) / len(utilities),
         "least_utility": min(utilities.values()),
         "welfare": math.fsum(utilities.values()),
-        "overspent": max(r["spent"] / r["budget"] - 1.0 for r in results.values()),
+        "overspent": max(r["spent"] / budget - 1.0 for r in results.values()),
         "off_simplex": max(max(abs(math.fsum(x) - 1.0), -min(x)) for x in lotteries.values()),
         "alarm": list(alarms[0]) if alarms else None,
         **dict.fromkeys(("optimal_welfare", "differing", "mistaken", "gain", "excess", "delta")),
+        **dict.fromkeys(("mistake", "inequality", "unequal")),
+        "drawn_names": _drawn_names(run),
+        "max_gain": _gain_limit(rules, terms),
         "tried": 0,
     }
     if any(part.unheard for part in run.parts):
         return found
+    for part in run.parts:
+        if mistake := invalid_bids({i: results[i] for i in part.agents}, _terms(run, part.size)):
+            return found | {"differing": list(part.agents), "mistaken": 1.0, "mistake": mistake}
     played = [
         again(
             run.game.rules,
@@ -128,7 +168,12 @@ def judge(run: Played, again: Play) -> dict[str, Any]:
     ]
     found["optimal_welfare"] = math.fsum(one.best() for one in played)
     found["differing"] = [i for one in played for i in _differing(one, results)]
-    found["mistaken"] = max(_mistaken(one, i, results[i], run.thorough) for one in played for i in one.agents)
+    errors = (error for one in played for error in differences(one, results, rules, run.thorough))
+    found["mistaken"], mistake = max(errors, key=lambda error: error[0], default=(0.0, None))
+    found["mistake"] = mistake if found["mistaken"] > ROUNDING else None
+    # A user's own rule may be random, and identical agents that bid differently are not owed equal chances.
+    if is_revised(rules) and ":" not in rules["rule"]:
+        found["inequality"], found["unequal"] = max(_inequalities(played), default=(None, None))
     if hasattr(played[0], "equilibrium"):
         found |= played[0].equilibrium()
     if run.thorough:
@@ -141,14 +186,56 @@ def _differing(again: Again, results: Results) -> list[str]:
     return [i for i in again.agents if results[i]["mark"] != mark]
 
 
-def _mistaken(again: Again, agent: str, result: Mapping[str, Any], thorough: bool) -> float:
-    """Of lottery and spending (relative to the budget); of the certificate, which takes longer, if asked
-    for."""
-    pairs = zip(result["allocation"], again.lottery(agent).tolist(), strict=True)
-    off = max((abs(float(x) - y) for x, y in pairs), default=0.0)
-    spent = abs(float(result["spent"]) - again.spent(agent)) / float(result["budget"])
-    bound = abs(float(result["bound"]) - again.certificate(agent).bound) if thorough else 0.0
-    return float(max(off, spent, bound))
+def _terms(run: Played, agents: int) -> Terms:
+    rules = run.game.rules
+    if rules["life"].endswith(":voting"):
+        return voting.terms_of(rules, agents)[0]
+    return places.terms_of(rules, two_sided="sides" in next(iter(run.game.own.values())))
+
+
+def _gain_limit(rules: Mapping[str, Any], terms: Terms) -> float | None:
+    """Return the largest certificate that passes, or None if the rules set no meaningful limit."""
+    if "max_gain" in rules:
+        return float(rules["max_gain"])
+    limit = _GAIN_FACTOR * math.sqrt(terms.lag / terms.rounds)
+    return limit if is_revised(rules) and limit <= _WEAKEST_LIMIT else None
+
+
+def _drawn_names(run: Played) -> dict[str, str | None]:
+    found = {}
+    for part in run.parts:
+        for agent in part.heard:
+            own = run.game.own[agent]
+            names = own["sides"][agent in own["sides"][0]] if "sides" in own else own.get("names", ())
+            if "sides" in own and not is_revised(run.game.rules):
+                names = [i for i in names if i in part.agents]  # version 0.1 counts only those present
+            found[agent] = dict(enumerate(names)).get(run.results[agent]["drawn"])
+    return found
+
+
+def _inequalities(played: Sequence[Again]) -> Iterator[tuple[float, list[str]]]:
+    """Yield the largest difference of chances in each group of identical agents, and who has it."""
+    for one in played:
+        for group in one.identical():
+            lotteries = np.array([one.lottery(agent) for agent in group])
+            chances = lotteries[:, np.ptp(lotteries, axis=0).argmax()]
+            order = np.argsort(chances, kind="stable")
+            yield float(np.ptp(chances)), [group[order[0]], group[order[-1]]]
+
+
+def _certificate_law(found: Result, group: str) -> Law:
+    limit = found.numbers.get("max_gain")
+    if limit is None:
+        why = "no default limit with so few rounds, or with defaults = 1; set mechanism.max_gain"
+        return replace(unchecked(_CERTIFICATE, why, found.bound), group=group)
+    flaw = None
+    if found.bound > limit:
+        flaw = (
+            f"agent {max(found.bounds, key=found.bounds.get)} might have gained {found.bound:.2g} a round, "
+            f"more than {limit:.2g}; raise mechanism.rounds, and leave cap, eta and rule at their defaults"
+        )
+    text = "the bound, against a limit fixed before the run"
+    return measured(_CERTIFICATE, found.bound, limit, text, flaw, group=group)
 
 
 def _misreported(played: Sequence[Again]) -> dict[str, Any]:
@@ -181,6 +268,7 @@ def laws(found: Result) -> Iterator[Law]:
     group = "certificate: a round, in units of one's favourite"
     yield shown("regret", found.regret, "largest: by other bids on the same preferences", group=group)
     yield shown("bound", found.bound, "largest: by anything, while the others bid as they did", group=group)
+    yield _certificate_law(found, group)
     if found.excess is not None:
         text = (
             f"how far any of {found.tried} false reports gains more than its agent's certificate (the best "
@@ -193,6 +281,10 @@ def laws(found: Result) -> Iterator[Law]:
     yield measured(
         FEASIBILITY, found.off_simplex, ROUNDING, "how far a lottery is from being one", group=group
     )
+    if found.numbers.get("inequality") is not None:
+        text = "largest difference between the chances of identical agents"
+        unequal = f"agents {listed(found.unequal)} differ" if found.inequality > _EQUAL_CHANCES else None
+        yield measured(_EQUAL_TREATMENT, found.inequality, _EQUAL_CHANCES, text, unequal, group=group)
     flaw = None if found.alarm is None else told(found.alarm)
     if found.differing is None:
         why = "some agents are gone, and nobody else knows their bids"
@@ -202,12 +294,12 @@ def laws(found: Result) -> Iterator[Law]:
             else measured(AGREEMENT, 1.0, 0.0, why, flaw, group=group)
         )
         return
+    if flaw is None and found.differing:
+        flaw = f"the mark of {listed(found.differing)} is not the hash of the reported bids"
     text = "agents whose hash of all sums is not that of the bids; none may"
     yield measured(AGREEMENT, float(len(found.differing)), 0.0, text, flaw, group=group)
-    text = (
-        "largest difference of lotteries, spending and certificates from the same bids played again; rounding"
-    )
-    yield measured(REPORTS, found.mistaken, ROUNDING, text, group=group)
+    text = "largest difference of a reported field from a replay of the bids; rounding"
+    yield measured(REPORTS, found.mistaken, ROUNDING, text, found.numbers.get("mistake"), group=group)
 
 
 def told(alarm: Sequence[Any]) -> str:
@@ -229,7 +321,7 @@ def checked(laws: Iterator[Law]) -> Iterator[Law]:
     yield inapplicable(
         EFFICIENCY, "fairness costs welfare: the sum of utilities is shown, and nothing is promised of it"
     )
-    yield inapplicable(NASH, "bids never converge; the certificate says how little anybody could have gained")
+    yield inapplicable(NASH, "the outcome is a mean over a fixed number of rounds; see the certificate")
     yield inapplicable(TAXES, tokens)
     yield inapplicable(RATIONALITY, tokens)
     yield inapplicable(CONTRACTION, "nothing is claimed of how fast bids settle")

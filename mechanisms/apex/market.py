@@ -8,6 +8,7 @@ up: with nobody, who wants nothing, or with staying alone.
 from __future__ import annotations
 
 import functools
+import random
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -21,6 +22,7 @@ if TYPE_CHECKING:
 
     from vicinal.mechanisms.apex.assignment import Integers
     from vicinal.mechanisms.apex.units import Row
+    from vicinal.node.protocol.numbers import Vector
     from vicinal.node.protocol.part import AgentId
 
 # Weights are bids times utilities in units of 2^-30: their sums are exact in doubles, too.
@@ -41,12 +43,14 @@ class Settled:
         row_prices: (n, n) what row i pays for column j, in units of 1 / WEIGHT tokens; column_prices: what
             column
             j pays for row i, at [i, j].
+        pools: as returned by ``Market.pools``.
     """
 
     column: Integers
     row: Integers
     row_prices: Integers
     column_prices: Integers
+    pools: Integers | None = None
 
 
 class Market:
@@ -55,17 +59,31 @@ class Market:
     Args:
         wishes: of all agents, ids ascending.
         sides: ids of those that may be rows and columns, as the utilities have them; None: columns are items.
+        capacities: the number of places in each item; None means one each. Every place is a column.
+        symmetric: whether identical agents share their places, and partners on both sides may stay alone.
     """
 
-    def __init__(self, wishes: tuple[Wish, ...], sides: tuple[tuple[str, ...], ...] | None) -> None:
+    def __init__(
+        self,
+        wishes: tuple[Wish, ...],
+        sides: tuple[tuple[str, ...], ...] | None,
+        capacities: tuple[int, ...] | None = None,
+        symmetric: bool = False,
+    ) -> None:
         self.agents = tuple(agent for agent, _, _ in wishes)
         rows = [wish for wish in wishes if wish[1] == 0]
         columns = [wish for wish in wishes if wish[1] == 1]
-        width = len(columns) if sides is not None else len(rows[0][2])
-        self.size = n = max(len(rows), width)
+        if sides is None:
+            items = np.repeat(np.arange(len(rows[0][2])), [min(c, len(rows)) for c in capacities or (1,)])
+            n = len(items)
+        elif symmetric and any(row[-1] > min(row) for _, _, row in wishes):
+            n = len(wishes)  # an agent prefers no partner to some partner: add an empty place for everybody
+        else:
+            n = max(len(rows), len(columns))
+        self.size = n
         self.own, self.theirs = np.zeros((n, n), np.int64), np.zeros((n, n), np.int64)
         for i, (_, _, row) in enumerate(rows):
-            self.own[i] = row if sides is None else _among(row, columns, sides[1], n)
+            self.own[i] = np.array(row)[items] if sides is None else _among(row, columns, sides[1], n)
         for j, (_, _, row) in enumerate(columns):
             self.theirs[:, j] = _among(row, rows, sides[0], n) if sides is not None else 0
         # agent -> side and place among the rows or columns
@@ -75,6 +93,86 @@ class Market:
             for k, (agent, _, _) in enumerate(one)
         }
         self._bidding = [self.seats[agent] for agent in self.agents]
+        # For each side, the entry of an agent's wish that each place stands for.
+        if sides is None:
+            self._entries, self._width = [items], len(rows[0][2])
+        else:
+            self._entries = [
+                np.array(_among(tuple(range(len(names) + 1)), others, names, n))
+                for others, names in ((columns, sides[1]), (rows, sides[0]))
+            ]
+            self._width = max(map(len, sides)) if symmetric else n
+        # Version 0.1 reports partners by place.
+        self._outcomes = self._entries if symmetric or sides is None else [np.arange(n)] * 2
+        self._twins = self.identical() if symmetric else []
+
+    def identical(self) -> list[list[int]]:
+        """Return the groups of two or more identical agents, as indices into ``agents``.
+
+        Agents are identical if they have the same utilities and the other side is indifferent between them.
+        """
+        groups: dict[tuple[int, bytes, bytes], list[int]] = {}
+        for number, (side, k) in enumerate(self._bidding):
+            key = side, self.own.take(k, side).tobytes(), self.theirs.take(k, side).tobytes()
+            groups.setdefault(key, []).append(number)
+        return [group for group in groups.values() if len(group) > 1]
+
+    def pools(self, bids: Sequence[int]) -> Integers | None:
+        """Label rows and columns (2, n) so that identical agents with equal bids have the same label.
+
+        Permuting such a pool maps an optimal assignment to another one, so the uniform lottery over these
+        permutations is a VCG outcome too. Returns None if no agents are identical.
+        """
+        if not self._twins:
+            return None
+        labels = np.tile(np.arange(self.size), (2, 1))
+        for group in self._twins:
+            first: dict[int, int] = {}
+            for number in group:
+                side, k = self._bidding[number]
+                labels[side, k] = first.setdefault(bids[number], k)
+        return labels
+
+    def award(self, settled: Settled, agent: AgentId) -> tuple[Vector, float]:
+        """Return an agent's chance of each place (n,) in one round, and its charge for that lottery."""
+        prices = self.prices(settled, agent)
+        if settled.pools is None:
+            place, certain = self.place(settled, agent), np.zeros(self.size)
+            certain[place] = 1.0
+            return certain, int(prices[place]) / WEIGHT
+        side, k = self.seats[agent]
+        own, other = settled.pools[side], settled.pools[1 - side]
+        places = (settled.column if side == 0 else settled.row)[own == own[k]]
+        hits = np.bincount(other[places], minlength=self.size)[other]
+        lottery = hits / (np.bincount(other)[other] * len(places))
+        return lottery, int(prices[places].sum()) / (len(places) * WEIGHT)
+
+    def draw(self, bids: Sequence[Sequence[int]], number: float, agent: AgentId) -> int:
+        """Draw a round and one of its assignments by ``number`` in [0, 1), and return the agent's place."""
+        settled = settle(self, tuple(bids[int(number * len(bids))]))
+        if settled.pools is None:
+            return self.place(settled, agent)
+        rng = random.Random(int(number * 2**53))
+        shuffled = np.empty_like(settled.pools)
+        for side, labels in enumerate(settled.pools):
+            keys = [rng.random() for _ in labels]  # unlike shuffle(), stable across Python versions
+            shuffled[side, np.argsort(labels, kind="stable")] = np.lexsort((keys, labels))
+        column = shuffled[1, settled.column[shuffled[0]]].tolist()
+        side, k = self.seats[agent]
+        return int(column[k] if side == 0 else column.index(k))
+
+    def outcome(self, agent: AgentId, place: int) -> int:
+        """Return the index of the item or partner at a place. An index past the last partner means none."""
+        return int(self._outcomes[self.seats[agent][0]][place])
+
+    def by_place(self, agent: AgentId, wish: Row) -> Integers:
+        """Convert an agent's utilities for items or partners to utilities for places (n,)."""
+        found: Integers = np.array(wish, np.int64)[self._entries[self.seats[agent][0]]]
+        return found
+
+    def by_outcome(self, agent: AgentId, lottery: Vector) -> Vector:
+        """Convert a lottery over places to one over items or partners."""
+        return np.asarray(np.bincount(self._outcomes[self.seats[agent][0]], lottery, self._width), float)
 
     def weights(self, bids: Sequence[int]) -> tuple[Integers, Integers]:
         """(n, n) each: what rows and what columns put in, given everybody's bid, ids ascending."""
@@ -108,9 +206,14 @@ def _among(row: Row, others: Sequence[Wish], names: tuple[str, ...], size: int) 
 
 
 @functools.lru_cache(maxsize=16)
-def market_of(wishes: tuple[Wish, ...], sides: tuple[tuple[str, ...], ...] | None) -> Market:
+def market_of(
+    wishes: tuple[Wish, ...],
+    sides: tuple[tuple[str, ...], ...] | None,
+    capacities: tuple[int, ...] | None = None,
+    symmetric: bool = False,
+) -> Market:
     """The same object for all agents of a process that know the same utilities."""
-    return Market(wishes, sides)
+    return Market(wishes, sides, capacities, symmetric)
 
 
 @functools.lru_cache(maxsize=128)
@@ -120,4 +223,6 @@ def settle(market: Market, bids: tuple[int, ...]) -> Settled:
     found = assign(own + theirs)
     row = np.empty(market.size, np.int64)
     row[found.column] = np.arange(market.size)
-    return Settled(found.column, row, row_menus(found.loss, theirs), column_menus(found.loss, own))
+    return Settled(
+        found.column, row, row_menus(found.loss, theirs), column_menus(found.loss, own), market.pools(bids)
+    )

@@ -9,11 +9,19 @@ import numpy as np
 
 from vicinal.mechanisms.apex.assignment import assign
 from vicinal.mechanisms.apex.blurred import Menu as BlurredMenu
-from vicinal.mechanisms.apex.blurred import share
+from vicinal.mechanisms.apex.blurred import _draw, share
 from vicinal.mechanisms.apex.equilibrium import distance, vcg_prices
-from vicinal.mechanisms.apex.market import WEIGHT, market_of, settle
+from vicinal.mechanisms.apex.market import WEIGHT, settle
 from vicinal.mechanisms.apex.place_menu import Menu
-from vicinal.mechanisms.apex.places import certified, public, regulariser_of, sides_of, terms_of, wish_of
+from vicinal.mechanisms.apex.places import (
+    _market_for,
+    certified,
+    public,
+    regulariser_of,
+    sides_of,
+    terms_of,
+    wish_of,
+)
 from vicinal.mechanisms.apex.units import UNIT, beginning, following
 
 if TYPE_CHECKING:
@@ -42,26 +50,32 @@ class Placed:
         self._wishes = tuple(wish_of(i, own[i]) for i in self.agents)
         self.two_sided = sides_of(first) is not None
         self.terms = terms_of(rules, two_sided=self.two_sided)
-        self.market = market_of(self._wishes, sides_of(first))
+        self.market = _market_for(rules, first, self._wishes)
         self._mark = following(beginning(public(rules, first)), 0, self._wishes)
         self._bids = np.array([bids[i] for i in self.agents], np.int64)
         self._kept = certified(rules, self.market.size)
+        self.certified, self.beta = len(self._kept), 0.0
+        self._said = self._bids.T.tolist()
         self._play(rules)
 
     def _play(self, rules: Mapping[str, Any]) -> None:
         market = self.market
         keeping, count = set(self._kept), len(self.agents)
-        self._places = np.empty((self.terms.rounds, count), np.int64)
+        self._utilities = np.empty((self.terms.rounds, count))
+        self._chances = np.zeros((2, count, market.size))  # summed over each half of the rounds
+        true = np.array([self.utilities(agent) for agent in self.agents])
+        lotteries = np.empty_like(true)
         self._charges = np.empty((self.terms.rounds, count))
         self._prices = np.empty((len(self._kept), count, market.size), np.float64)
         kept = 0
-        for t, said in enumerate(self._bids.T.tolist()):
+        for t, said in enumerate(self._said):
             found = settle(market, tuple(said))
             for k, agent in enumerate(self.agents):
-                prices, place = market.prices(found, agent), market.place(found, agent)
-                self._places[t, k], self._charges[t, k] = place, int(prices[place]) / WEIGHT
+                lotteries[k], self._charges[t, k] = market.award(found, agent)
                 if t in keeping:
-                    self._prices[kept, k] = prices / WEIGHT
+                    self._prices[kept, k] = market.prices(found, agent) / WEIGHT
+            self._utilities[t] = (lotteries * true).sum(axis=1)
+            self._chances[int(t >= self.terms.rounds // 2)] += lotteries
             kept += t in keeping
 
     @property
@@ -72,7 +86,7 @@ class Placed:
     def mark(self) -> str:
         """What every agent's hash has to be."""
         mark = self._mark
-        for t, said in enumerate(self._bids.T.tolist()):
+        for t, said in enumerate(self._said):
             mark = following(mark, t, tuple(said))
         return mark.hex()
 
@@ -81,9 +95,21 @@ class Placed:
         return self.market.utilities(agent) / UNIT
 
     def lottery(self, agent: str) -> Vector:
-        """How often it had each place."""
-        counts = np.bincount(self._places[:, self.agents.index(agent)], minlength=self.market.size)
-        return counts / self.terms.rounds
+        """Return an agent's mean chance of each item or partner."""
+        chances = self._chances[:, self.agents.index(agent)].sum(axis=0)
+        return self.market.by_outcome(agent, chances) / self.terms.rounds
+
+    def utility(self, agent: str) -> float:
+        """Return an agent's mean utility per round."""
+        return float(self._utilities[:, self.agents.index(agent)].mean())
+
+    def drawn(self, agent: str, number: float) -> int:
+        """Return the item or partner that a number in [0, 1) draws for an agent."""
+        return self.market.outcome(agent, self.market.draw(self._said, number, agent))
+
+    def identical(self) -> list[list[str]]:
+        """Return the groups of identical agents."""
+        return [[self.agents[k] for k in group] for group in self.market.identical()]
 
     def spent(self, agent: str) -> float:
         """All its charges."""
@@ -96,7 +122,7 @@ class Placed:
     def had(self, agent: str) -> tuple[float, float]:
         """The sum of its utility in these rounds, and the budget that counts for them."""
         k = self.agents.index(agent)
-        utility = float(self.utilities(agent)[self._places[self._kept, k]].sum())
+        utility = float(self._utilities[self._kept, k].sum())
         return utility, max(self.terms.budget * len(self._kept), math.fsum(self._charges[self._kept, k]))
 
     def certificate(self, agent: str) -> Certificate:
@@ -151,15 +177,19 @@ class Placed:
         units = np.round(weights * WEIGHT).astype(np.int64)
         best = int(units[np.arange(n), assign(units).column].sum()) / WEIGHT
         missed = (best - float((weights * chances).sum())) / n
-        return {"delta": found.delta, "price_scale": found.scale, "support": missed}
+        return {"delta": found.delta, "price_scale": found.scale, "support": self.terms.unit * missed}
 
     def chances(self, begin: int) -> Matrix:
         """(n, n) how often each row had each column; rows that are nobody share what is left."""
         n = self.market.size
         found = np.zeros((n, n))
-        for k in range(len(self.agents)):
-            found[k] = np.bincount(self._places[begin:, k], minlength=n)
-        found /= len(self._places) - begin
+        if begin == self.terms.rounds // 2:
+            found[: len(self.agents)] = self._chances[1]
+        else:
+            for said in self._said[begin:]:
+                settled = settle(self.market, tuple(said))
+                found[: len(self.agents)] += [self.market.award(settled, i)[0] for i in self.agents]
+        found /= self.terms.rounds - begin
         if len(self.agents) < n:
             found[len(self.agents) :] = (1.0 - found.sum(axis=0)) / (n - len(self.agents))
         return found
@@ -171,25 +201,32 @@ class Blurred(Placed):
     def _play(self, rules: Mapping[str, Any]) -> None:
         regulariser = regulariser_of(rules)
         assert regulariser is not None
-        self._kind, self._beta = regulariser
+        self._kind, self.beta = regulariser
         count = len(self.agents)
         self._lotteries = np.empty((self.terms.rounds, count, self.market.size))
         self._charges = np.empty((self.terms.rounds, count))
-        for t, said in enumerate(self._bids.T.tolist()):
-            found = share(self.market, tuple(said), self._kind, self._beta)
+        for t, said in enumerate(self._said):
+            found = share(self.market, tuple(said), self._kind, self.beta)
             for k, agent in enumerate(self.agents):
                 self._lotteries[t, k] = found.lottery(self.market, agent)
                 self._charges[t, k] = found.charges[agent]
 
     def lottery(self, agent: str) -> Vector:
         """The mean of its lotteries."""
-        found: Vector = self._lotteries[:, self.agents.index(agent)].mean(axis=0)
-        return found
+        return self.market.by_outcome(agent, self._lotteries[:, self.agents.index(agent)].mean(axis=0))
+
+    def utility(self, agent: str) -> float:
+        """Return an agent's mean utility per round."""
+        return float((self._lotteries[:, self.agents.index(agent)] @ self.utilities(agent)).mean())
+
+    def drawn(self, agent: str, number: float) -> int:
+        """Return the item or partner that a number in [0, 1) draws for an agent."""
+        return _draw(self.market, self._said, number, agent, (self._kind, self.beta))
 
     def menu(self, agent: str) -> BlurredMenu:  # type: ignore[override]  # both have certificates
         """What it could have had, in the rounds that certificates are of."""
         said = self._bids[:, self._kept].T.tolist()
-        return BlurredMenu(self.market, agent, said, self._kind, self._beta)
+        return BlurredMenu(self.market, agent, said, self._kind, self.beta)
 
     def had(self, agent: str) -> tuple[float, float]:
         """The sum of its utility in these rounds, and the budget that counts for them."""

@@ -8,6 +8,7 @@ import math
 import random
 from typing import TYPE_CHECKING, Any
 
+from vicinal.mechanisms.apex._scaling import is_revised, rescale, token_unit
 from vicinal.mechanisms.apex.bidding import Purse, Terms, bidder
 from vicinal.mechanisms.apex.blurred import SAMPLE
 from vicinal.mechanisms.apex.decision import Decided, deciding, rounds_of
@@ -20,7 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Generator, Mapping
 
     from vicinal.mechanisms.apex.lies import Bent
-    from vicinal.mechanisms.apex.market import Wish
+    from vicinal.mechanisms.apex.market import Market, Wish
     from vicinal.mechanisms.apex.waves import Summed
     from vicinal.node.consensus.spanning_tree import Gathered
     from vicinal.node.protocol import Heard, Say
@@ -38,9 +39,13 @@ def terms_of(rules: Mapping[str, Any], *, two_sided: bool) -> Terms:
     With high equal bids nobody's wishes decide anything in a matching, so charges are 0 and bids only rise:
     it starts low.
     """
+    unit, rules = token_unit(rules), rescale(rules)
     budget, cap = rules["budget"], rules["cap"]
     start = min(rules.get("start") or (0.5 if two_sided else 2.0) * budget, cap)
-    return Terms(rounds_of(rules), budget, cap, start, rules.get("eta"), HALF, POWER, rules["lag"])
+    damped = is_revised(rules) and "eta" not in rules and rules["rule"] in ("pace", "rem", "mult")
+    return Terms(
+        rounds_of(rules), budget, cap, start, rules.get("eta"), HALF, POWER, rules["lag"], unit, damped
+    )
 
 
 def sides_of(own: Mapping[str, Any]) -> tuple[tuple[str, ...], ...] | None:
@@ -50,7 +55,13 @@ def sides_of(own: Mapping[str, Any]) -> tuple[tuple[str, ...], ...] | None:
 
 def public(rules: Mapping[str, Any], own: Mapping[str, Any]) -> str:
     """All that agents have to know alike: their first mark is made of it."""
-    return json.dumps([rules, own.get("sides")], sort_keys=True)
+    return json.dumps([rescale(rules), own.get("sides", own.get("capacities"))], sort_keys=True)
+
+
+def _market_for(rules: Mapping[str, Any], own: Mapping[str, Any], wishes: tuple[Wish, ...]) -> Market:
+    """Return the market of these wishes. ``own`` may be any agent's: only its public entries are read."""
+    capacities = tuple(own["capacities"]) if "capacities" in own else None
+    return market_of(wishes, sides_of(own), capacities, is_revised(rules))
 
 
 def wish_of(agent: str, own: Mapping[str, Any]) -> Wish:
@@ -64,7 +75,7 @@ def wish_of(agent: str, own: Mapping[str, Any]) -> Wish:
 
 def regulariser_of(rules: Mapping[str, Any]) -> tuple[str, float] | None:
     """Its kind and its weight; None without one."""
-    return (rules["regulariser"], rules["beta"]) if "regulariser" in rules else None
+    return (rules["regulariser"], rescale(rules)["beta"]) if "regulariser" in rules else None
 
 
 def certified(rules: Mapping[str, Any], size: int) -> list[int]:
@@ -103,11 +114,10 @@ class Placing:
         rules, (wishes, mark, alarm) = self.part.contract, known
         sides = self._sides
         terms = self._terms = terms_of(rules, two_sided=sides is not None)
-        self._market = market_of(wishes, sides)
+        self._market = _market_for(rules, self.part.utility, wishes)
         true = self._market.utilities(self.part.agent)
         if self._wish[2] != self._true:  # a liar knows better
-            honest = tuple((i, s, self._true if i == self.part.agent else row) for i, s, row in wishes)
-            true = market_of(honest, sides).utilities(self.part.agent)
+            true = self._market.by_place(self.part.agent, self._true)
         self._worth = true / UNIT
         purse = Purse(terms, bidder(rules["rule"]), lambda bid: bid, lambda tokens: tokens, *self._bend)
         self._kept = certified(rules, self._market.size)
@@ -130,14 +140,14 @@ class Placing:
             allocation=tuple(seat.lottery()),
             drawn=seat.drawn(chance(summed.mark, self.part.contract["draw"])),
             utility=math.fsum(purse.utilities) / terms.rounds,
-            spent=purse.spent,
-            budget=terms.budget * terms.rounds,
+            spent=terms.unit * purse.spent,
+            budget=terms.unit * terms.budget * terms.rounds,
             regret=found.regret,
             bound=found.bound,
-            best=found.bid,
+            best=terms.unit * found.bid,
             certified=len(self._kept),
             bids=tuple(purse.bids),
-            beta=self._regulariser[1] if self._regulariser else 0.0,
+            beta=terms.unit * self._regulariser[1] if self._regulariser else 0.0,
             mark=summed.mark.hex(),
             alarm=summed.alarm,
             agents=tree.agents,

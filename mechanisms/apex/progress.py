@@ -6,11 +6,12 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal.mechanisms.apex._scaling import token_unit
 from vicinal.mechanisms.apex.ballot import Menu
 from vicinal.mechanisms.apex.blurred import Menu as SmoothMenu
-from vicinal.mechanisms.apex.market import WEIGHT, market_of, settle
+from vicinal.mechanisms.apex.market import WEIGHT, settle
 from vicinal.mechanisms.apex.place_menu import Menu as PlacesMenu
-from vicinal.mechanisms.apex.places import regulariser_of, sides_of, wish_of
+from vicinal.mechanisms.apex.places import _market_for, regulariser_of, wish_of
 from vicinal.mechanisms.apex.units import UNIT, normalised
 from vicinal.mechanisms.apex.voting import terms_of
 
@@ -48,7 +49,7 @@ def of_votes(
         true = np.array(normalised(game.own[agent]["scores"])) / UNIT
         if not known.any() or not true.any():
             continue
-        lottery, bid = chances[known, k], bids[known, k]
+        lottery, bid = chances[known, k], bids[known, k] / terms.unit
         totals = beta * np.log(np.maximum(lottery, SMALLEST)) * float(UNIT) ** 2
         menu = Menu(totals, np.multiply.outer(bid, true) * float(UNIT) ** 2, beta)
         past = np.arange(1, known.sum() + 1)
@@ -70,7 +71,9 @@ def of_places(
     known = ~np.isnan(bids).any(axis=1) if rounds.size else np.zeros(0, bool)
     if tuple(agents) != tuple(sorted(own)) or not known.any():
         return None
-    market = market_of(tuple(wish_of(i, own[i]) for i in agents), sides_of(own[agents[0]]))
+    market = _market_for(game.rules, own[agents[0]], tuple(wish_of(i, own[i]) for i in agents))
+    unit = token_unit(game.rules)
+    bids, charges, income = bids / unit, charges / unit, game.rules["budget"] / unit
     at = np.flatnonzero(known)
     # At random and not evenly: assignments may repeat with a period.
     smooth = regulariser_of(game.rules)
@@ -84,13 +87,13 @@ def of_places(
         true = market.utilities(agent) / UNIT
         if smooth is not None:
             menu = SmoothMenu(market, agent, units, *smooth)
-            bid = menu.affordable(true, max(game.rules["budget"] * at.size, float(charges[at, k].sum())))
+            bid = menu.affordable(true, max(income * at.size, float(charges[at, k].sum())))
             lottery, costs = menu.reporting(true, bid)
             worth = np.cumsum(lottery @ true - costs / bid - utilities[at, k])
-            found[:, k] = worth / past + game.rules["budget"] / bid
+            found[:, k] = worth / past + income / bid
             continue
         prices = np.array([market.prices(one, agent) for one in settled]) / WEIGHT
-        budget = max(game.rules["budget"] * at.size, float(charges[at, k].sum()))
+        budget = max(income * at.size, float(charges[at, k].sum()))
         price = PlacesMenu(prices).affordable(true, budget)
         worth = np.cumsum((true - price * prices).max(axis=1) - utilities[at, k])
         found[:, k] = worth / past + price * budget / at.size

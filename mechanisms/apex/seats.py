@@ -8,10 +8,9 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.mechanisms.apex.blurred import Menu as BlurredMenu
-from vicinal.mechanisms.apex.blurred import share
+from vicinal.mechanisms.apex.blurred import _draw, share
 from vicinal.mechanisms.apex.market import WEIGHT, settle
 from vicinal.mechanisms.apex.place_menu import Menu
-from vicinal.mechanisms.apex.transport import decompose
 from vicinal.mechanisms.apex.units import UNIT
 from vicinal.node.protocol.shapes import ID, integer, many, row
 
@@ -70,6 +69,8 @@ class Seat:
         self._most, self._kept = math.ceil(cap * UNIT), frozenset(kept)
         self.places: list[int] = []
         self.prices: list[Vector] = []
+        self._said: list[Row] = []
+        self._chances = np.zeros(market.size)  # summed over rounds
 
     def put(self) -> Row:
         """Its number and its bid."""
@@ -88,12 +89,16 @@ class Seat:
         """Find its place, what it costs, and what others would have cost."""
         found, t = settle(self._market, total), len(self.places)
         place, prices = self._market.place(found, self._agent), self._market.prices(found, self._agent)
-        cost, utility = int(prices[place]) / WEIGHT, float(self._true[place])
+        lottery, cost = self._market.award(found, self._agent)
+        utility = float((lottery * self._true).sum())
+        self._said.append(total)
+        self._chances += lottery
         self.places.append(place)
         if t in self._kept:
             self.prices.append(prices / WEIGHT)
         self.purse.charged(cost, utility)
-        return {"utility": utility, "bid": total[self._number] / UNIT, "charge": cost}
+        unit = self.purse.unit
+        return {"utility": utility, "bid": unit * total[self._number] / UNIT, "charge": unit * cost}
 
     def part_fits(self, part: Any, agents: int) -> bool:
         """So many numbers of agents, each with a bid."""
@@ -113,15 +118,14 @@ class Seat:
         )
 
     def lottery(self) -> list[float]:
-        """(n,) how often it had each place."""
-        counts = np.bincount(self.places, minlength=self._market.size)
-        found: list[float] = (counts / len(self.places)).tolist()
+        """Return its mean chance of each item or partner."""
+        found: list[float] = (self._market.by_outcome(self._agent, self._chances) / len(self._said)).tolist()
         return found
 
     def drawn(self, number: float) -> int:
         """Its place in a round that a number in [0, 1) draws, the same round for all: places then go
         together."""
-        return self.places[int(number * len(self.places))]
+        return self._market.outcome(self._agent, self._market.draw(self._said, number, self._agent))
 
     def menu(self) -> Any:
         """What it could have had in the rounds kept."""
@@ -144,7 +148,6 @@ class BlurredSeat(Seat):
         super().__init__(agent, market, true, purse, cap, kept)
         self._kind, self._beta = regulariser
         self._lotteries: list[Vector] = []
-        self._said: list[Row] = []
 
     def settle(self, total: Row) -> Mapping[str, float]:
         """Find its lottery, and what it costs."""
@@ -154,20 +157,17 @@ class BlurredSeat(Seat):
         self._said.append(total)
         self._lotteries.append(lottery)
         self.purse.charged(cost, utility)
-        return {"utility": utility, "bid": total[self._number] / UNIT, "charge": cost}
+        unit = self.purse.unit
+        return {"utility": utility, "bid": unit * total[self._number] / UNIT, "charge": unit * cost}
 
     def lottery(self) -> list[float]:
         """(n,) the mean of its lotteries."""
-        found: list[float] = np.mean(self._lotteries, axis=0).tolist()
+        found: list[float] = self._market.by_outcome(self._agent, np.mean(self._lotteries, axis=0)).tolist()
         return found
 
     def drawn(self, number: float) -> int:
         """Its place in an assignment that the number draws out of the lottery of a round that it draws."""
-        whole = number * len(self._said)
-        shared = share(self._market, self._said[int(whole)], self._kind, self._beta)
-        column = decompose(shared.chances, whole - int(whole))
-        side, k = self._market.seats[self._agent]
-        return column[k] if side == 0 else column.index(k)
+        return _draw(self._market, self._said, number, self._agent, (self._kind, self._beta))
 
     def menu(self) -> Any:
         """What it could have had in the rounds kept."""

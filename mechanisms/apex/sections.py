@@ -65,6 +65,14 @@ def _ranks(value: Any) -> str | tuple[float, ...]:
     return _row(value)
 
 
+def _capacities(value: Any) -> int | list[int] | dict[str, int]:
+    value = list(value) if isinstance(value, tuple) else value
+    counts = value.values() if isinstance(value, dict) else value if isinstance(value, list) else [value]
+    if not all(type(count) is int and count >= 1 for count in counts):
+        raise PydanticCustomError("capacities", "not whole numbers of places")
+    return value  # type: ignore[no-any-return]
+
+
 class Liked(Section):
     """Scores, drawn, given, or read from a file.
 
@@ -84,6 +92,12 @@ class Liked(Section):
         default="linear",
         description='"linear", "harmonic" or a list of numbers, one a place, the best first',
     )
+    columns: Annotated[tuple[str, ...], Field(strict=False, min_length=2)] | None = Field(
+        default=None, description="a list of at least 2 headers: the columns of a .csv file that hold scores"
+    )
+    sample: bool | None = Field(
+        default=None, description="true to draw a sample if the file has more voters than there are agents"
+    )
 
     @classmethod
     def located(cls, rest: tuple[str | int, ...]) -> tuple[tuple[str | int, ...], type[BaseModel]]:
@@ -92,8 +106,9 @@ class Liked(Section):
 
     @model_validator(mode="after")
     def _one_way(self) -> Liked:
-        if self.file is None and "ranks" in self.model_fields_set:
-            raise crossed("ranks", self.ranks, "no such key without environment.file")
+        for key in ("ranks", "columns", "sample"):
+            if self.file is None and key in self.model_fields_set:
+                raise crossed(key, getattr(self, key), "no such key without environment.file")
         for key in ("scores", "alternatives", "items", "common"):
             if self.file is not None and key in self.model_fields_set:
                 raise crossed(key, getattr(self, key), "no such key beside environment.file, which has them")
@@ -111,12 +126,17 @@ class AlternativesEnvironment(Liked):
 
 
 class ItemsEnvironment(Liked):
-    """Items, as many as agents, of which everybody gets one."""
+    """Items, of which everybody gets one."""
 
     kind: Literal["items"] = Field(description="the name of an environment")
     items: Annotated[tuple[str, ...], PlainValidator(_names)] | None = Field(
         default=None,
-        description="a list of their names, all different; without it 1, 2, ..., one for each agent",
+        description="a list of their names, all different; without it 1, 2, ..., one for each score",
+    )
+    capacities: Annotated[int | list[int] | dict[str, int], PlainValidator(_capacities)] | None = Field(
+        default=None,
+        description="how many agents an item takes: a whole number >= 1 for all items, a list with one for "
+        "each, or a table by name; without it 1",
     )
     common: float = Field(
         default=0.0,
@@ -162,11 +182,15 @@ class Mechanism(Section):
     rounds: int = Field(
         default=1000, ge=1, le=1_000_000, description="a whole number of rounds, 1 to 1000000"
     )
-    budget: float = Field(
-        default=1.0, gt=0, le=1e6, description="a number of tokens a round, > 0 and at most 1e6"
+    budget: float = Field(default=1.0, gt=0, description="a number of tokens a round, > 0")
+    cap: float | None = Field(
+        default=None, gt=0, description="the highest bid, a number > 0; without it derived from the budget"
     )
-    cap: float = Field(
-        default=200.0, gt=0, le=1e6, description="the highest bid, a number > 0 and at most 1e6"
+    max_gain: float | None = Field(
+        default=None,
+        gt=0,
+        lt=1,
+        description="the largest certificate that passes, between 0 and 1; without it derived from the rounds",
     )
     rule: str = Field(
         pattern=NAMED,
@@ -187,7 +211,7 @@ class Mechanism(Section):
     def _fits(self) -> Mechanism:
         if self.rule not in RULES and ":" not in self.rule:
             raise crossed("rule", self.rule, f"{', '.join(RULES)} or module:Class")
-        if self.start is not None and self.start > self.cap:
+        if self.start is not None and self.cap is not None and self.start > self.cap:
             raise crossed("start", self.start, f"at most mechanism.cap = {self.cap:g}")
         return self
 
@@ -204,7 +228,6 @@ class VotingMechanism(Mechanism):
     beta: float | None = Field(
         default=None,
         gt=0,
-        le=1e6,
         description="a number > 0, the weight of the entropy; without it a quarter of the voters, 1 to 25",
     )
     lag: int | None = Field(  # type: ignore[assignment]
@@ -219,15 +242,10 @@ class VotingMechanism(Mechanism):
 class PlacesMechanism(Mechanism):
     """One place for everybody."""
 
-    cap: float = Field(
-        default=50.0, gt=0, le=1e6, description="the highest bid, a number > 0 and at most 1e6"
-    )
     regulariser: Literal["entropy", "log", "inv"] | None = Field(
         default=None, description='"entropy", "log" or "inv"; without it every round has one assignment'
     )
-    beta: float | None = Field(
-        default=None, gt=0, le=1e6, description="a number > 0, the weight of the regulariser"
-    )
+    beta: float | None = Field(default=None, gt=0, description="a number > 0, the weight of the regulariser")
 
     @model_validator(mode="after")
     def _weighted(self) -> PlacesMechanism:
@@ -242,9 +260,6 @@ class AllocationMechanism(PlacesMechanism):
     """An item for everybody."""
 
     name: Literal["apex-allocation"] = Field(description="the name of a mechanism")
-    cap: float = Field(
-        default=50.0, gt=0, le=1e6, description="the highest bid, a number > 0 and at most 1e6"
-    )
     rule: str = Field(
         default="pace",
         pattern=NAMED,
@@ -256,9 +271,6 @@ class MatchingMechanism(PlacesMechanism):
     """A partner for everybody."""
 
     name: Literal["apex-matching"] = Field(description="the name of a mechanism")
-    cap: float = Field(
-        default=50.0, gt=0, le=1e6, description="the highest bid, a number > 0 and at most 1e6"
-    )
     rule: str = Field(
         default="rem",
         pattern=NAMED,

@@ -30,6 +30,7 @@ def _votes(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Own]
         "lag": 50 if wide else rng.choice((1, 1, 2, 5, 20)),
         "draw": rng.randrange(10),
         "stopping": {"tolerance": 1e-6},
+        "revision": 2,
     }
     scores = {i: [rng.random() for _ in range(alternatives)] for i in sorted(graph)}
     return rules, {i: {"family": "scores", "scores": row} for i, row in scores.items()}
@@ -48,6 +49,7 @@ def _places(name: str) -> Callable[[nx.DiGraph, random.Random], tuple[Rules, dic
             "lag": 50 if len(graph) > 31 else rng.choice((1, 2, 20)),
             "draw": rng.randrange(10),
             "stopping": {"tolerance": 1e-6},
+            "revision": 2,
         }
         # Whole numbers up to four: many assignments are as good.
         if name == "apex-allocation":

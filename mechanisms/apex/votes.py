@@ -8,7 +8,9 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal.mechanisms.apex._scaling import rescale
 from vicinal.mechanisms.apex.ballot import Certificate, Menu
+from vicinal.mechanisms.apex.decision import drawn
 from vicinal.mechanisms.apex.units import UNIT, beginning, following, normalised
 from vicinal.mechanisms.apex.voting import terms_of
 
@@ -35,7 +37,7 @@ class Votes:
     ) -> None:
         self.agents = sorted(own)
         self.terms, self.beta = terms_of(rules, len(own))
-        self._rules = rules
+        self._rules, self.certified = rescale(rules), self.terms.rounds
         self._rows = np.array([normalised(own[i]["scores"]) for i in self.agents], np.int64)
         self._bids = np.array([bids[i] for i in self.agents], np.int64)
         totals = self._bids.T @ self._rows  # exact: integers below 2^63
@@ -53,6 +55,18 @@ class Votes:
         """The outcome, the same for all."""
         found: Vector = self.lotteries.mean(axis=0)
         return found
+
+    def drawn(self, agent: str, number: float) -> int:
+        """Return the alternative that a number in [0, 1) draws."""
+        return drawn(self.lottery(agent).tolist(), number)
+
+    def utility(self, agent: str) -> float:
+        """Return an agent's mean utility per round."""
+        return self.had(agent) / self.terms.rounds
+
+    def identical(self) -> list[list[str]]:
+        """Return no groups: all voters get the same lottery."""
+        return []
 
     def payoff(self, agent: str, strategy: Bent) -> float:
         """Utility a round of the best constant bid on what an agent reports, within its budget."""

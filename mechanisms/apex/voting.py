@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.mechanisms.apex import ballot
+from vicinal.mechanisms.apex._scaling import is_revised, rescale, token_unit
 from vicinal.mechanisms.apex.bidding import Purse, Terms, bidder
 from vicinal.mechanisms.apex.decision import Decided, deciding, drawn, rounds_of
 from vicinal.mechanisms.apex.units import LARGEST, UNIT, chance, normalised
@@ -38,14 +39,17 @@ def terms_of(rules: Mapping[str, Any], agents: int) -> tuple[Terms, float]:
     Raises:
         ValueError: if sums could be too large to travel.
     """
+    unit, rules = token_unit(rules), rescale(rules)
     budget, cap = rules["budget"], rules["cap"]
+    if is_revised(rules):
+        cap = min(cap, float(LARGEST // (agents * UNIT * UNIT)))
     beta = rules.get("beta") or min(25.0, max(1.0, agents / 4.0)) * budget
     if agents * cap * UNIT * UNIT > LARGEST:
         raise ValueError(f"{agents} voters with bids up to {cap:g}: their sum may pass 2^63")
     # About what one token a round buys of utilities as they are: a charge is near bid^2 Var(u) / (2 beta).
     start = min(rules.get("start") or 4.0 * math.sqrt(beta * budget), cap)
     lag = rules.get("lag") or (1 if agents <= WAITING else LAG)
-    return Terms(rounds_of(rules), budget, cap, start, rules.get("eta"), HALF, POWER, lag), beta
+    return Terms(rounds_of(rules), budget, cap, start, rules.get("eta"), HALF, POWER, lag, unit), beta
 
 
 class Voter:
@@ -82,7 +86,8 @@ class Voter:
         cost = ballot.charge(total, self._parts[t], self._beta, lottery)
         self.purse.charged(cost, math.fsum(u * x for u, x in zip(self._true, lottery, strict=True)))
         found = {f"chance.{k}": x for k, x in enumerate(lottery)}
-        return {**found, "bid": self.purse.bids[t] / UNIT, "charge": cost}
+        unit = self.purse.unit
+        return {**found, "bid": unit * self.purse.bids[t] / UNIT, "charge": unit * cost}
 
     def part_fits(self, part: Any, agents: int) -> bool:
         """As many integers as there are alternatives, none more than these agents may bid."""
@@ -120,9 +125,9 @@ class Vote:
             *self._bend,
         )
         voter = Voter(self._row, self._true, beta, self._purse, terms.cap)
-        facts = {"N": float(tree.agents), "diameter": float(tree.diameter), "beta": beta}
+        facts = {"N": float(tree.agents), "diameter": float(tree.diameter), "beta": terms.unit * beta}
         schedule = Schedule(terms.rounds, terms.lag, tree.depth, terms.patient)
-        said = json.dumps(rules, sort_keys=True)
+        said = json.dumps(rescale(rules), sort_keys=True)
         return waves(self.part.agent, tree, schedule, said, voter, facts, resume)
 
     def end(self, tree: Gathered, known: None, summed: Summed) -> Decided:
@@ -138,14 +143,14 @@ class Vote:
             allocation=mean,
             drawn=drawn(mean, chance(summed.mark, self.part.contract["draw"])),
             utility=had / terms.rounds,
-            spent=purse.spent,
-            budget=budget,
+            spent=terms.unit * purse.spent,
+            budget=terms.unit * budget,
             regret=found.regret,
             bound=found.bound,
-            best=found.bid,
+            best=terms.unit * found.bid,
             certified=terms.rounds,
             bids=tuple(purse.bids),
-            beta=beta,
+            beta=terms.unit * beta,
             mark=summed.mark.hex(),
             alarm=summed.alarm,
             agents=tree.agents,

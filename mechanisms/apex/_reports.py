@@ -1,0 +1,89 @@
+"""Recompute the fields of the agents' results from their bids."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from vicinal.mechanisms._comparison import relative_difference
+from vicinal.mechanisms.apex.units import UNIT, chance
+from vicinal.node.consensus.spanning_tree import tree_sum
+from vicinal.node.protocol import lockstep
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from vicinal.mechanisms.apex.bidding import Terms
+    from vicinal.mechanisms.apex.judge import Again
+    from vicinal.mechanisms.family import Results
+    from vicinal.runner.commands.check.evidence import Evidence
+
+
+def invalid_bids(results: Results, terms: Terms) -> str | None:
+    """Describe the first list of bids that cannot be replayed; return None if all can."""
+    most = terms.cap * UNIT
+    for agent, result in results.items():
+        bids = result["bids"]
+        complete = isinstance(bids, list | tuple) and len(bids) == terms.rounds
+        if not complete or not all(type(bid) is int and 0 <= bid <= most for bid in bids):
+            return f"agent {agent}, bids: expected {terms.rounds} integers from 0 to {most:.0f}"
+    return None
+
+
+def differences(
+    replay: Again, results: Results, rules: Mapping[str, Any], thorough: bool
+) -> Iterator[tuple[float, str]]:
+    """Yield the relative error and a description of every field that differs from the replay.
+
+    Certificates are slow to recompute and are compared only if ``thorough``.
+    """
+    terms, mark = replay.terms, replay.mark()
+    number, budget = chance(bytes.fromhex(mark), rules["draw"]), terms.unit * terms.budget * terms.rounds
+    for agent in replay.agents:
+        result = results[agent]
+        exact = {
+            "drawn": replay.drawn(agent, number),
+            "certified": replay.certified,
+            "agents": len(replay.agents),
+            "play_rounds": terms.rounds,
+            "satisfied": result["alarm"] is None,
+            "tax": 0.0,
+        }
+        # Field -> expected value and scale. Chances and normalised utilities range from 0 to 1.
+        close: dict[str, tuple[Any, float]] = {
+            "allocation": (replay.lottery(agent).tolist(), 1.0),
+            "utility": (replay.utility(agent), 1.0),
+            "spent": (terms.unit * replay.spent(agent), budget),
+            "budget": (budget, budget),
+            "beta": (terms.unit * replay.beta, rules["budget"]),
+        }
+        if thorough:
+            certificate = replay.certificate(agent)
+            close["regret"], close["bound"] = (certificate.regret, 1.0), (certificate.bound, 1.0)
+            close["best"] = terms.unit * certificate.bid, rules["budget"]
+        for field, expected in exact.items():
+            if result[field] != expected:
+                yield 1.0, _describe(agent, field, result[field], expected)
+        for field, (value, scale) in close.items():
+            if error := relative_difference(result[field], value, scale):
+                yield error, _describe(agent, field, result[field], value)
+
+
+def wrong_diameter(evidence: Evidence) -> str | None:
+    """Rebuild the spanning tree and describe the first agent that reports another diameter."""
+    accounts = evidence.accounts
+    near = {
+        i: tuple(j for j in sorted(evidence.graph[i]) if j in accounts and j not in account.get("absent", ()))
+        for i, account in accounts.items()
+    }
+    trees = lockstep.run({i: tree_sum(i, ()) for i in near}, near).results
+    for agent, result in evidence.results.items():
+        if result["diameter"] != trees[agent].diameter:
+            return _describe(agent, "diameter", result["diameter"], trees[agent].diameter)
+    return None
+
+
+def _describe(agent: str, field: str, reported: Any, expected: Any) -> str:
+    if isinstance(expected, list) and isinstance(reported, list | tuple) and len(reported) == len(expected):
+        k = max(range(len(expected)), key=lambda k: abs(reported[k] - expected[k]))
+        field, reported, expected = f"{field}[{k}]", reported[k], expected[k]
+    return f"agent {agent}, {field}: reported {reported}, recomputed {expected}"

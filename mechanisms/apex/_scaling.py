@@ -1,0 +1,32 @@
+"""Make APEX independent of the size of a token.
+
+Under revision 2 of the rules, agents compute in multiples of the budget per round and convert to tokens only
+to report. Rules without a revision are those of version 0.1, which computes in tokens.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+
+def is_revised(rules: Mapping[str, Any]) -> bool:
+    """Return whether the rules are of revision 2."""
+    return bool(rules.get("revision", 1) >= 2)
+
+
+def token_unit(rules: Mapping[str, Any]) -> float:
+    """Return the number of tokens that agents count as 1."""
+    return float(rules["budget"]) if is_revised(rules) else 1.0
+
+
+def rescale(rules: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return the rules that affect play, with all amounts of tokens divided by ``token_unit``."""
+    scaled = {key: value for key, value in rules.items() if key != "max_gain"}
+    if is_revised(rules):
+        for key in scaled.keys() & {"budget", "cap", "start", "beta"}:
+            # Drop the rounding error of the division, which would change the hash and with it the draw.
+            scaled[key] = float(f"{rules[key] / rules['budget']:.12g}")
+    return scaled
