@@ -256,6 +256,9 @@ def resolve(
     with reporting(path, data, origin):
         find_own(data, path.parent)
         spec = Scenario.model_validate(data)
+        if spec.defaults == 1 and (legacy := getattr(spec.mechanism, "legacy_defaults", None)):
+            # These keys had fixed defaults in version 0.1, which are part of the scenario's hash.
+            spec = Scenario.model_validate({**data, "mechanism": legacy | data.get("mechanism", {})})
         environment, family = (
             families.environment(spec.environment.kind),
             families.family(spec.mechanism.name),

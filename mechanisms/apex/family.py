@@ -193,7 +193,7 @@ class Voting(Deciding):
             raise Invalid(Problem("mechanism.cap", f"got {shown(cap)} for {n} agents", expected))
 
     def _default_cap(self, rules: Rules) -> float:
-        """Return 200 budgets per round, or ten times the default first bid if a large beta makes that more."""
+        """Return 200 budgets per round, or ten times the default first bid if that is more."""
         return max(200.0, 40.0 * math.sqrt(rules.get("beta", 0.0) / rules["budget"]))
 
     def outcomes(self, found: Result) -> Iterator[Quantity]:

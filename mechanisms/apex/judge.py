@@ -176,7 +176,7 @@ def judge(run: Played, again: Play) -> dict[str, Any]:
         found["inequality"], found["unequal"] = max(_inequalities(played), default=(None, None))
     if hasattr(played[0], "equilibrium"):
         found |= played[0].equilibrium()
-    if run.thorough:
+    if run.thorough and not (found["mistake"] or found["differing"] or alarms):
         found |= _misreported(played)
     return found
 
@@ -268,7 +268,9 @@ def laws(found: Result) -> Iterator[Law]:
     group = "certificate: a round, in units of one's favourite"
     yield shown("regret", found.regret, "largest: by other bids on the same preferences", group=group)
     yield shown("bound", found.bound, "largest: by anything, while the others bid as they did", group=group)
-    yield _certificate_law(found, group)
+    current = "max_gain" in found.numbers  # a result stored by version 0.1 keeps the laws that it had
+    if current:
+        yield _certificate_law(found, group)
     if found.excess is not None:
         text = (
             f"how far any of {found.tried} false reports gains more than its agent's certificate (the best "
@@ -298,7 +300,8 @@ def laws(found: Result) -> Iterator[Law]:
         flaw = f"the mark of {listed(found.differing)} is not the hash of the reported bids"
     text = "agents whose hash of all sums is not that of the bids; none may"
     yield measured(AGREEMENT, float(len(found.differing)), 0.0, text, flaw, group=group)
-    text = "largest difference of a reported field from a replay of the bids; rounding"
+    compared = "any reported field" if current else "lotteries, spending and certificates"
+    text = f"largest difference of {compared} from the same bids played again; rounding"
     yield measured(REPORTS, found.mistaken, ROUNDING, text, found.numbers.get("mistake"), group=group)
 
 

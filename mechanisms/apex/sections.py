@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Any, Literal
+from typing import Annotated, Any, ClassVar, Literal
 
 from pydantic import BaseModel, Discriminator, Field, PlainValidator, Tag, model_validator
 from pydantic_core import PydanticCustomError
@@ -190,7 +190,7 @@ class Mechanism(Section):
         default=None,
         gt=0,
         lt=1,
-        description="the largest certificate that passes, between 0 and 1; without it derived from the rounds",
+        description="the largest certificate that passes, between 0 and 1; without it set by the rounds",
     )
     rule: str = Field(
         pattern=NAMED,
@@ -219,6 +219,8 @@ class Mechanism(Section):
 class VotingMechanism(Mechanism):
     """One lottery for all."""
 
+    legacy_defaults: ClassVar[dict[str, float]] = {"cap": 200.0}
+
     name: Literal["apex-voting"] = Field(description="the name of a mechanism")
     rule: str = Field(
         default="root",
@@ -241,6 +243,8 @@ class VotingMechanism(Mechanism):
 
 class PlacesMechanism(Mechanism):
     """One place for everybody."""
+
+    legacy_defaults: ClassVar[dict[str, float]] = {"cap": 50.0}
 
     regulariser: Literal["entropy", "log", "inv"] | None = Field(
         default=None, description='"entropy", "log" or "inv"; without it every round has one assignment'

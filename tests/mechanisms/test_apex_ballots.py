@@ -97,7 +97,10 @@ def scenario(folder, file, more=""):
 
 def test_voters_are_dealt_out_to_agents_and_of_more_a_sample(tmp_path):
     written(tmp_path, ".soc", "4: 1,2,3,4", "1: 4,3,2,1")
-    loaded = scenario(tmp_path, "lunch.soc")
+    with pytest.raises(ScenarioError, match=r"5 voters for 3 agents; expected topology.agents = 5"):
+        scenario(tmp_path, "lunch.soc")
+    loaded = scenario(tmp_path, "lunch.soc", "sample = true")
+    assert "a sample of 3 of 5 voters" in loaded.notes[0]
     assert {own["scores"][0] for own in loaded.utilities.values()} <= {1.0, 0.0}
     assert loaded.resolved()["environment"]["alternatives"] == ["Noodles", "Soup", "Salad", "Bread"]
     (tmp_path / "resolved.json").write_text(json.dumps(loaded.resolved()))
@@ -116,8 +119,8 @@ def test_a_table_says_whose_its_rows_are_or_deals_them_out(tmp_path):
     [
         ("lunch.txt", "", 'environment.file: got "lunch.txt"; expected a file that ends in .soc, .soi'),
         ("none.soc", "", "cannot be read"),
-        ("few.csv", "", "few.csv: 2 voters for 3 agents; expected as many or more"),
-        ("bad.csv", "", 'bad.csv, line 3: got "3,x"; expected 2 finite numbers'),
+        ("few.csv", "", "few.csv: 2 voters for 3 agents; expected a voter for every agent"),
+        ("bad.csv", "", 'bad.csv, line 3: got "x" in column "y"; expected a number'),
         ("strange.csv", "", "strange.csv: no agent b00 in the topology"),
         ("lunch.soc", "ranks = [1, 2]", "environment.ranks: got 2 numbers; expected 4, one for each place"),
         ("lunch.soc", "alternatives = 3", "no such key beside environment.file"),
@@ -131,3 +134,47 @@ def test_a_file_that_does_not_fit_the_scenario_is_refused(tmp_path, file, more, 
     with pytest.raises(ScenarioError) as caught:
         scenario(tmp_path, file, more)
     assert said in str(caught.value)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "ID,park,no\n1041,5,2.5\n1042,4,0\n1043,5,3\n",
+        "#,park,no\n1,5,2.5\n2,4,0\n3,5,3\n",
+        ",park,no\n0,5,2.5\n1,4,0\n2,5,3\n",
+        "Timestamp;Name;park;no\n1.3.2026;Süd;5;2,5\n1.3.2026;Ost;4;\n2.3.2026;West;5;3\n",
+        "Our vote\r\npark\tAgent\tno\r\n5\ta02\t3\r\n5\ta00\t2.5\r\n4\ta01\t0\r\n",
+        "park,no,Why?,\n5,2.5,more trees,\n4,0,,\n5,3,,\n",
+    ],
+)
+def test_only_score_columns_become_alternatives(tmp_path, text):
+    (tmp_path / "form.CSV").write_bytes(text.encode())
+    loaded = scenario(tmp_path, "form.CSV")
+    environment = loaded.resolved()["environment"]
+    assert environment["alternatives"] == ["park", "no"]
+    assert environment["scores"] == {"a00": [5, 2.5], "a01": [4, 0], "a02": [5, 3]}
+    if "Süd" in text:
+        assert loaded.labels["a00"] == "Süd"
+        assert 'form.CSV: 1 empty cell read as 0 (first: line 3, column "no")' in loaded.notes
+
+
+@pytest.mark.parametrize("column", ["Flat", "Total"])
+def test_an_ambiguous_column_is_refused_until_columns_are_named(tmp_path, column):
+    (tmp_path / "form.csv").write_text(f"{column},x,y\n104,5,2\n311,4,1\n207,5,3\n")
+    with pytest.raises(ScenarioError, match=f'column "{column}" may .*environment.columns'):
+        scenario(tmp_path, "form.csv")
+    assert scenario(tmp_path, "form.csv", 'columns = ["y", "x"]').utilities["a01"]["scores"] == [1, 4]
+
+
+def test_item_names_and_capacities_survive_the_resolved_scenario(tmp_path):
+    (tmp_path / "shifts.csv").write_text("Morning,Evening\n5,1\n5,1\n1,5\n")
+    text = SCENARIO.format(file="shifts.csv", more="capacities = { Morning = 2 }")
+    (tmp_path / "shifts.toml").write_text(
+        text.replace("alternatives", "items").replace("voting", "allocation")
+    )
+    loaded = load_scenario(tmp_path / "shifts.toml")
+    (tmp_path / "resolved.json").write_text(json.dumps(loaded.resolved()))
+    again = load_scenario(tmp_path / "resolved.json")
+    assert (again.hash, again.rules, again.own) == (loaded.hash, loaded.rules, loaded.own)
+    assert again.environment.legend(again.game()).names == {"item": ["Morning", "Evening"]}
+    assert again.environment.optimum(again.game()) == {"a00": [1, 0], "a01": [1, 0], "a02": [0, 1]}
