@@ -71,6 +71,15 @@ class Deciding(Family):
 
     again: ClassVar[str]
     stop_text: ClassVar[str] = "played every round"
+    outcome_keys = Family.outcome_keys | {
+        "drawn_names",
+        "regrets",
+        "bounds",
+        "regret",
+        "bound",
+        "utility",
+        "least_utility",
+    }
     agreed = ("play_rounds", "beta")
     says = "sums of bids, in tokens, on their way up or down a spanning tree"
     measures: ClassVar[Mapping[str, str]] = {

@@ -55,8 +55,8 @@ _CERTIFICATE, _EQUAL_TREATMENT = "certificate", "equal-treatment"
 _EQUAL_CHANCES = 1e-6
 # Online learning has a mean regret of the order sqrt(lag / rounds); the default limit is this multiple of it.
 _GAIN_FACTOR = 2.5
-# A default limit above this would pass almost any outcome, so the certificate is then left unjudged.
-_WEAKEST_LIMIT = 0.25
+# The default limit never exceeds this. Shorter runs are mostly warm-up and have no default limit.
+_WEAKEST_LIMIT, _FEWEST_ROUNDS = 0.25, 100
 
 
 class Again(Protocol):
@@ -198,7 +198,7 @@ def _gain_limit(rules: Mapping[str, Any], terms: Terms) -> float | None:
     if "max_gain" in rules:
         return float(rules["max_gain"])
     limit = _GAIN_FACTOR * math.sqrt(terms.lag / terms.rounds)
-    return limit if is_revised(rules) and limit <= _WEAKEST_LIMIT else None
+    return min(limit, _WEAKEST_LIMIT) if is_revised(rules) and terms.rounds >= _FEWEST_ROUNDS else None
 
 
 def _drawn_names(run: Played) -> dict[str, str | None]:
@@ -226,7 +226,7 @@ def _inequalities(played: Sequence[Again]) -> Iterator[tuple[float, list[str]]]:
 def _certificate_law(found: Result, group: str) -> Law:
     limit = found.numbers.get("max_gain")
     if limit is None:
-        why = "no default limit with so few rounds, or with defaults = 1; set mechanism.max_gain"
+        why = f"no default limit below {_FEWEST_ROUNDS} rounds or with defaults = 1; set mechanism.max_gain"
         return replace(unchecked(_CERTIFICATE, why, found.bound), group=group)
     flaw = None
     if found.bound > limit:

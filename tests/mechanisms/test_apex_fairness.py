@@ -99,6 +99,15 @@ def test_the_certificate_has_a_limit(mechanism, verdict):
     assert verdicts(judged(*play("items", [[4, 3, 2, 1]] * 4, **mechanism)))["certificate"] == verdict
 
 
+def test_a_voter_beside_an_indifferent_one_buys_one_token_of_divergence():
+    result = judged(*play("alternatives", [[0, 5, 0], [1, 1, 1]]))
+    lottery = np.array(result.allocation["a01"])
+    assert lottery.argmax() == 1
+    assert lottery @ np.log(3 * lottery) == pytest.approx(1.0, abs=0.01)  # KL from uniform; beta is 1
+    assert result.spent["a01"] == pytest.approx(0.0, abs=1e-9)
+    assert result.kept_promise
+
+
 def test_old_defaults_keep_their_cap_and_their_ties():
     loaded, run = play("items", [[2, 1]] * 2, defaults=1, budget=100.0, rounds=5)
     assert loaded.resolved()["mechanism"]["cap"] == 50.0
@@ -122,7 +131,6 @@ def test_units_of_tokens_and_scores_change_nothing(kind):
 @pytest.mark.parametrize(
     ("kind", "scores", "environment", "names", "welfare"),
     [
-        ("alternatives", [[0, 5, 0], [1, 1, 1]], {}, ["2", "2"], 1),
         ("items", [[1, 1], [2, 1]], {}, ["2", "1"], 1),
         ("items", [[1, 2, 0, 0], [0, 1, 0, 2]], {}, ["2", "4"], 2),
         ("items", [[5, 1], [5, 1], [1, 5]], {"capacities": [2, 1]}, ["1", "1", "2"], 3),
@@ -135,7 +143,7 @@ def test_agents_without_conflict_get_their_favourites(kind, scores, environment,
     result = judged(loaded, run)
     assert list(result.drawn_names.values()) == names
     assert result.optimal_welfare == welfare
-    assert result.welfare == pytest.approx(welfare, abs=0.01)
+    assert result.welfare == welfare
     assert result.welfare == pytest.approx(loaded.environment.welfare(run.game, result.allocation), rel=1e-12)
     assert result.kept_promise
 
