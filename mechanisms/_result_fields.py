@@ -26,18 +26,27 @@ class ExpectedField(NamedTuple):
     field: str
     value: Any
     scale: float = 0.0
+    source: str = ""  # the reported fields that the value was computed from, if any
 
 
 def compare_fields(results: Results, fields: Iterable[ExpectedField], flaw: str | None = None) -> Law:
     """Return a law that fails, naming agent and field, if a result differs from its recomputed value."""
     wrong = [
-        f"{agent} reports {field} = {reprlib.repr(results[agent].get(field))}, expected {reprlib.repr(value)}"
-        for agent, field, value, scale in fields
-        if _difference(results[agent].get(field), value, scale) > _ROUNDING
+        one
+        for one in fields
+        if _difference(results[one.agent].get(one.field), one.value, one.scale) > _ROUNDING
     ]
+    flaws = [flaw] if flaw else []
+    count = len(wrong) + len(flaws)
+    for name in dict.fromkeys(one.field for one in wrong):
+        first, *more = (one for one in wrong if one.field == name)
+        got, expected = reprlib.repr(results[first.agent].get(name)), reprlib.repr(first.value)
+        source = f" from {first.source}" if first.source else ""
+        others = ", ".join(one.agent for one in more[:10]) + (" ..." if more[10:] else "")
+        also = f" (also wrong: {others})" if more else ""
+        flaws.append(f"{first.agent} reports {name} = {got}, expected {expected}{source}{also}")
     reason = f"fields of agents' results that differ from their recomputed value by more than {_ROUNDING:g}"
-    flaws = [flaw, *wrong] if flaw else wrong
-    return measured(REPORTED, float(len(flaws)), 0.0, f"{reason}, relative", "; ".join(flaws[:3]) or None)
+    return measured(REPORTED, float(count), 0.0, f"{reason}, relative", "; ".join(flaws) or None)
 
 
 def _difference(actual: Any, expected: Any, scale: float) -> float:

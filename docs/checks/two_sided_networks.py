@@ -20,6 +20,7 @@ from vicinal.mechanisms.proportional.network import sending
 from vicinal.mechanisms.proportional.network_environment import around, routes_of
 from vicinal.mechanisms.proportional.network_judge import judge
 from vicinal.node.protocol import lockstep
+from vicinal.runner.judge.components import Component
 
 SEEDS = range(40)
 
@@ -49,7 +50,7 @@ def drawn(seed: int) -> Game | None:
         return None
     there = max(nx.strongly_connected_components(around(own)), key=lambda part: (len(part), min(part)))
     own = {i: one for i, one in own.items() if i in there}
-    return Game({"stopping": {"tolerance": 1e-7, "max_rounds": 1000}}, own, around(own))
+    return Game({"safeguarded": True, "stopping": {"tolerance": 1e-7, "max_rounds": 1000}}, own, around(own))
 
 
 def say(text: str) -> None:
@@ -67,7 +68,8 @@ def main() -> None:
         hears = {i: part.hears for i, part in parts.items()}
         ended = lockstep.run({i: sending(part) for i, part in parts.items()}, hears)
         results = {i: asdict(result) for i, result in ended.results.items()}
-        found, first = judge(Played(game, (), results)), next(iter(results.values()))
+        whole = Component(tuple(parts), (), 0, None, ended.rounds, None)
+        found, first = judge(Played(game, (whole,), results)), next(iter(results.values()))
         edges = sum(own["role"] == "resource" for own in game.own.values())
         satisfied = all(result["satisfied"] for result in results.values())
         say(

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from vicinal.mechanisms.fair.tables import Table
-    from vicinal.mechanisms.family import Game
+    from vicinal.mechanisms.family import Game, Results
     from vicinal.mechanisms.laws import Law
     from vicinal.runner.commands.check.evidence import Evidence
 
@@ -31,15 +31,16 @@ def checked(evidence: Evidence) -> Iterator[Law]:
             holder = next(i for i, result in results.items() if tuple(result["table"]) == table)
             yield compare_fields(results, (), f"{holder} reports a table with {fault}")
             return
-    yield compare_fields(results, _expected_fields(game, table))
+    yield compare_fields(results, _expected_fields(game, table, results))
     yield from laws(evidence.judged())
 
 
-def _expected_fields(game: Game, table: Table) -> Iterator[ExpectedField]:
+def _expected_fields(game: Game, table: Table, results: Results) -> Iterator[ExpectedField]:
     setting, counts, agents = setting_of(game.rules), counts_of(game), sorted(game.own)
     terms, kinds = terms_of(game.rules, counts, table), [game.own[i]["kind"] for i in agents]
     money = max(setting.value(terms.shares[kind], kind) for kind in kinds)
     by_agent = solver_of(game.rules) is alone
+    floods = 0 if game.rules["mechanism"] == "peak-price" else 3 if table else 1
     for index, (i, kind) in enumerate(zip(agents, kinds, strict=True)):
         tax = table[alone.place(len(counts), kinds, index)] if by_agent else terms.taxes[kind]
         yield ExpectedField(i, "kind", kind)
@@ -47,3 +48,4 @@ def _expected_fields(game: Game, table: Table) -> Iterator[ExpectedField]:
         yield ExpectedField(i, "allocation", [terms.shares[kind]], setting.largest_share)
         yield ExpectedField(i, "tax", tax, money)
         yield ExpectedField(i, "table", table, money)
+        yield ExpectedField(i, "play_rounds", floods * results[i]["diameter"] + 1, source="its diameter")

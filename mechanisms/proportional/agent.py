@@ -11,17 +11,24 @@ import math
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from vicinal.mechanisms.proportional.bidding import CONSUMER, Answer, bidder_of, side_of
+from vicinal.mechanisms.proportional._clearing import Clearing
+from vicinal.mechanisms.proportional.bidding import (
+    CONSUMER,
+    SUPPLIER,
+    Answer,
+    bidder_of,
+    fewest_suppliers,
+    side_of,
+)
 from vicinal.mechanisms.proportional.curves import build
-from vicinal.mechanisms.proportional.market import LARGEST, Market, regret
-from vicinal.mechanisms.proportional.posting import FalsePosition
+from vicinal.mechanisms.proportional.market import LARGEST, regret
 from vicinal.node.consensus.counters import counters
 from vicinal.node.protocol import Heard, Say, together
 from vicinal.node.protocol.errors import TooFew
-from vicinal.node.protocol.shapes import COUNT, TEXT, real, row, text
+from vicinal.node.protocol.shapes import COUNT, POSITIVE, TEXT, optional, real, row, text
 
 if TYPE_CHECKING:
-    from collections.abc import Generator
+    from collections.abc import Generator, Iterable
 
     from vicinal.mechanisms.proportional.bidding import Behave
     from vicinal.node.protocol import Protocol
@@ -30,12 +37,11 @@ if TYPE_CHECKING:
 RESOURCE = "resource"
 # Everybody is a neighbour of the resource agent.
 DIAMETER = 2
-# A straight valuation turns the last bit of a price into R of an amount, and those of N players into N of a
-# price. Below that players would never be at rest.
-ROUNDING = 2.0**-50
 _MONEY = real(0.0, LARGEST)
 _INTRODUCTION = row(TEXT, _MONEY)
-_ANSWER = row(_MONEY, COUNT, COUNT, _MONEY, text(0, 64))
+_REQUIRED = (_MONEY, COUNT, COUNT, _MONEY, text(0, 64))
+_ANSWER = row(*_REQUIRED)
+_FULL_ANSWER = row(*_REQUIRED, optional(POSITIVE), POSITIVE, _MONEY, real(0.0, 1.0), text(0, 200))
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,6 +56,7 @@ class Traded:
         regret: the most that another bid would pay it more while the others' stand; from its own numbers.
         agents: N, the resource agent included. diameter: 2. play_rounds: of bidding.
         satisfied: whether it was at rest when all stopped.
+        stalled: why play ended without convergence, if it made no more progress.
     """
 
     role: str
@@ -63,6 +70,7 @@ class Traded:
     diameter: int
     play_rounds: int
     satisfied: bool
+    stalled: str | None = None
 
 
 def proportional(part: Part, resume: Any = None, behave: Behave | None = None) -> Protocol:
@@ -80,37 +88,35 @@ def proportional(part: Part, resume: Any = None, behave: Behave | None = None) -
 def _player(part: Part, behave: Behave | None) -> Generator[Say, Heard, Traded]:
     rules, own, resource = part.contract, part.utility, part.contract["resource"]
     limit, tolerance = rules["stopping"].get("max_rounds"), rules["stopping"]["tolerance"]
-    highest = build(own["valuation"]).slope(0.0) if own["role"] == CONSUMER else 0.0
-    yield Say((own["role"], highest), kind="bids", accepts=is_silence)
+    announced = build(own["valuation"]).slope(0.0) if own["role"] == CONSUMER else own.get("capacity", 0.0)
+    yield Say((own["role"], announced), kind="bids", accepts=is_silence)
 
     def accepts(body: Any, src: AgentId) -> bool:
         return src == resource and is_answer(body, src)
 
     if resource not in part.hears:
         raise TooFew(f"the resource agent {resource} is gone; nobody clears the market")
-    bid, rounds, quiet, measured = 0.0, 0, False, None
+    bid, posted, rounds, quiet, measured = 0.0, 0.0, 0, False, None
     while True:
         heard = yield Say(None, kind="answers", accepts=accepts, report=quiet, record=measured)
         answer = Answer(*heard.said[resource])
         if not rounds:
-            check(answer)
-            side = side_of(own, Market(answer.suppliers, rules["power"]))
+            check(answer, fewest_suppliers(rules))
+            side = side_of(own, answer.market(rules["power"]))
             bidder = bidder_of(rules, part.agent, side, behave)
         else:
             price, amount = side.market.price(answer.total), side.amount(bid, answer.total)
-            residual = abs(bidder.wanted(price) - amount)
-            # Amounts are as near to the equilibrium as all residuals come to: docs/two-sided-markets.md.
-            finest = ROUNDING * answer.players * answer.suppliers
-            quiet = residual <= max(tolerance / (answer.players + 1), finest)
+            residual = bidder.residual(bid, answer.total, posted)
+            quiet = residual <= answer.accuracy(tolerance)
             tax = side.tax(amount, price)
             measured = {"allocation": amount, "price": price, "tax": tax, "residual": residual}
-        if heard.verdict is not None or rounds == limit:
+        if heard.verdict is not None or rounds == limit or answer.stalled:
             break
-        following = bidder.next(bid, answer, first=not rounds)
+        following = bidder.next(bid, answer, first=not rounds, converged=quiet)
         heard = yield Say(following, kind="bids", accepts=is_silence, report=quiet)
         if heard.verdict is not None:
             break  # nobody answers this bid, so it does not count
-        bid, rounds = following, rounds + 1
+        bid, posted, rounds = following, answer.price, rounds + 1
     return Traded(
         role=own["role"],
         allocation=(amount,),
@@ -122,41 +128,33 @@ def _player(part: Part, behave: Behave | None) -> Generator[Say, Heard, Traded]:
         agents=answer.players + 1,
         diameter=DIAMETER,
         play_rounds=rounds,
-        satisfied=quiet,
+        satisfied=quiet and not answer.stalled,
+        stalled=answer.stalled or None,
     )
 
 
 def _resource(part: Part) -> Generator[Say, Heard, Traded]:
     rules = part.contract
-    limit, tolerance = rules["stopping"].get("max_rounds"), rules["stopping"]["tolerance"]
+    limit = rules["stopping"].get("max_rounds")
     heard = yield Say(None, kind="bids", accepts=is_introduction)
     players = sorted(heard.said, key=lambda i: (heard.said[i][0], i))  # consumers first, then suppliers
-    suppliers = sum(role != CONSUMER for role, _ in heard.said.values())
-    highest = max((price for _, price in heard.said.values()), default=0.0)
-    posting = FalsePosition(highest) if rules["dynamics"] == "posting" and highest > 0.0 else None
-    total, rounds, quiet, measured = 0.0, 0, False, None
+    clearing = Clearing(rules, opening_answer(heard.said.values()), players)
+    market, rounds, quiet, measured = clearing.market, 0, False, None
     while True:
-        price = posting.price if posting is not None else highest
-        turn = players[(rounds - 1) % len(players)] if players and rounds else ""
-        answer = Answer(total, len(players) - suppliers, suppliers, price, turn)
-        heard = yield Say(tuple(answer), kind="answers", accepts=is_silence, report=quiet, record=measured)
+        answer = clearing.answer
+        heard = yield Say(answer.message(), kind="answers", accepts=is_silence, report=quiet, record=measured)
         if not rounds:
-            check(answer)
-            market = Market(suppliers, rules["power"])
-        if heard.verdict is not None or rounds == limit:
+            check(answer, fewest_suppliers(rules))
+        if heard.verdict is not None or rounds == limit or answer.stalled:
             break
         heard = yield Say(None, kind="bids", accepts=is_money, report=quiet)
         if heard.verdict is not None:
             break
         total, rounds = math.fsum(heard.said.values()), rounds + 1
-        measured = {"price": market.price(total)}
-        if posting is None:
-            quiet = True
-        else:
-            # What all want at the posted price, less what they offer, follows from the sum of bids.
-            posting.hear(suppliers * (total / market.total(price) - 1.0))
-            quiet = posting.step <= tolerance
-            measured["posted"], measured["residual"] = price, min(posting.step, 1.0)
+        clearing.update(total)
+        quiet, measured = clearing.converged, {"price": market.price(total)}
+        if clearing.search is not None:
+            measured["posted"], measured["residual"] = answer.price, min(clearing.search.step, 1.0)
     return Traded(
         role=RESOURCE,
         allocation=(0.0,),
@@ -168,13 +166,25 @@ def _resource(part: Part) -> Generator[Say, Heard, Traded]:
         agents=len(players) + 1,
         diameter=DIAMETER,
         play_rounds=rounds,
-        satisfied=quiet,
+        satisfied=quiet and not answer.stalled,
+        stalled=answer.stalled or None,
     )
 
 
-def check(answer: Answer) -> None:
+def opening_answer(introductions: Iterable[tuple[str, float]]) -> Answer:
+    """Summarise the players' introductions. The price is the largest marginal value."""
+    announced = list(introductions)
+    values = [number for role, number in announced if role == CONSUMER]
+    capacities = [number or 1.0 for role, number in announced if role == SUPPLIER]
+    answer = Answer(0.0, len(values), len(capacities), max(values, default=0.0), "")
+    if all(capacity == 1.0 for capacity in capacities):
+        return answer
+    return answer._replace(capacity=math.fsum(capacities), smallest=min(capacities))
+
+
+def check(answer: Answer, fewest: int = 2) -> None:
     """All find out in the same round whether those that are there can trade."""
-    if answer.suppliers < 2:
+    if answer.suppliers < fewest:
         left = "one" if answer.suppliers else "no"
         raise TooFew(f"{left} supplier; the market needs 2: one alone would raise his bid for ever")
     if answer.consumers < 1:
@@ -192,10 +202,11 @@ def is_money(body: Any, src: AgentId) -> bool:
 
 
 def is_introduction(body: Any, src: AgentId) -> bool:
-    """Whether a player says who it is: a consumer also what she would pay at most for a first unit."""
-    return _INTRODUCTION(body) and body[0] == ("consumer" if body[1] else "supplier")
+    """Whether it is a role and a number: a consumer's largest marginal value, or a supplier's capacity, where
+    0 stands for the default of one unit."""
+    return _INTRODUCTION(body) and body[0] in (CONSUMER, SUPPLIER)
 
 
 def is_answer(body: Any, src: AgentId) -> bool:
     """Whether it is what a resource agent says."""
-    return _ANSWER(body)
+    return _ANSWER(body) or _FULL_ANSWER(body)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -49,7 +49,7 @@ class Bent:
     def __init__(self, side: Side, strategy: Strategy, me: str) -> None:
         lie = strategy.lie(False)
         self._true, self._strategy, self._me = side, strategy, me
-        self._claimed = side if lie.truth else type(side)(side.market, Claimed(side.curve, lie))
+        self._claimed = side if lie.truth else replace(side, curve=Claimed(side.curve, lie))
         self.round = 0
 
     def answer(self, price: float) -> float:
@@ -72,17 +72,17 @@ class Bent:
 
     def bid_for(self, amount: float, others: float) -> float:
         """The bid that comes to an amount while the others' stand."""
-        r = self._true.market.suppliers
+        r = self._true.market.supply
         if isinstance(self._true, Consumer):
             amount = min(amount, r * (1.0 - 1e-9))  # the whole good has no price
             return others * amount / (r - amount)
-        return (1.0 - amount) * others / (r - 1.0 + amount)
+        return (self._true.capacity - amount) * others / (r - self._true.capacity + amount)
 
     def _asked(self, wanted: float, price: float) -> float:
         self.round += 1
         seen = Seen(self._me, self.round, np.array([price]), _Taker(self._true))
         asked = float(self._strategy.ask(np.array([wanted]), seen)[0])
-        most = float(self._true.market.suppliers) if isinstance(self._true, Consumer) else 1.0
+        most = self._true.market.supply if isinstance(self._true, Consumer) else self._true.capacity
         return min(max(asked, 0.0), most)
 
 

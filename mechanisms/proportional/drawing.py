@@ -65,12 +65,38 @@ def drawn_curve(
                 expected = "a number: what players are given one by one is not drawn"
                 raise Invalid(Problem(f"{key}.{name}", f"got {shown(value.uniform)}", expected))
             value = float(rng.uniform(*value.uniform))
-        least = 1.0 if name == "exponent" else 0.0
-        if section.form in FORMS and not (value > least or value == least == 1.0):
-            expected = "a number >= 1, or the cost is not convex" if least else "a number > 0"
-            raise Invalid(Problem(f"{key}.{name}", f"got {value!r}", expected))
+        if section.form in FORMS and (wanted := _expected_range(name, value)):
+            raise Invalid(Problem(f"{key}.{name}", f"got {value!r}", wanted))
         numbers[name] = list(value) if isinstance(value, tuple) else value
     return {"form": section.form, **numbers}
+
+
+def _expected_range(name: str, value: float) -> str | None:
+    """Return what a curve's parameter should be, or None if the value is valid."""
+    if name == "exponent":
+        return None if value >= 1.0 else "a number >= 1, or the cost is not convex"
+    if name == "scale":
+        return None if value > 0.0 else "a number > 0; for weight log(x), use 1e-9 of a supplier's capacity"
+    return None if value >= 0.0 else "a number >= 0"
+
+
+def capacity_of(player: PlayerSection, key: str) -> dict[str, float]:
+    """Return the player's capacity as an entry of its private data, or nothing if it has none."""
+    if player.capacity is None:
+        return {}
+    if player.cost is None:
+        raise Invalid(Problem(f"{key}.capacity", "given", "no such key: only suppliers have a capacity"))
+    return {"capacity": player.capacity}
+
+
+def check_defaults(own: Mapping[str, Mapping[str, Any]], defaults: int) -> None:
+    """Refuse capacities and zero curves under the rules of version 0.1, which cannot handle them."""
+    for i, one in own.items() if defaults == 1 else ():
+        curve = one.get("valuation") or one.get("cost") or {"form": ""}
+        if "capacity" in one or (curve["form"] in FORMS and 0.0 in curve.values()):
+            raise Invalid(
+                Problem("defaults", "got 1", f"2, because {i} has a capacity or a curve that is zero")
+            )
 
 
 def as_section(curve: Mapping[str, Any]) -> dict[str, Any]:
@@ -95,7 +121,7 @@ def own_classes(curves: Mapping[str, CurveSection]) -> dict[str, str]:
     return {f"{key}.form": curve.form for key, curve in curves.items() if ":" in curve.form}
 
 
-def checked_curve(agent: str, own: Mapping[str, Any], suppliers: int, key: str) -> None:
+def checked_curve(agent: str, own: Mapping[str, Any], supply: float, key: str) -> None:
     """Try a class of the user's out over all that a player may get or supply.
 
     Raises:
@@ -107,9 +133,12 @@ def checked_curve(agent: str, own: Mapping[str, Any], suppliers: int, key: str) 
         if (first := build(spec).slope(0.0)) > LARGEST:
             got = f"agent {agent}: a first unit is worth or costs {first:.3g}"
             raise Invalid(Problem(key, got, f"at most {LARGEST:.3g}, another unit of money"))
+        if buys and first * supply > LARGEST:
+            got = f"agent {agent}: at its value for a first unit, all supply is worth {first * supply:.3g}"
+            raise Invalid(Problem(key, got, f"at most {LARGEST:.3g}, another unit of money"))
         return
     try:
-        wrong = flaw(build(spec), valuation=buys, most=float(suppliers) if buys else 1.0)
+        wrong = flaw(build(spec), valuation=buys, most=supply if buys else own.get("capacity", 1.0))
     except Exception as error:  # of the user's class, which an agent would end with
         wrong = f"{type(error).__name__}: {error}", "a curve that can be evaluated everywhere"
     if wrong is not None:

@@ -8,10 +8,12 @@ import numpy as np
 
 from vicinal.mechanisms.family import Environment
 from vicinal.mechanisms.proportional.agent import RESOURCE
-from vicinal.mechanisms.proportional.bidding import CONSUMER, SUPPLIER
+from vicinal.mechanisms.proportional.bidding import CONSUMER, SUPPLIER, fewest_suppliers
 from vicinal.mechanisms.proportional.curves import COSTS, VALUATIONS, build
 from vicinal.mechanisms.proportional.drawing import (
     as_section,
+    capacity_of,
+    check_defaults,
     checked_curve,
     curves_of,
     drawn_curve,
@@ -35,7 +37,7 @@ if TYPE_CHECKING:
 
 
 class TwoSidedMarket(Environment):
-    """One good: consumers with valuations, suppliers with a unit each and costs; perhaps a resource agent."""
+    """One good: consumers with valuations, suppliers with capacities and costs; perhaps a resource agent."""
 
     kind = "two-sided-market"
     wants = "environment.players"
@@ -69,16 +71,22 @@ class TwoSidedMarket(Environment):
         players = [i for i in graph if i != market.resource]
         own = _given(market, players) if market.players else _drawn(market, players, spec.seed)
         suppliers = sum(one["role"] == SUPPLIER for one in own.values())
-        if suppliers < 2:
-            expected = "at least 2: one alone would raise his bid for ever"
+        rules = {"answers": None, **spec.mechanism.model_dump(), "safeguarded": spec.defaults > 1}
+        if suppliers < fewest_suppliers(rules):
+            expected = (
+                "at least 2: one alone would raise his bid for ever, unless "
+                'mechanism.answers = "price-taking" with power = 1'
+            )
             raise Invalid(
                 Problem("environment.players", "one supplier" if suppliers else "no supplier", expected)
             )
         if suppliers == len(own):
             raise Invalid(Problem("environment.players", "no consumer", "at least 1"))
+        check_defaults(own, spec.defaults)
+        supply = sum(one.get("capacity", 1.0) for one in own.values() if one["role"] == SUPPLIER)
         for i, one in own.items():
             key = f"environment.players.{i}" if market.players else "environment"
-            checked_curve(i, one, suppliers, key)
+            checked_curve(i, one, supply, key)
         if market.resource in graph:
             own[market.resource] = {"role": RESOURCE}
         return {i: own[i] for i in graph}
@@ -90,6 +98,8 @@ class TwoSidedMarket(Environment):
             if one["role"] != RESOURCE:
                 key = "valuation" if one["role"] == CONSUMER else "cost"
                 players[i] = {key: as_section(one[key])}
+                if "capacity" in one:
+                    players[i]["capacity"] = one["capacity"]
         kind, resource = spec.environment.kind, spec.environment.resource
         return {"environment": {"kind": kind, "resource": resource, "players": players}}
 
@@ -121,6 +131,8 @@ class TwoSidedMarket(Environment):
     def described(self, own: Own) -> tuple[str, Mapping[str, Any]]:
         """The role and the curve."""
         curve = own.get("valuation") or own.get("cost") or {}
+        if "capacity" in own:
+            curve = {**curve, "capacity": own["capacity"]}
         return "[environment]  private: what it is worth, or what it costs", {"role": own["role"], **curve}
 
     def legend(self, game: Game) -> Legend:
@@ -177,6 +189,7 @@ def _given(market: MarketSection, players: Sequence[str]) -> dict[str, Own]:
                 "role": SUPPLIER,
                 "cost": drawn_curve(one.cost, COSTS, f"{key}.cost", rng, drawn=False),
             }
+        found[i] |= capacity_of(one, key)
     return found
 
 

@@ -50,7 +50,8 @@ class Players:
         """Of a game, or of those who are left of it."""
         there = sorted(game.own if agents is None else agents)
         own = {i: game.own[i] for i in there if game.own[i]["role"] != RESOURCE}
-        market = Market(sum("cost" in one for one in own.values()), game.rules.get("power", 1.0))
+        capacities = [one.get("capacity", 1.0) for one in own.values() if "cost" in one]
+        market = Market(len(capacities), game.rules.get("power", 1.0), math.fsum(capacities))
         return cls(market, {i: side_of(one, market) for i, one in own.items()})
 
     def nash(self) -> Cleared:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar
 
 from vicinal.mechanisms.family import Family, Forecast, Quantity, later
 from vicinal.mechanisms.proportional.lies import Bids
@@ -31,6 +31,7 @@ class Proportional(Family):
     section: ClassVar[type[Section]] = MechanismSection
     lives: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.mechanisms.proportional.agent:proportional"}
     agreed = ("play_rounds", "total", "price")
+    diagnostics = frozenset({"play_rounds"})
     lies = Bids()
     says = "a player's bid of money, or the answer to all bids: their sum and the price"
     measures: ClassVar[Mapping[str, str]] = {
@@ -59,18 +60,21 @@ class Proportional(Family):
 
     def rules(self, spec: Scenario) -> Rules:
         """Also who the resource agent is."""
-        return {**super().rules(spec), "resource": spec.environment.resource}
+        return {**super().rules(spec), **safeguards(spec), "resource": spec.environment.resource}
 
     def forecast(self, game: Game, *, thorough: bool = False) -> Forecast | None:
         """Whether a least part of the optimum is proved, and whether price takers know what they want."""
         from vicinal.mechanisms.proportional.equilibrium import Players
         from vicinal.mechanisms.proportional.guarantee import unfit, worst_ratio
 
-        if game.rules["answers"] == "price-taking" and (straight := _straight(game)) is not None:
+        if (refusal := refuse_capacities(game)) is not None:
+            return refusal
+        needs_curvature = game.rules["answers"] == "price-taking" and not game.rules.get("safeguarded")
+        if needs_curvature and (straight := _straight(game)) is not None:
             return Forecast(
                 refuse='mechanism.answers: got "price-taking", and the curve of '
                 f'{straight} is straight: at one price it wants any amount; expected "strategic", or '
-                "curves that bend"
+                "curves that bend, or defaults = 2"
             )
         if not (thorough or game.rules["guarantee"]):
             return None
@@ -78,10 +82,11 @@ class Proportional(Family):
         why = unfit(game, players)
         if why is not None and game.rules["guarantee"]:
             return Forecast(
-                refuse=f"mechanism.guarantee: got true, and {why}; expected strategic answers, power = 1 and "
-                "costs whose slope starts at 0 and is convex"
+                refuse=f"mechanism.guarantee: got true, and {why}; expected strategic answers, power = 1, "
+                "equal capacities and costs whose slope starts at 0 and is convex"
             )
-        nash, best = players.nash(), players.optimum()
+        best = players.optimum()
+        nash = best if game.rules["answers"] == "price-taking" else players.nash()
         least = worst_ratio(players.market.suppliers) if why is None else f"not proved: {why}"
         facts = {
             "suppliers": players.market.suppliers,
@@ -94,6 +99,12 @@ class Proportional(Family):
 
     judge = later("vicinal.mechanisms.proportional.judge:judge")
     laws = later("vicinal.mechanisms.proportional.judge:laws")
+    checked = later("vicinal.mechanisms.proportional._checking:checked")
+
+    def upgraded(self, found: Mapping[str, Any]) -> dict[str, Any]:
+        """Add the keys that results of version 0.1 lack, with the scales that it used."""
+        paid = sum(map(abs, found.get("taxes", {}).values()))
+        return {"amount_scale": 1.0, "tax_scale": paid, "unproved": "none is proved for these costs", **found}
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
         """What is got or supplied, the price, taxes, and how far players are from rest."""
@@ -147,9 +158,28 @@ class Gossip(Proportional):
 
     def rules(self, spec: Scenario) -> Rules:
         """Nobody clears the market."""
-        return Family.rules(self, spec)
+        return {**Family.rules(self, spec), **safeguards(spec)}
 
     workloads = later("vicinal.mechanisms.proportional.simulated:AMONG_PLAYERS")
+
+
+def safeguards(spec: Scenario) -> Rules:
+    """Return the rule that enables capacities, stall detection and the handling of corners."""
+    return {} if spec.defaults == 1 else {"safeguarded": True}
+
+
+def refuse_capacities(game: Game) -> Forecast | None:
+    """Refuse capacities that differ so much that the smallest is lost in the rounding of the sum of bids."""
+    capacities = {i: own.get("capacity", 1.0) for i, own in game.own.items() if "cost" in own}
+    small, large = (pick(capacities, key=capacities.__getitem__) for pick in (min, max))
+    needed = FINEST * capacities[large] / capacities[small]
+    if small == large or needed <= game.rules["stopping"]["tolerance"]:
+        return None
+    return Forecast(
+        refuse=f"environment.players.{large}.capacity: got {capacities[large]:g}, and {small} has "
+        f"{capacities[small]:g}, which rounding would blur; expected a smaller capacity, or "
+        f"stopping.tolerance above {needed:.3g}"
+    )
 
 
 def _amounts(values: Amounts, targets: Amounts, *, price_taking: bool) -> Quantity:

@@ -28,7 +28,7 @@ class Sender:
         source, sink: places.
         arcs: the edges of her routes.
         routes: all ways from source to sink without a circle.
-        suppliers: R of each edge.
+        suppliers: the total capacity K of each edge.
     """
 
     curve: Curve
@@ -36,11 +36,11 @@ class Sender:
     sink: str
     arcs: Arcs
     routes: Sequence[Route]
-    suppliers: Mapping[str, int]
+    suppliers: Mapping[str, float]
 
     def answer(self, prices: Mapping[str, float], start: Sequence[float]) -> list[float]:
         """Flows on routes if these prices will clear every edge, and she knows that they rise with her bids:
-        V'(F) is the sum of p/(1 - f/R) over the edges of every route in use."""
+        V'(F) is the sum of p/(1 - f/K) over the edges of every route in use."""
 
         def marginal(e: str, price: float) -> Marginal:
             r = self.suppliers[e]

@@ -9,11 +9,18 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from vicinal.mechanisms.proportional.agent import ROUNDING, Traded, check
-from vicinal.mechanisms.proportional.bidding import CONSUMER, SUPPLIER, Answer, bidder_of, side_of
+from vicinal.mechanisms.proportional._clearing import Clearing
+from vicinal.mechanisms.proportional.agent import Traded, check
+from vicinal.mechanisms.proportional.bidding import (
+    ROUNDING,
+    SUPPLIER,
+    Answer,
+    bidder_of,
+    fewest_suppliers,
+    side_of,
+)
 from vicinal.mechanisms.proportional.curves import build
-from vicinal.mechanisms.proportional.market import Market, regret
-from vicinal.mechanisms.proportional.posting import FalsePosition
+from vicinal.mechanisms.proportional.market import LARGEST, Market, regret
 from vicinal.node.consensus.extremes import maximum
 from vicinal.node.consensus.ratio import ratio
 from vicinal.node.consensus.spanning_tree import tree_sum
@@ -46,39 +53,36 @@ def gossiping(part: Part, resume: Any = None, behave: Behave | None = None) -> P
     limit, tolerance = rules["stopping"].get("max_rounds"), rules["stopping"]["tolerance"]
     routes = yield from survey(part.agent)
     players = len(routes.agents)
-    if players < 3:
+    if players <= fewest_suppliers(rules):
         raise TooFew(f"{players} players; the market needs at least 3: a consumer and 2 suppliers")
-    sells = float(own["role"] == SUPPLIER)
-    (highest,) = yield from maximum(
-        (build(own["valuation"]).slope(0.0) if own["role"] == CONSUMER else 0.0,), routes.diameter
-    )
-    counted = yield from tree_sum(part.agent, (sells,))
-    suppliers = round(counted.total[0])
-    answer = Answer(0.0, players - suppliers, suppliers, highest, "")
-    check(answer)
-    market = Market(suppliers, rules["power"])
+    opening = yield from _introductions(part, routes)
+    check(opening, fewest_suppliers(rules))
+    market = opening.market(rules["power"])
     side = side_of(own, market)
     bidder = bidder_of(rules, part.agent, side, behave)
-    posting = FalsePosition(highest) if rules["dynamics"] == "posting" else None
-    adding = _Adding(part, routes, market, min(1.0, tolerance / (4.0 * players * suppliers)))
+    accuracy = min(1.0, tolerance * opening.smallest / (4.0 * players * market.supply))
+    adding = _Adding(part, routes, market, accuracy)
+    noise = ROUNDING if rules["sums"] == "tree" else max(accuracy, FINEST)
+    clearing = Clearing(rules, opening, routes.agents, noise)
     bid, rounds, quiet, measured = 0.0, 0, False, dict[str, float]()
     while True:
-        posted = posting.price if posting is not None else highest
-        answer = answer._replace(price=posted, turn=routes.agents[(rounds - 1) % players] if rounds else "")
-        bid = bidder.next(bid, answer, first=not rounds)
-        total, restless = yield from adding.up(bid, float(not quiet), posted, measured)
-        answer, rounds = answer._replace(total=total), rounds + 1
-        price, amount = market.price(total), side.amount(bid, total)
-        residual = abs(bidder.wanted(price) - amount)
-        quiet = residual <= max(tolerance / (players + 1), ROUNDING * players * suppliers)
+        posted = about = clearing.answer.price
+        bid = bidder.next(bid, clearing.answer, first=not rounds, converged=quiet)
+        if bidder.safeguarded and clearing.search is None and rules["sums"] == "gossip":
+            # Without a posted price, the largest bid gives the scale of the sum.
+            (largest,) = yield from maximum((bid,), routes.diameter)
+            about = market.price(largest)
+        total, restless = yield from adding.up(bid, float(not quiet), about, measured)
+        clearing.update(total)
+        price, amount, rounds = market.price(total), side.amount(bid, total), rounds + 1
+        residual = bidder.residual(bid, total, posted)
+        # A safeguarded search bounds the excess demand, and with it every residual.
+        bounded = bidder.safeguarded and clearing.search is not None
+        quiet = clearing.converged and (bounded or residual <= opening.accuracy(tolerance))
         tax = side.tax(amount, price)
         measured = {"allocation": amount, "price": price, "tax": tax, "residual": residual}
-        if posting is not None:
-            posting.hear(suppliers * (total / market.total(posted) - 1.0))
-            quiet = quiet and posting.step <= tolerance
-        if (
-            not restless or rounds == limit
-        ):  # all were at rest in the round before, and bids move less and less
+        # ``restless`` refers to the round before; converged players have kept their bids since.
+        if not restless or rounds == limit or clearing.answer.stalled:
             break
     return Traded(
         role=own["role"],
@@ -91,8 +95,22 @@ def gossiping(part: Part, resume: Any = None, behave: Behave | None = None) -> P
         agents=players,
         diameter=routes.diameter,
         play_rounds=rounds,
-        satisfied=quiet,
+        satisfied=quiet and not clearing.answer.stalled,
+        stalled=clearing.answer.stalled or None,
     )
+
+
+def _introductions(part: Part, routes: Routes) -> Generator[Say, Heard, Answer]:
+    """Agree on the number of suppliers, their capacities and the largest marginal value."""
+    own, safeguarded = part.utility, part.contract.get("safeguarded", False)
+    sells = own["role"] == SUPPLIER
+    value = 0.0 if sells else build(own["valuation"]).slope(0.0)
+    capacity, width = own.get("capacity", 1.0) if sells else 0.0, 2 if safeguarded else 1
+    extremes = yield from maximum((value, -(capacity or LARGEST))[:width], routes.diameter)
+    sums = (yield from tree_sum(part.agent, (float(sells), capacity)[:width])).total
+    suppliers = round(sums[0])
+    answer = Answer(0.0, len(routes.agents) - suppliers, suppliers, extremes[0], "")
+    return answer._replace(capacity=sums[1], smallest=-extremes[1]) if safeguarded else answer
 
 
 class _Adding:

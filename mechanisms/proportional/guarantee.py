@@ -44,14 +44,18 @@ def unfit(game: Game, players: Players) -> str | None:
         return "players take prices as given, and come to the optimum itself"
     if players.market.power != 1.0:
         return f"power = {players.market.power:g}; it is proved for 1"
+    if len({side.capacity for side in players.sides.values() if isinstance(side, Supplier)}) > 1:
+        return "suppliers' capacities differ; it is proved for equal ones"
     for i, side in players.sides.items():
-        if isinstance(side, Supplier) and (why := bends(side.curve)) is not None:
+        if isinstance(side, Supplier) and (why := bends(side.curve, side.capacity)) is not None:
             return f"the cost of supplier {i} {why}"
     return None
 
 
-def bends(cost: Curve) -> str | None:
+def bends(cost: Curve, capacity: float = 1.0) -> str | None:
     """What keeps a cost from having a slope that starts at 0 and is convex."""
+    if cost.slope(capacity) == 0.0:
+        return "is zero, not increasing"
     if isinstance(cost, Quadratic):
         return None
     if isinstance(cost, Linear) or (isinstance(cost, Power) and cost.exponent == 1.0):
@@ -60,8 +64,8 @@ def bends(cost: Curve) -> str | None:
         return None if cost.exponent >= 2.0 else f"has a concave slope: its exponent is {cost.exponent:g}"
     if cost.slope(0.0) != 0.0:
         return f"rises from the first unit on, by {cost.slope(0.0):g}"
-    slopes = [cost.slope(k / (PLACES - 1)) for k in range(PLACES)]
+    slopes = [cost.slope(capacity * k / (PLACES - 1)) for k in range(PLACES)]
     for k in range(1, PLACES - 1):
         if slopes[k + 1] - 2 * slopes[k] + slopes[k - 1] < -ROUNDING * slopes[-1]:
-            return f"has a concave slope around {k / (PLACES - 1):g}"
+            return f"has a concave slope around {capacity * k / (PLACES - 1):g}"
     return None

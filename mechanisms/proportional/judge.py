@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING, Any
 
+from vicinal.mechanisms._comparison import relative
 from vicinal.mechanisms.laws import (
     DEVIATION,
     EFFICIENCY,
@@ -13,12 +14,14 @@ from vicinal.mechanisms.laws import (
     RATIONALITY,
     TAXES,
     Law,
+    inapplicable,
     measured,
     shown,
 )
 from vicinal.mechanisms.proportional.equilibrium import Players
 from vicinal.mechanisms.proportional.guarantee import unfit, worst_ratio
-from vicinal.mechanisms.proportional.market import Consumer, payoff, regret
+from vicinal.mechanisms.proportional.market import Consumer, Side, payoff, regret
+from vicinal.mechanisms.proportional.planner import smallest_capacity
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -29,6 +32,8 @@ if TYPE_CHECKING:
 
 # Shares are quotients of doubles, added up: what they may miss, relative to the number of units.
 ROUNDING = 1e-12
+# The smallest scale of money, as a fraction of the optimal welfare: free supply can drive the price to zero.
+_NEGLIGIBLE = 1e-8
 
 
 def judge(run: Played) -> dict[str, Any]:
@@ -39,13 +44,16 @@ def judge(run: Played) -> dict[str, Any]:
             players take prices as given, at the optimum. optimal_allocation: the planner's.
         price, target_price: of each part of the network.
         taxes: player -> what it pays; tax_sum: of all.
-        regrets: player -> what its best bid would pay it more, in units of the price.
-        payoffs: player -> what is left to it, in units of the price, less what it had without a trade.
-        allocation_error: the largest |x - target|, in units of one supplier's good. price_error: relative.
-        imbalance: |consumed - supplied|, relative to R; None where somebody is gone whose bid is not known.
+        regrets: player -> what its best bid would pay it more, relative to the worth of the smallest capacity
+            at the price, or at the player's marginal value or cost if that is higher.
+        payoffs: player -> what is left to it, less what it had without a trade, likewise.
+        allocation_error: the largest |x - target|, in units of the good. price_error: relative.
+        amount_scale: the smallest capacity. tax_scale: the worth of all capacity at the price.
+        imbalance: |consumed - supplied|, relative to K; None where somebody is gone whose bid is not known.
         buyers: suppliers whose bid is so high that they buy: never a best answer.
         welfare, optimal_welfare, ratio: the first by the second; None if nothing can be gained.
-        least_ratio: what the ratio cannot fall below in equilibrium; None if nothing is proved.
+        least_ratio: what the ratio cannot fall below in equilibrium; None if nothing is proved, and then
+            ``unproved`` says why.
         suppliers: R, the fewest of all parts.
         exact: whether all know the sum of the bids to the last bits. price_taking, tolerance: by the rules.
     """
@@ -58,11 +66,13 @@ def judge(run: Played) -> dict[str, Any]:
         whole[key] = max(one[key] for one in held)
     for key in ("price", "target_price"):
         whole[key] = [one[key] for one in held]
-    for key in ("welfare", "optimal_welfare"):
+    for key in ("welfare", "optimal_welfare", "tax_scale"):
         whole[key] = math.fsum(one[key] for one in held)
     ratios = [one["ratio"] for one in held if one["ratio"] is not None]
     return {
         **whole,
+        "amount_scale": max(one["amount_scale"] for one in held),
+        "unproved": next((one["unproved"] for one in held if one["unproved"]), None),
         "imbalance": max((x for one in held if (x := one["imbalance"]) is not None), default=None),
         "tax_sum": math.fsum(whole["taxes"].values()),
         "buyers": [i for one in held for i in one["buyers"]],
@@ -88,45 +98,66 @@ def _hold(
     bids = {i: float(results[i]["bid"]) for i in there}
     price = players.market.price(total)
     amounts = {i: players.sides[i].amount(bids[i], total) for i in there}
-    unit = price or 1.0
+    due = dict(target.amounts)
+    if target is best:
+        due |= {i: _nearest_optimal(players.sides[i], best.price, x) for i, x in amounts.items()}
+    smallest = smallest_capacity(game.among(part.agents))
+    money = max(target.price * smallest, _NEGLIGIBLE * best.welfare)
+    unit = {i: max(money, smallest * players.sides[i].curve.slope(max(due[i], 0.0))) for i in there}
+    worth = money * players.market.supply / smallest
     signed = (x if isinstance(players.sides[i], Consumer) else -x for i, x in amounts.items())
     whole = len(there) == len(players.sides)
     welfare, most = (math.fsum(players.sides[i].value(x[i]) for i in there) for x in (amounts, best.amounts))
-    proved = target is not best and unfit(game, players) is None
+    unproved = unfit(game, players)
     return {
+        "amount_scale": smallest,
+        "tax_scale": max(worth, price * players.market.supply),
+        "unproved": unproved,
         "allocation": {i: [x] for i, x in amounts.items()},
-        "target": {i: [target.amounts[i]] for i in there},
+        "target": {i: [due[i]] for i in there},
         "optimal_allocation": {i: [best.amounts[i]] for i in there},
         "taxes": {i: players.sides[i].tax(x, price) for i, x in amounts.items()},
-        "regrets": {i: regret(players.sides[i], b, total - b) / unit for i, b in bids.items()},
+        "regrets": {i: relative(regret(players.sides[i], b, total - b), unit[i]) for i, b in bids.items()},
         "payoffs": {
-            i: (payoff(players.sides[i], b, total - b) - players.sides[i].value(0.0)) / unit
+            i: signed_relative(payoff(players.sides[i], b, total - b) - players.sides[i].value(0.0), unit[i])
             for i, b in bids.items()
         },
-        "allocation_error": max(abs(amounts[i] - target.amounts[i]) for i in there),
-        "price_error": abs(price / target.price - 1.0),
-        "imbalance": abs(math.fsum(signed)) / players.market.suppliers if whole else None,
+        "allocation_error": max(abs(amounts[i] - due[i]) for i in there),
+        "price_error": relative(price - target.price, money / smallest),
+        "imbalance": abs(math.fsum(signed)) / players.market.supply if whole else None,
         "price": price,
         "target_price": target.price,
         "welfare": welfare,
         "optimal_welfare": most,
-        "ratio": welfare / most if most > 0.0 and whole else None,
-        "least_ratio": worst_ratio(players.market.suppliers) if proved else None,
-        "buyers": [i for i, x in amounts.items() if x < 0.0],
+        "ratio": welfare / most if most > ROUNDING * worth and whole else None,
+        "least_ratio": worst_ratio(players.market.suppliers) if unproved is None else None,
+        "buyers": [i for i, x in amounts.items() if x < -rules["stopping"]["tolerance"] * smallest],
         "suppliers": players.market.suppliers,
     }
+
+
+def signed_relative(value: float, scale: float) -> float:
+    """Return ``relative`` with the sign of the value."""
+    return math.copysign(relative(value, scale), value)
+
+
+def _nearest_optimal(side: Side, price: float, amount: float) -> float:
+    """Return the nearest amount that is optimal at the planner's price. A linear curve may have many."""
+    low, high = sorted(side.taking(price * (1.0 + sign * 2.0**-48)) for sign in (-1.0, 1.0))
+    return min(max(amount, low), high)
 
 
 def laws(found: Result) -> Iterator[Law]:
     """The market is where it should be, and nobody would gain by another bid."""
     group, tolerance = "outcome", found.tolerance
     where = "the planner's optimum" if found.price_taking else "the equilibrium"
+    error = relative(found.allocation_error, found.amount_scale)
     yield measured(
         EFFICIENCY if found.price_taking else NASH,
-        found.allocation_error,
+        error,
         tolerance,
-        f"largest distance of an amount from {where}, in units",
-        value=f"{found.allocation_error:.1e} off",
+        f"largest distance of an amount from {where}, relative to the smallest capacity",
+        value=f"{error:.1e} off",
         group=group,
     )
     yield shown(
@@ -139,7 +170,7 @@ def laws(found: Result) -> Iterator[Law]:
     most = max(found.regrets.values())
     text = "most that another bid would pay a player more, by the price"
     if found.price_taking:
-        yield shown(DEVIATION, most, f"{text}; price takers leave that by the rule", group=group)
+        yield Law(DEVIATION, "does not apply", most, None, f"{text}; not promised for price takers")
     else:
         yield measured(DEVIATION, most, tolerance, text, group=group)
     yield from _welfare(found, group)
@@ -148,9 +179,8 @@ def laws(found: Result) -> Iterator[Law]:
         text = "consumed less supplied, by all units"
         most = ROUNDING if found.exact else tolerance
         yield measured(FEASIBILITY, found.imbalance, most, text, flaw, group=group)
-        paid = math.fsum(map(abs, found.taxes.values())) or 1.0
-        text = "sum of taxes, by what changes hands"
-        yield measured(TAXES, abs(found.tax_sum) / paid, most, text, group=group)
+        text = "sum of taxes, relative to the worth of all capacity"
+        yield measured(TAXES, relative(found.tax_sum, found.tax_scale), most, text, group=group)
     least = min(found.payoffs.values())
     text = "most that a player loses by taking part, by the price"
     yield measured(RATIONALITY, max(0.0, -least), tolerance, text, group=group)
@@ -161,10 +191,10 @@ def _welfare(found: Result, group: str) -> Iterator[Law]:
     yield shown("welfare", found.welfare, f"the planner's is {found.optimal_welfare:.9g}", group=group)
     if found.price_taking or found.ratio is None:
         return
-    value, name = f"{found.ratio:.9g}", "welfare ratio"
+    yield shown("welfare ratio", found.ratio, "of the optimum", group=group)
+    name, reached = "welfare-guarantee", f"the welfare ratio {found.ratio:.6f}"
     if found.least_ratio is None:
-        yield shown(name, found.ratio, "of the optimum; no least part is proved for these costs", group=group)
+        yield inapplicable(name, f"no lower bound on {reached}: {found.unproved}")
         return
-    text = f"of the optimum; proved is {found.least_ratio:.6f} with {found.suppliers} suppliers"
-    short = max(0.0, found.least_ratio - found.ratio)
-    yield measured(name, short, found.tolerance, text, value=value, group=group)
+    text = f"shortfall of {reached} from {found.least_ratio:.6f}, proved for {found.suppliers} suppliers"
+    yield measured(name, max(0.0, found.least_ratio - found.ratio), found.tolerance, text, group=group)

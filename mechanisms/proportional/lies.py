@@ -8,7 +8,8 @@ from vicinal.mechanisms.family import Lies
 from vicinal.mechanisms.proportional.agent import RESOURCE
 from vicinal.mechanisms.proportional.bending import Bent
 from vicinal.mechanisms.proportional.bidding import side_of
-from vicinal.mechanisms.proportional.market import Market, payoff
+from vicinal.mechanisms.proportional.equilibrium import Players
+from vicinal.mechanisms.proportional.market import payoff
 from vicinal.mechanisms.strategies import STRATEGIES
 
 if TYPE_CHECKING:
@@ -29,8 +30,7 @@ class Bids(Lies):
 
     def held(self, game: Game, results: Results, agents: Sequence[str]) -> Mapping[str, Payoff]:
         """Every player against the others' last bids."""
-        suppliers = sum(own["role"] == "supplier" for own in game.own.values())
-        market = Market(suppliers, game.rules["power"])
+        market = Players.of(game).market
 
         def held(agent: str) -> Payoff:
             own, result = game.own[agent], results[agent]

@@ -1,7 +1,7 @@
 """The market for one resource from a player's side: bids, shares in proportion to them, and best answers.
 
-R suppliers have one unit each. All bids together are T money, so u = T/R is bid for every unit there is. A
-consumer who bids b gets b/u; a supplier who bids b keeps that much back and supplies 1 - b/u. Everybody pays
+R suppliers have K units in all. All bids together are T money, so u = T/K is bid for every unit there is. A
+consumer who bids b gets b/u; a supplier with k units keeps that back and supplies k - b/u. Everybody pays
 or is paid the price p = u^c a unit. c = 1 is the proportional mechanism, where p = u and a consumer pays her
 bid; larger c make the smooth market-clearing family. Each player matters to the others through T alone.
 """
@@ -26,38 +26,45 @@ class Market:
     """What is public.
 
     Attributes:
-        suppliers: R >= 2.
+        suppliers: R.
         power: c, from 1 to 10.
+        capacity: the suppliers' total capacity; None if each has one unit.
     """
 
     suppliers: int
     power: float = 1.0
+    capacity: float | None = None
+
+    @property
+    def supply(self) -> float:
+        """K, the most that can be supplied."""
+        return float(self.suppliers) if self.capacity is None else self.capacity
 
     def price(self, total: float) -> float:
         """p, where all bids together are ``total``."""
-        unit = total / self.suppliers
+        unit = total / self.supply
         return unit if self.power == 1.0 else float(min(unit, _MOST) ** self.power)
 
     def total(self, price: float) -> float:
         """The inverse."""
         unit = price if self.power == 1.0 else price ** (1.0 / self.power)
-        return float(self.suppliers * unit)
+        return float(self.supply * unit)
 
 
 @dataclass(frozen=True, slots=True)
 class Consumer:
-    """A buyer. Amounts are what she gets, d in [0, R]."""
+    """A buyer. Amounts are what she gets, d in [0, K]."""
 
     market: Market
     curve: Curve
 
     def amount(self, bid: float, total: float) -> float:
         """What a bid gets; nothing where nobody bids."""
-        return self.market.suppliers * bid / total if total > 0.0 else 0.0
+        return self.market.supply * bid / total if total > 0.0 else 0.0
 
     def bid(self, amount: float, total: float) -> float:
         """The inverse, at this sum of all bids."""
-        return amount * total / self.market.suppliers
+        return amount * total / self.market.supply
 
     def value(self, amount: float) -> float:
         """V(d)."""
@@ -70,46 +77,47 @@ class Consumer:
     def answer(self, price: float) -> float:
         """What she wants if the price will be this one, and she knows that it rises with her bid.
 
-        V'(d)(1 - d/R) = p (1 + (c-1) d/R), the condition of a best response at its own clearing price.
+        V'(d)(1 - d/K) = p (1 + (c-1) d/K), the condition of a best response at its own clearing price.
         """
-        r, more, slope = self.market.suppliers, self.market.power - 1.0, self.curve.slope
-        return crossing(lambda d: slope(d) * (1.0 - d / r) - price * (1.0 + more * d / r), 0.0, float(r))
+        r, more, slope = self.market.supply, self.market.power - 1.0, self.curve.slope
+        return crossing(lambda d: slope(d) * (1.0 - d / r) - price * (1.0 + more * d / r), 0.0, r)
 
     def taking(self, price: float) -> float:
         """What she wants if she takes the price as given: V'(d) = p."""
         slope = self.curve.slope
-        return crossing(lambda d: slope(d) - price, 0.0, float(self.market.suppliers))
+        return crossing(lambda d: slope(d) - price, 0.0, self.market.supply)
 
     def best(self, others: float) -> float | None:
         """The best bid where all others bid ``others`` together; None if there is none, for whoever bids
         alone gets everything for as little as she likes."""
         if not others > 0.0:
             return None
-        r, c, slope = self.market.suppliers, self.market.power, self.curve.slope
+        r, c, slope = self.market.supply, self.market.power, self.curve.slope
 
         def gain(d: float) -> float:
             wanted = slope(d) * (1.0 - d / r) ** (1.0 + c)
             return float(wanted - (others / r) ** c * (1.0 + (c - 1.0) * d / r))
 
-        d = crossing(gain, 0.0, float(r))
+        d = crossing(gain, 0.0, r)
         return others * d / (r - d) if d < r else None
 
 
 @dataclass(frozen=True, slots=True)
 class Supplier:
-    """A seller. Amounts are what he supplies, s <= 1; below 0 he buys, which never is a best answer."""
+    """A seller. Amounts are what he supplies, s <= k; below 0 he buys, which never is a best answer."""
 
     market: Market
     curve: Curve
+    capacity: float = 1.0
 
     def amount(self, bid: float, total: float) -> float:
         """What a bid leaves to be supplied; nothing where nobody bids. Not clipped, or more would be supplied
         than is consumed."""
-        return 1.0 - self.market.suppliers * bid / total if total > 0.0 else 0.0
+        return self.capacity - self.market.supply * bid / total if total > 0.0 else 0.0
 
     def bid(self, amount: float, total: float) -> float:
         """The inverse, at this sum of all bids."""
-        return (1.0 - amount) * total / self.market.suppliers
+        return (self.capacity - amount) * total / self.market.supply
 
     def value(self, amount: float) -> float:
         """-C(s); what he buys costs him nothing but its price."""
@@ -122,26 +130,30 @@ class Supplier:
     def answer(self, price: float) -> float:
         """What he supplies if the price will be this one, and he knows that it falls with his supply.
 
-        C'(s) = p (1 - c s/(R-1+s)), clipped to [0, 1].
+        C'(s) = p (1 - c s/(K-k+s)), clipped to [0, k].
         """
-        r, c, slope = self.market.suppliers, self.market.power, self.curve.slope
-        return crossing(lambda s: price * (1.0 - c * s / (r - 1.0 + s)) - slope(s), 0.0, 1.0)
+        r, c, slope = self.market.supply, self.market.power, self.curve.slope
+        return crossing(
+            lambda s: price * (1.0 - c * s / (r - self.capacity + s)) - slope(s), 0.0, self.capacity
+        )
 
     def taking(self, price: float) -> float:
         """What he supplies if he takes the price as given: C'(s) = p."""
         slope = self.curve.slope
-        return crossing(lambda s: price - slope(s), 0.0, 1.0)
+        return crossing(lambda s: price - slope(s), 0.0, self.capacity)
 
     def best(self, others: float) -> float | None:
-        """The best bid where all others bid ``others`` together."""
-        r, c, slope = self.market.suppliers, self.market.power, self.curve.slope
+        """The best bid where all others bid ``others`` together; None for a monopolist, who has none."""
+        if self.market.suppliers == 1:
+            return None
+        r, c, slope = self.market.supply, self.market.power, self.curve.slope
 
         def gain(s: float) -> float:
-            rest = r - 1.0 + s
+            rest = r - self.capacity + s
             return float((others / rest) ** c * (1.0 - c * s / rest) - slope(s))
 
-        s = crossing(gain, 0.0, 1.0)
-        return (1.0 - s) * others / (r - 1.0 + s)
+        s = crossing(gain, 0.0, self.capacity)
+        return (self.capacity - s) * others / (r - self.capacity + s)
 
 
 Side = Consumer | Supplier
@@ -156,6 +168,9 @@ def payoff(side: Side, bid: float, others: float) -> float:
 
 def regret(side: Side, bid: float, others: float) -> float:
     """What the best bid would pay more, in money: from a player's own numbers."""
-    best = side.best(others)
-    most = side.value(float(side.market.suppliers)) if best is None else payoff(side, best, others)
+    others = max(others, 0.0)
+    if (best := side.best(others)) is not None:
+        most = payoff(side, best, others)
+    else:  # a lone consumer gets everything for nothing, and a monopolist all the others' money
+        most = side.value(side.market.supply) if isinstance(side, Consumer) else others
     return max(0.0, most - payoff(side, bid, others))

@@ -11,14 +11,23 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
-from vicinal.mechanisms.proportional.agent import RESOURCE, is_answer, is_introduction, is_money, is_silence
-from vicinal.mechanisms.proportional.bidding import CONSUMER, Answer
+from vicinal.mechanisms.proportional._search import ProgressMonitor
+from vicinal.mechanisms.proportional.agent import (
+    RESOURCE,
+    is_answer,
+    is_introduction,
+    is_money,
+    is_silence,
+    opening_answer,
+)
+from vicinal.mechanisms.proportional.bidding import CONSUMER, SUPPLIER, Answer
 from vicinal.mechanisms.proportional.curves import Curve, build
 from vicinal.mechanisms.proportional.flows import Sender
-from vicinal.mechanisms.proportional.market import Market, Supplier, payoff, regret
+from vicinal.mechanisms.proportional.market import LARGEST, Market, Supplier, payoff, regret
 from vicinal.mechanisms.proportional.posting import StepByStep
 from vicinal.mechanisms.proportional.routing import loads_of
 from vicinal.node.consensus.counters import counters
+from vicinal.node.consensus.extremes import maximum, minimum
 from vicinal.node.consensus.survey import survey
 from vicinal.node.protocol import Heard, Say, together
 
@@ -31,6 +40,8 @@ if TYPE_CHECKING:
 
 # What a supplier would hear of an edge whose agent is gone.
 NOBODY = Answer(0.0, 0, 1, 0.0, "")
+# An agent gives up when its residual has not fallen for this many windows of this many rounds.
+_WINDOW, _PATIENCE = 10, 30
 Claim = Callable[[Curve], Curve]  # from a player's curve to the one that it plays as if it were its own
 
 
@@ -47,6 +58,7 @@ class Sent:
         regret: the most that other bids would pay it more while the others' stand; from its own numbers.
         agents, diameter: of the communication graph. play_rounds: of bidding.
         satisfied: whether it was at rest when all stopped.
+        stalled: why play ended without convergence, if it made no more progress.
     """
 
     role: str
@@ -59,6 +71,7 @@ class Sent:
     diameter: int
     play_rounds: int
     satisfied: bool
+    stalled: str | None = None
 
 
 @dataclass(slots=True)
@@ -78,21 +91,43 @@ def sending(part: Part, resume: Any = None, claim: Claim | None = None) -> Proto
         claim: from a player's curve to the one that it plays as if it were its own.
     """
     routes = yield from survey(part.agent)
-    main = _edge(part, routes) if part.utility["role"] == RESOURCE else _player(part, routes, claim)
-    return (yield from together(lambda _: main, lambda _: counters(routes.diameter)))
+    own, stopping, safeguarded = part.utility, part.contract["stopping"], part.contract.get("safeguarded")
+    accuracy = stopping["tolerance"]
+    if safeguarded:
+        capacity = own.get("capacity", 1.0) if own["role"] == SUPPLIER else LARGEST
+        accuracy *= (yield from minimum((capacity,), routes.diameter))[0]
+    main = (
+        _edge(part, routes, accuracy) if own["role"] == RESOURCE else _player(part, routes, claim, accuracy)
+    )
+    result = yield from together(lambda _: main, lambda _: counters(routes.diameter))
+    if safeguarded and result.play_rounds != stopping.get("max_rounds"):
+        # The counters stop play when every agent has converged or given up. Find out which it was.
+        (gave_up,) = yield from maximum((float(not result.satisfied),), routes.diameter)
+        if gave_up:
+            why = f"the prices of edges made no progress in {_WINDOW * _PATIENCE} rounds"
+            return replace(result, satisfied=False, stalled=f"{why}; try a larger stopping.tolerance")
+    return result
 
 
-def _player(part: Part, routes: Routes, claim: Claim | None) -> Generator[Say, Heard, Sent]:
+def _stall_detector(part: Part) -> Callable[[float], bool]:
+    """Return a function that takes each round's residual and tells whether the agent gives up."""
+    return (
+        ProgressMonitor(_WINDOW, _PATIENCE).stalled if part.contract.get("safeguarded") else lambda _: False
+    )
+
+
+def _player(part: Part, routes: Routes, claim: Claim | None, accuracy: float) -> Generator[Say, Heard, Sent]:
     own, stopping = part.utility, part.contract["stopping"]
     true = build(own["valuation" if own["role"] == CONSUMER else "cost"])
     played = true if claim is None else claim(true)
-    highest = played.slope(0.0) if own["role"] == CONSUMER else 0.0
+    announced = played.slope(0.0) if own["role"] == CONSUMER else own.get("capacity", 0.0)
     gone = {e: NOBODY for e in [own.get("edge")] if e is not None and e not in part.hears}
-    yield Say(to=dict.fromkeys(part.hears, (own["role"], highest)), kind="bids", accepts=is_silence)
+    yield Say(to=dict.fromkeys(part.hears, (own["role"], announced)), kind="bids", accepts=is_silence)
     asked, settled, rounds, quiet = _Trader(), dict[str, float](), 0, False
+    stalled, done = _stall_detector(part), False
     measured: dict[str, float] | None = None
     while True:
-        heard = yield Say(None, kind="answers", accepts=is_answer, report=quiet, record=measured)
+        heard = yield Say(None, kind="answers", accepts=is_answer, report=done, record=measured)
         answers = {e: Answer(*heard.said[e]) for e in part.hears} | gone
         if not rounds:
             own = left_of(own, [e for e, answer in answers.items() if answer.trades])
@@ -103,14 +138,15 @@ def _player(part: Part, routes: Routes, claim: Claim | None) -> Generator[Say, H
             amounts = side.amounts(settled, totals)
             residual = max((abs(amounts[e] - x) for e, x in asked.wanted.items()), default=0.0)
             # Half of it: what flows is off by what two edges of a way are off, and so is what that is worth.
-            quiet = residual <= 0.5 * stopping["tolerance"]
+            quiet = residual <= 0.5 * accuracy
+            done = stalled(residual) or quiet
             allocation, tax = side.outcome(amounts, settled, totals)
             measured = {"allocation": allocation, "tax": tax, "residual": residual}
         if heard.verdict is not None or rounds == stopping.get("max_rounds"):
             break
         following = side.ask({e: answer.price for e, answer in answers.items()})
         to = {e: bid for e, bid in following.bids.items() if e not in gone}
-        heard = yield Say(to=to, kind="bids", accepts=is_silence, report=quiet)
+        heard = yield Say(to=to, kind="bids", accepts=is_silence, report=done)
         if heard.verdict is not None:
             break
         asked, rounds = following, rounds + 1
@@ -141,7 +177,7 @@ def left_of(own: Mapping[str, Any], edges: Collection[str]) -> Mapping[str, Any]
 class Buyer:
     """A consumer's side."""
 
-    def __init__(self, own: Mapping[str, Any], curve: Curve, suppliers: Mapping[str, int]) -> None:
+    def __init__(self, own: Mapping[str, Any], curve: Curve, suppliers: Mapping[str, float]) -> None:
         arcs = {e: (a, b) for e, (a, b) in own["arcs"].items()}
         ways = tuple(map(tuple, own["routes"]))
         self.sender = Sender(curve, own["source"], own["sink"], arcs, ways, suppliers)
@@ -170,9 +206,11 @@ class Buyer:
 class Seller:
     """A supplier's side of his edge; where there is no market, he supplies nothing."""
 
-    def __init__(self, edge: str, curve: Curve, suppliers: int, *, trades: bool = True) -> None:
-        self.edge, self.side, self.trades = edge, Supplier(Market(suppliers), curve), trades
-        self.steepest = curve.slope(1.0)  # the most that a unit costs
+    def __init__(
+        self, edge: str, curve: Curve, market: Market, capacity: float, *, trades: bool = True
+    ) -> None:
+        self.edge, self.side, self.trades = edge, Supplier(market, curve, capacity), trades
+        self.steepest = curve.slope(capacity)  # the most that a unit costs
 
     def ask(self, prices: Mapping[str, float]) -> _Trader:
         """At a posted price."""
@@ -180,7 +218,7 @@ class Seller:
             return _Trader({self.edge: 0.0}, {self.edge: 0.0})
         price = prices[self.edge]
         amount = self.side.answer(price)
-        return _Trader({self.edge: amount}, {self.edge: price * (1.0 - amount)})
+        return _Trader({self.edge: amount}, {self.edge: price * (self.side.capacity - amount)})
 
     def amounts(self, bids: Mapping[str, float], totals: Mapping[str, float]) -> dict[str, float]:
         """What his bid leaves to be supplied."""
@@ -205,39 +243,40 @@ class Seller:
 
 
 def _side(own: Mapping[str, Any], curve: Curve, answers: Mapping[AgentId, Answer]) -> Buyer | Seller:
-    suppliers = {e: answer.suppliers for e, answer in answers.items()}
+    suppliers = {e: answer.market().supply for e, answer in answers.items()}
     if own["role"] == CONSUMER:
         return Buyer(own, curve, suppliers)
     edge = own["edge"]
-    return Seller(edge, curve, suppliers[edge], trades=answers[edge].trades)
+    return Seller(edge, curve, answers[edge].market(), own.get("capacity", 1.0), trades=answers[edge].trades)
 
 
-def _edge(part: Part, routes: Routes) -> Generator[Say, Heard, Sent]:
+def _edge(part: Part, routes: Routes, accuracy: float) -> Generator[Say, Heard, Sent]:
     stopping = part.contract["stopping"]
     heard = yield Say(None, kind="bids", accepts=is_silence, accepts_told=is_introduction)
     buyers = {i for i, (role, _) in heard.told.items() if role == CONSUMER}
-    suppliers = len(heard.told) - len(buyers)
-    highest = max((price for role, price in heard.told.values() if role == CONSUMER), default=1.0)
-    posting = StepByStep(highest)
+    opening = opening_answer(heard.told.values())
+    supply, posting = opening.market().supply, StepByStep(opening.price if buyers else 1.0)
     total, rounds, quiet = 0.0, 0, False
+    stalled, done = _stall_detector(part), False
     measured: dict[str, float] | None = None
     while True:
-        answer = Answer(total, len(buyers), suppliers, posting.price, "")
-        heard = yield Say(tuple(answer), kind="answers", accepts=is_silence, report=quiet, record=measured)
+        answer = opening._replace(total=total, price=posting.price)
+        heard = yield Say(answer.message(), kind="answers", accepts=is_silence, report=done, record=measured)
         if heard.verdict is not None or rounds == stopping.get("max_rounds"):
             break
-        heard = yield Say(None, kind="bids", accepts=is_silence, accepts_told=is_money, report=quiet)
+        heard = yield Say(None, kind="bids", accepts=is_silence, accepts_told=is_money, report=done)
         if heard.verdict is not None:
             break
         bids, rounds = math.fsum(heard.told.values()), rounds + 1
         wanted = math.fsum(bid for i, bid in heard.told.items() if i in buyers)
-        excess = bids / posting.price - suppliers if answer.trades else 0.0
+        excess = bids / posting.price - supply if answer.trades and posting.price else 0.0
         # Amounts are off by no more than this. A price that clears its edge stands, until others have moved.
-        quiet = abs(excess) <= 0.45 * stopping["tolerance"]
+        quiet = abs(excess) <= 0.45 * accuracy
+        done = stalled(abs(excess)) or quiet
         if not quiet:
             posting.hear(excess)
         total = bids if wanted > 0.0 else 0.0  # closed
-        measured = {"price": total / max(suppliers, 1), "residual": abs(excess)}
+        measured = {"price": total / supply if supply else 0.0, "residual": abs(excess)}
     return Sent(
         role=RESOURCE,
         allocation=(0.0,),

@@ -13,6 +13,8 @@ from vicinal.mechanisms.proportional.bidding import CONSUMER, SUPPLIER
 from vicinal.mechanisms.proportional.curves import COSTS, VALUATIONS, build
 from vicinal.mechanisms.proportional.drawing import (
     as_section,
+    capacity_of,
+    check_defaults,
     checked_curve,
     curves_of,
     drawn_curve,
@@ -68,11 +70,19 @@ class TwoSidedNetwork(Environment):
             raise Invalid(
                 Problem("topology", "is another graph", 'links = "hub": players around their edges')
             )
-        sold = [one["edge"] for one in own.values() if one["role"] == SUPPLIER]
+        check_defaults(own, spec.defaults)
+        supply = dict.fromkeys(spec.environment.edges, 0.0)
+        for one in own.values():
+            if one["role"] == SUPPLIER:
+                supply[one["edge"]] += one.get("capacity", 1.0)
         for i, one in own.items():
             if one["role"] != RESOURCE:
                 edges = one["arcs"] if one["role"] == CONSUMER else [one["edge"]]
-                checked_curve(i, one, max(map(sold.count, edges)), f"environment.players.{i}")
+                checked_curve(i, one, max(supply[e] for e in edges), f"environment.players.{i}")
+            if one["role"] == SUPPLIER and build(one["cost"]).slope(one.get("capacity", 1.0)) == 0.0:
+                got = "is zero, so no positive price may clear its edge"
+                expected = 'a small cost, such as form = "quadratic" at a thousandth of the other costs'
+                raise Invalid(Problem(f"environment.players.{i}.cost", got, expected))
         return {i: own[i] for i in graph}
 
     def spelt(self, spec: Scenario, own: Mapping[str, Own]) -> dict[str, Any]:
@@ -84,6 +94,8 @@ class TwoSidedNetwork(Environment):
                 players[i] = {"valuation": curve, "source": one["source"], "sink": one["sink"]}
             elif one["role"] == SUPPLIER:
                 players[i] = {"cost": as_section(one["cost"]), "edge": one["edge"]}
+                if "capacity" in one:
+                    players[i]["capacity"] = one["capacity"]
         edges = {e: list(ends) for e, ends in sorted(spec.environment.edges.items())}
         return {"environment": {"kind": spec.environment.kind, "edges": edges, "players": players}}
 
@@ -109,7 +121,7 @@ class TwoSidedNetwork(Environment):
     def described(self, own: Own) -> tuple[str, Mapping[str, Any]]:
         """The curve, and where it belongs."""
         curve = own.get("valuation") or own.get("cost") or {}
-        where = {key: own[key] for key in ("source", "sink", "edge") if key in own}
+        where = {key: own[key] for key in ("source", "sink", "edge", "capacity") if key in own}
         return "[environment]  private: what it is worth, or what it costs", {
             "role": own["role"],
             **curve,
@@ -183,6 +195,7 @@ def _told(spec: Scenario) -> dict[str, Own]:
         else:
             own[i] = {"role": CONSUMER, **_way(key, player, network.edges)}
             own[i]["valuation"] = drawn_curve(player.valuation, VALUATIONS, f"{key}.valuation", rng)
+        own[i] |= capacity_of(player, key)
     used = {e for one in own.values() if one["role"] == CONSUMER for e in one["arcs"]}
     if not used:
         raise Invalid(Problem("environment.players", "no consumer", "at least 1"))

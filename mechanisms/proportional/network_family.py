@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar
 
 from vicinal.mechanisms.family import Family, Quantity, later
+from vicinal.mechanisms.proportional.family import refuse_capacities, safeguards
 from vicinal.mechanisms.proportional.network_lies import Claims
 from vicinal.mechanisms.proportional.sections import NetworkMechanismSection
 from vicinal.topologies.errors import Invalid, Problem
@@ -12,7 +13,7 @@ from vicinal.topologies.errors import Invalid, Problem
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-    from vicinal.mechanisms.family import Amounts, Game, Rules
+    from vicinal.mechanisms.family import Amounts, Forecast, Game, Rules
     from vicinal.runner.judge.result import Result
     from vicinal.topologies.generators import Section
     from vicinal.topologies.model import Scenario
@@ -30,6 +31,7 @@ class Network(Family):
     environments = ("two-sided-network",)
     section: ClassVar[type[Section]] = NetworkMechanismSection
     lives: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.mechanisms.proportional.network:sending"}
+    diagnostics = frozenset({"play_rounds"})
     lies = Claims()
     says = "a player's bid of money for an edge, or what the edge answers: the sum of all bids and its price"
     measures: ClassVar[Mapping[str, str]] = {"ratio": "welfare, as a part of the optimum's"}
@@ -43,10 +45,20 @@ class Network(Family):
     def rules(self, spec: Scenario) -> Rules:
         """Nothing proves that prices settle, so there is always a limit."""
         rules = super().rules(spec)
-        return {**rules, "stopping": {"max_rounds": MOST_ROUNDS, **rules["stopping"]}}
+        return {**rules, **safeguards(spec), "stopping": {"max_rounds": MOST_ROUNDS, **rules["stopping"]}}
+
+    def forecast(self, game: Game, *, thorough: bool = False) -> Forecast | None:
+        """Refuse capacities that rounding cannot resolve."""
+        return refuse_capacities(game)
 
     judge = later("vicinal.mechanisms.proportional.network_judge:judge")
     laws = later("vicinal.mechanisms.proportional.network_judge:laws")
+    checked = later("vicinal.mechanisms.proportional._checking:checked")
+
+    def upgraded(self, found: Mapping[str, Any]) -> dict[str, Any]:
+        """Add the keys that results of version 0.1 lack, with the scales that it used."""
+        paid = sum(map(abs, found.get("taxes", {}).values()))
+        return {"amount_scale": 1.0, "tax_scale": paid, **found}
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
         """Flows and supplies, the prices of edges, payments, and how far players are from rest."""

@@ -5,10 +5,20 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING, Any
 
+from vicinal.mechanisms._comparison import relative
 from vicinal.mechanisms.laws import DEVIATION, FEASIBILITY, NASH, RATIONALITY, TAXES, Law, measured, shown
 from vicinal.mechanisms.proportional.guarantee import bends, worst_ratio
+from vicinal.mechanisms.proportional.judge import _NEGLIGIBLE, signed_relative
 from vicinal.mechanisms.proportional.network import Buyer, Seller
-from vicinal.mechanisms.proportional.planner import equilibrium, markets_of, plan, sides_of, welfare
+from vicinal.mechanisms.proportional.planner import (
+    equilibrium,
+    markets_of,
+    plan,
+    sides_of,
+    smallest_capacity,
+    supplies_of,
+    welfare,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -30,8 +40,9 @@ def judge(run: Played) -> dict[str, Any]:
         allocation_error: the largest distance from it.
         prices: edge -> money a unit; 0 where it is closed. closed: these edges.
         taxes: player -> what it pays; tax_sum: of all.
-        regrets: player -> what its best bids would pay it more, by the most that a unit is worth to it or
-            costs it, or by its price if that is higher.
+        regrets: player -> what its best bids would pay it more, relative to the worth of the smallest
+            capacity at its marginal value, its largest marginal cost, or its price if that is higher.
+        amount_scale: the smallest capacity. tax_scale: the worth of all capacity at the prices.
         payoffs: player -> what is left to it, less what it had without a trade, likewise.
         imbalance: the largest |bought - supplied| of an edge, by its units; None where somebody is gone whose
             bids are not known.
@@ -51,12 +62,13 @@ def judge(run: Played) -> dict[str, Any]:
         "payoffs",
     ):
         whole[key] = {i: x for one in held for i, x in one[key].items()}
-    for key in ("welfare", "optimal_welfare"):
+    for key in ("welfare", "optimal_welfare", "tax_scale"):
         whole[key] = math.fsum(one[key] for one in held)
     gaining = [one for one in held if one["ratio"] is not None]
     least = [one["least_ratio"] for one in gaining]
     return {
         **whole,
+        "amount_scale": smallest_capacity(run.game),
         "allocation_error": max(one["allocation_error"] for one in held),
         "closed": [e for e, price in whole["prices"].items() if not price],
         "tax_sum": math.fsum(whole["taxes"].values()),
@@ -69,53 +81,54 @@ def judge(run: Played) -> dict[str, Any]:
 
 def _hold(game: Game, part: Component, results: Results) -> dict[str, Any]:
     """One part of the network, held against what all that took part in it would come to."""
-    every, markets = sides_of(game), markets_of(game)
+    every, markets, supplies = sides_of(game), markets_of(game), supplies_of(game)
     sides = {i: side for i, side in every.items() if i in part.heard}
     bids = {i: {e: float(b) for e, b in results[i]["bids"].items()} for i in sides}
     complete = len(sides) == len(every)
-    if complete:
-        totals = _totals(bids, sides)
-    else:  # of those that are gone before they had told their bids the others know the sum
-        totals = {e: float(t) for i in part.heard for e, t in results[i]["totals"].items()}
+    # Amounts follow from the sums that edges announced, so a wrong sum shows as an imbalance.
+    totals = {e: float(t) for i in part.heard for e, t in results[i]["totals"].items()}
+    totals |= {e: float(results[e]["totals"][e]) for e in totals if e in part.heard}
     amounts = {i: side.amounts(bids[i], {e: totals[e] for e in bids[i]}) for i, side in sides.items()}
     outcomes = {i: side.outcome(amounts[i], bids[i], totals) for i, side in sides.items()}
     allocation, taxes = ({i: one[k] for i, one in outcomes.items()} for k in (0, 1))
-    prices = {e: total / markets[e] if e in markets else 0.0 for e, total in totals.items()}
-    unit = {i: max([side.steepest, *(prices[e] for e in bids[i])]) for i, side in sides.items()}
+    prices = {e: total / supplies[e] if e in markets else 0.0 for e, total in totals.items()}
     others = {i: {e: max(0.0, totals[e] - b) for e, b in own.items()} for i, own in bids.items()}
     best, nash = plan(game), equilibrium(game)
     gained, most = welfare(game, allocation), welfare(game, {i: best[i] for i in sides})
     nothing = welfare(game, dict.fromkeys(allocation, 0.0))
-    curved = all(bends(s.side.curve) is None for s in every.values() if isinstance(s, Seller))
+    smallest, worth = smallest_capacity(game), math.fsum(totals.values())
+    slopes = {i: side.steepest for i, side in sides.items()}
+    if game.rules.get("safeguarded"):  # the slope at 0 can be so steep that no regret would show
+        slopes |= {i: s.sender.curve.slope(nash[i]) for i, s in sides.items() if isinstance(s, Buyer)}
+    unit = {
+        i: max(smallest * max([slopes[i], *(prices[e] for e in bids[i])]), _NEGLIGIBLE * most) for i in sides
+    }
+    gains = most - nothing > _NEGLIGIBLE * max(
+        (unit[i] for i, s in sides.items() if isinstance(s, Buyer)), default=0.0
+    )
+    sellers = [s.side for s in every.values() if isinstance(s, Seller)]
+    curved = all(s.capacity == smallest and bends(s.curve, s.capacity) is None for s in sellers)
     return {
+        "tax_scale": worth,
         "allocation": {i: [x] for i, x in allocation.items()},
         "optimal_allocation": {i: [best[i]] for i in allocation},
         "equilibrium": {i: [nash[i]] for i in allocation},
         "allocation_error": max((abs(x - nash[i]) for i, x in allocation.items()), default=0.0),
         "prices": prices,
         "taxes": taxes,
-        "regrets": {i: side.regret(bids[i], others[i]) / unit[i] for i, side in sides.items()},
+        "regrets": {i: relative(side.regret(bids[i], others[i]), unit[i]) for i, side in sides.items()},
         "payoffs": {
-            i: (welfare(game, {i: x}) - welfare(game, {i: 0.0}) - taxes[i]) / unit[i]
+            i: signed_relative(welfare(game, {i: x}) - welfare(game, {i: 0.0}) - taxes[i], unit[i])
             for i, x in allocation.items()
         },
-        "imbalance": max((abs(_imbalance(e, amounts, sides)) / r for e, r in markets.items()), default=0.0)
+        "imbalance": max((abs(_imbalance(e, amounts, sides)) / r for e, r in supplies.items()), default=0.0)
         if complete
         else None,
         "welfare": gained,
         "optimal_welfare": most,
-        "ratio": gained / most if complete and most > nothing else None,
+        "ratio": gained / most if complete and gains else None,
         "least_ratio": worst_ratio(min(markets.values())) if curved and markets else None,
     }
-
-
-def _totals(bids: Mapping[str, Mapping[str, float]], sides: Mapping[str, Buyer | Seller]) -> dict[str, float]:
-    """Edge -> all bids there; 0 where no consumer bids."""
-    edges = sorted({e for own in bids.values() for e in own})
-    asked = {
-        e: math.fsum(own.get(e, 0.0) for i, own in bids.items() if isinstance(sides[i], Buyer)) for e in edges
-    }
-    return {e: math.fsum(own.get(e, 0.0) for own in bids.values()) if asked[e] > 0.0 else 0.0 for e in edges}
 
 
 def _imbalance(
@@ -130,11 +143,12 @@ def laws(found: Result) -> Iterator[Law]:
     """Nobody would gain by other bids on open edges, and what is bought is supplied."""
     group, tolerance = "outcome", found.tolerance
     text = "most that other bids would pay a player more, by what a unit is worth"
+    error = relative(found.allocation_error, found.amount_scale)
     yield shown(
         NASH,
-        found.allocation_error,
-        "largest distance of an amount from the equilibrium",
-        value=f"{found.allocation_error:.1e} off",
+        error,
+        "largest distance of an amount from the equilibrium, relative to the smallest capacity",
+        value=f"{error:.1e} off",
         group=group,
     )
     yield measured(DEVIATION, max(found.regrets.values(), default=0.0), tolerance, text, group=group)
@@ -147,9 +161,8 @@ def laws(found: Result) -> Iterator[Law]:
     text = f"bought less supplied on an edge, by its units{closed}"
     if found.imbalance is not None:  # else somebody is gone whose bids are not known
         yield measured(FEASIBILITY, found.imbalance, ROUNDING, text, group=group)
-        paid = math.fsum(map(abs, found.taxes.values())) or 1.0
-        text = "sum of taxes, by what changes hands"
-        yield measured(TAXES, abs(found.tax_sum) / paid, ROUNDING, text, group=group)
+        text = "sum of taxes, relative to the worth of all capacity"
+        yield measured(TAXES, relative(found.tax_sum, found.tax_scale), ROUNDING, text, group=group)
     text = "most that a player loses by taking part, likewise"
     yield measured(
         RATIONALITY, max(0.0, -min(found.payoffs.values(), default=0.0)), tolerance, text, group=group

@@ -5,8 +5,10 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING
 
+from vicinal.mechanisms._comparison import relative
 from vicinal.mechanisms.proportional.bidding import CONSUMER, SUPPLIER
 from vicinal.mechanisms.proportional.curves import build
+from vicinal.mechanisms.proportional.market import Market
 from vicinal.mechanisms.proportional.network import Buyer, Seller, left_of
 from vicinal.mechanisms.proportional.posting import StepByStep
 from vicinal.mechanisms.proportional.roots import crossing
@@ -17,9 +19,9 @@ if TYPE_CHECKING:
 
     from vicinal.mechanisms.family import Game
 
-# Units that may be wanted and not offered in equilibrium; rounds after which that is as good as it gets.
+# Excess demand in equilibrium, by the smallest capacity; rounds after which that is as good as it gets.
 _CLEARED, _MOST = 1e-10, 2000
-# What it costs to be away from the last amount, by the most that anybody would pay for a first unit.
+# The initial penalty for leaving the last amount, relative to the largest marginal value.
 PULL = 0.4
 
 
@@ -32,7 +34,10 @@ def plan(game: Game) -> dict[str, float]:
     sides = sides_of(game)
     buyers = {i: side.sender for i, side in sides.items() if isinstance(side, Buyer)}
     sellers = {i: side for i, side in sides.items() if isinstance(side, Seller)}
-    pull = PULL * max((sender.curve.slope(0.0) for sender in buyers.values()), default=1.0)
+    smallest = smallest_capacity(game)
+    pull = (
+        PULL * max((sender.curve.slope(0.1 * smallest) for sender in buyers.values()), default=0.0) / smallest
+    )
     flows = {i: [0.0] * len(sender.routes) for i, sender in buyers.items()}
     loads = {i: dict.fromkeys(sender.arcs, 0.0) for i, sender in buyers.items()}
     supplies = dict.fromkeys(sellers, 0.0)
@@ -43,7 +48,7 @@ def plan(game: Game) -> dict[str, float]:
         bought = {(i, e): x for i, own in loads.items() for e, x in own.items()}
         return bought | {(i, ""): x for i, x in supplies.items()}
 
-    for _ in range(_MOST):
+    for step in range(1, _MOST + 1):
         before = every()
         for i, sender in buyers.items():
             costs = {e: _pulled(pull, x - excess[e] - price[e]) for e, x in loads[i].items()}
@@ -54,7 +59,8 @@ def plan(game: Game) -> dict[str, float]:
                 side.side.curve.slope,
                 _pulled(pull, supplies[i] + excess[side.edge] + price[side.edge]),
             )
-            supplies[i] = crossing(lambda s, cost=cost, back=back: -back(s) - cost(s), 0.0, 1.0)  # type: ignore[misc]
+            most = side.side.capacity
+            supplies[i] = crossing(lambda s, cost=cost, back=back: -back(s) - cost(s), 0.0, most)  # type: ignore[misc]
         loads = {i: loads_of(own.routes, flows[i], list(own.arcs)) for i, own in buyers.items()}
         for e in edges:
             there = [own[e] for own in loads.values() if e in own]
@@ -63,8 +69,14 @@ def plan(game: Game) -> dict[str, float]:
             price[e] += excess[e]
         after = every()
         moved = [abs(after[k] - x) for k, x in before.items()]
-        if max([*moved, *map(abs, excess.values())], default=0.0) <= _CLEARED:
+        if max([*moved, *map(abs, excess.values())], default=0.0) <= _CLEARED * smallest:
             break
+        if step % 20 == 0 and step <= _MOST // 2:
+            # Residual balancing: pull harder while edges are far from clearing, and less while amounts creep.
+            primal = relative(max(map(abs, excess.values())), smallest, *after.values())
+            dual = relative(max(moved), *price.values())
+            factor = 3.0 if primal > 10.0 * dual else 1.0 / 3.0 if dual > 10.0 * primal else 1.0
+            pull, price = pull * factor, {e: p / factor for e, p in price.items()}
     return {**{i: math.fsum(own) for i, own in flows.items()}, **supplies}
 
 
@@ -77,6 +89,7 @@ def equilibrium(game: Game) -> dict[str, float]:
     """The same where everybody knows that it moves prices: they are posted as in play, until next to nothing
     is wanted that is not offered. Whether that is an equilibrium regrets tell."""
     sides = sides_of(game)
+    smallest = smallest_capacity(game)
     slopes = [own.sender.curve.slope(0.0) for own in sides.values() if isinstance(own, Buyer)]
     posting = {e: StepByStep(max(slopes)) for e in markets_of(game)}
     for _ in range(_MOST):
@@ -88,7 +101,7 @@ def equilibrium(game: Game) -> dict[str, float]:
             excess = math.fsum(signed)
             worst = max(worst, abs(excess))
             one.hear(excess)
-        if worst <= _CLEARED:
+        if worst <= _CLEARED * smallest:
             break
     return {
         i: side.sender.flow(asked[i]) if isinstance(side, Buyer) else asked[i][side.edge]
@@ -103,16 +116,34 @@ def markets_of(game: Game) -> dict[str, int]:
     return {e: sold.count(e) for e in game.own if e in asked and sold.count(e) >= 2}
 
 
+def supplies_of(game: Game) -> dict[str, float]:
+    """Return the total capacity of every edge on which there is a market."""
+    return {
+        e: math.fsum(own.get("capacity", 1.0) for own in game.own.values() if own.get("edge") == e)
+        for e in markets_of(game)
+    }
+
+
+def smallest_capacity(game: Game) -> float:
+    """Return the smallest capacity of a supplier, which tolerances of amounts are relative to."""
+    capacities = (float(own.get("capacity", 1.0)) for own in game.own.values() if own["role"] == SUPPLIER)
+    return min(capacities, default=1.0)
+
+
 def sides_of(game: Game) -> dict[str, Buyer | Seller]:
     """Player -> its side, with its true curve."""
-    markets = markets_of(game)
+    markets, supplies = markets_of(game), supplies_of(game)
     found: dict[str, Buyer | Seller] = {}
     for i, own in game.own.items():
         if own["role"] == CONSUMER:
-            found[i] = Buyer(left_of(own, markets), build(own["valuation"]), markets)
+            found[i] = Buyer(left_of(own, markets), build(own["valuation"]), supplies)
         elif own["role"] == SUPPLIER:
             edge = own["edge"]
-            found[i] = Seller(edge, build(own["cost"]), markets.get(edge, 1), trades=edge in markets)
+            market, capacity = (
+                Market(markets.get(edge, 1), capacity=supplies.get(edge)),
+                own.get("capacity", 1.0),
+            )
+            found[i] = Seller(edge, build(own["cost"]), market, capacity, trades=edge in markets)
     return found
 
 

@@ -37,10 +37,16 @@ class PlayerSection(Section):
 
     valuation: CurveSection | None = Field(default=None, description="a table with form, of a consumer")
     cost: CurveSection | None = Field(default=None, description="a table with form, of a supplier")
+    capacity: float | None = Field(
+        default=None,
+        ge=1e-18,
+        le=1e18,
+        description="the most that a supplier can supply, from 1e-18 to 1e18; without it 1",
+    )
 
 
 class MarketSection(Section):
-    """Who wants a good, and who has one unit of it each."""
+    """Who wants a good, and who supplies it."""
 
     kind: str = Field(description="the name of an environment")
     resource: AgentId = Field(
@@ -90,7 +96,7 @@ class GossipSection(MechanismSection):
 
 
 class NetworkPlayerSection(PlayerSection):
-    """One player: a consumer wants a way from a place to another, a supplier has one unit of an edge."""
+    """One player: a consumer wants a way from a place to another, a supplier has capacity on an edge."""
 
     source: AgentId | None = Field(default=None, description="a place, of a consumer")
     sink: AgentId | None = Field(default=None, description="another place, of a consumer")

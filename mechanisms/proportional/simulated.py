@@ -47,6 +47,7 @@ def market(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Own]
         "power": rng.choice((1.0, 1.0, 1.5)),
         "guarantee": False,
         "resource": resource,
+        "safeguarded": True,
         "stopping": {"tolerance": rng.choice((1e-4, 1e-6)), "max_rounds": 400},
     }
     return rules, {resource: {"role": RESOURCE}, **curves(players, rng)}
@@ -63,6 +64,7 @@ def among_players(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[st
         "power": 1.0,
         "guarantee": False,
         "sums": rng.choice(("gossip", "tree")) if len(players) <= 10 else "tree",
+        "safeguarded": True,
         "stopping": {"tolerance": rng.choice((1e-3, 1e-4)), "max_rounds": 100 if len(players) <= 10 else 4},
     }
     return rules, curves(players, rng)
@@ -85,6 +87,7 @@ def network(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Own
     rules = {
         "mechanism": "proportional-network",
         "life": "vicinal.mechanisms.proportional.network:sending",
+        "safeguarded": True,
         "stopping": {"tolerance": rng.choice((1e-3, 1e-5)), "max_rounds": 300},
     }
     return rules, own

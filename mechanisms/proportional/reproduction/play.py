@@ -64,6 +64,7 @@ def play(case: Case, tolerance: float = 1e-9) -> Played:
         "answers": case.answers,
         "power": case.power,
         "resource": RESOURCE,
+        "safeguarded": True,
         "stopping": {"tolerance": tolerance},
     }
     around: nx.DiGraph = nx.DiGraph()

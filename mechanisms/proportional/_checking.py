@@ -1,0 +1,81 @@
+"""Recompute every agent's result from the bids, for ``vicinal check``."""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING
+
+from vicinal.mechanisms._result_fields import ExpectedField, compare_fields
+from vicinal.mechanisms.proportional.equilibrium import Players
+from vicinal.mechanisms.proportional.market import regret
+from vicinal.mechanisms.proportional.network import Buyer, Seller
+from vicinal.mechanisms.proportional.planner import sides_of, smallest_capacity
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from vicinal.mechanisms.family import Game, Results
+    from vicinal.mechanisms.laws import Law
+    from vicinal.runner.commands.check.evidence import Evidence
+
+
+def checked(evidence: Evidence) -> Iterator[Law]:
+    """Yield the comparison of all reported fields, then the laws, which judge the bids themselves."""
+    game, results = evidence.loaded.game(), evidence.results
+    fields = _network_fields if game.rules["mechanism"] == "proportional-network" else _market_fields
+    roles = [ExpectedField(i, "role", own["role"]) for i, own in game.own.items()]
+    yield compare_fields(results, [*roles, *fields(game, results)])
+    yield from evidence.loaded.family.laws(evidence.judged())
+
+
+def _market_fields(game: Game, results: Results) -> Iterator[ExpectedField]:
+    players, unit, source = Players.of(game), smallest_capacity(game), "its bid and total"
+    for i, result in results.items():
+        bid, total = float(result["bid"]), float(result["total"])
+        price = players.market.price(max(total, 0.0))
+        yield ExpectedField(i, "price", price, source="its total")
+        if (side := players.sides.get(i)) is None:
+            yield ExpectedField(i, "bid", 0.0)
+            yield from _resource_fields(i)
+            continue
+        amount = side.amount(bid, total)
+        yield ExpectedField(i, "bid", max(bid, 0.0))
+        yield ExpectedField(i, "allocation", [amount], unit, source)
+        yield ExpectedField(i, "tax", side.tax(amount, price), price * unit, source)
+        money = max(price * unit, abs(side.value(max(amount, 0.0))))
+        yield ExpectedField(i, "regret", regret(side, max(bid, 0.0), total - bid), money, source)
+
+
+def _network_fields(game: Game, results: Results) -> Iterator[ExpectedField]:
+    sides, unit, source = sides_of(game), smallest_capacity(game), "its bids"
+    bids = {i: {e: float(bid) for e, bid in results[i]["bids"].items()} for i in sides}
+    totals = _totals(bids, sides)
+    for i, side in sides.items():
+        own = bids[i]
+        amount, tax = side.outcome(side.amounts(own, totals), own, totals)
+        others = {e: max(0.0, totals[e] - bid) for e, bid in own.items()}
+        money = max((totals[e] for e in own), default=0.0)
+        edges = {*game.graph.successors(i), *own}
+        yield ExpectedField(i, "bids", {e: max(bid, 0.0) for e, bid in own.items()})
+        yield ExpectedField(i, "allocation", [amount], unit, source)
+        yield ExpectedField(i, "tax", tax, money, source)
+        yield ExpectedField(i, "regret", side.regret(own, others), money, source)
+        yield ExpectedField(i, "totals", {e: totals.get(e, 0.0) for e in edges}, source="all bids")
+    for e in sorted(results.keys() - sides.keys()):
+        yield ExpectedField(e, "bids", {})
+        yield ExpectedField(e, "totals", {e: totals.get(e, 0.0)}, source="all bids")
+        yield from _resource_fields(e)
+
+
+def _totals(bids: Mapping[str, Mapping[str, float]], sides: Mapping[str, Buyer | Seller]) -> dict[str, float]:
+    """Edge -> all bids there; 0 where no consumer bids."""
+    edges = sorted({e for own in bids.values() for e in own})
+    asked = {
+        e: math.fsum(own.get(e, 0.0) for i, own in bids.items() if isinstance(sides[i], Buyer)) for e in edges
+    }
+    return {e: math.fsum(own.get(e, 0.0) for own in bids.values()) if asked[e] > 0.0 else 0.0 for e in edges}
+
+
+def _resource_fields(agent: str) -> Iterator[ExpectedField]:
+    for field, value in (("allocation", [0.0]), ("tax", 0.0), ("regret", 0.0)):
+        yield ExpectedField(agent, field, value)

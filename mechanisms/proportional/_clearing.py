@@ -1,0 +1,70 @@
+"""Turn sums of bids into answers. The resource agent does this, or every player if there is none."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from vicinal.mechanisms.proportional._search import PriceSearch, ProgressMonitor
+from vicinal.mechanisms.proportional.bidding import ROUNDING
+from vicinal.mechanisms.proportional.posting import FalsePosition
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from vicinal.mechanisms.proportional.bidding import Answer
+
+# Turns of every player without progress after which best bids have stalled.
+_PATIENCE = 200
+# False position converges superlinearly, so a price much finer than the tolerance costs about one round.
+_FINER = 1e-3
+
+
+class Clearing:
+    """The state of the market between two rounds of bids.
+
+    Args:
+        rules: the public rules.
+        opening: what the players announced; its price is the largest marginal value.
+        players: the order in which they take turns.
+        noise: the relative error of a sum of bids.
+
+    Attributes:
+        answer: what players respond to next.
+        converged: whether the search for the price, if there is one, has ended.
+    """
+
+    def __init__(
+        self, rules: Mapping[str, Any], opening: Answer, players: Sequence[str], noise: float = ROUNDING
+    ) -> None:
+        self.market, self._players, self._rounds = opening.market(rules["power"]), players, 0
+        self._tolerance = tolerance = rules["stopping"]["tolerance"]
+        self.search: FalsePosition | PriceSearch | None = None
+        self._progress = ProgressMonitor(len(players), _PATIENCE) if rules.get("safeguarded") else None
+        if rules["dynamics"] == "posting" and opening.price > 0.0:
+            accuracy = 0.5 * opening.accuracy(tolerance)
+            self.search = (
+                PriceSearch(opening.price, accuracy, noise * self.market.supply, _FINER * tolerance)
+                if rules.get("safeguarded")
+                else FalsePosition(opening.price)
+            )
+            opening = opening._replace(price=self.search.price)
+        self.answer, self.converged = opening, False
+
+    def update(self, total: float) -> None:
+        """Process the sum of one round's bids."""
+        before, search = self.answer, self.search
+        answer = before._replace(total=total, turn=self._players[self._rounds % len(self._players)])
+        self._rounds += 1
+        if search is None:
+            self.converged = True
+            if self._progress is not None and self._progress.stalled(abs(total - before.total)):
+                why = f"best bids made no progress in {self._progress.patience} rounds"
+                answer = answer._replace(stalled=f'{why}; use mechanism.dynamics = "posting"')
+        else:
+            # Excess demand at the posted price follows from the sum of bids.
+            search.hear(self.market.supply * (total / self.market.total(before.price) - 1.0))
+            answer, self.converged = answer._replace(price=search.price), search.step <= self._tolerance
+            if isinstance(search, PriceSearch):
+                answer = answer._replace(lower=search.lower, weight=search.weight, stalled=search.stalled)
+                self.converged = search.converged
+        self.answer = answer

@@ -1,0 +1,89 @@
+"""Price searches and progress monitors that make every market converge or report a stall."""
+
+from __future__ import annotations
+
+import math
+
+from vicinal.mechanisms.proportional.posting import FREE, LOWEST, FalsePosition
+
+# False position is slow at kinks and jumps. Bisection takes over after this many prices.
+_FAST_STEPS = 24
+# The relative width at which a bracket counts as a single price.
+_NARROW = 2.0**-46
+# Bisection exhausts any bracket long before this many prices.
+_MOST_STEPS = 100
+# A measure has made progress when it falls below this fraction of its best value.
+_PROGRESS = 0.99
+
+
+class PriceSearch:
+    """False position with a bisection fallback. The price stays fixed once it clears the market.
+
+    Excess demand jumps where the price equals the slope of a price taker's linear curve. The bracket then
+    closes on the jump, and players mix their amounts at both ends in the proportion that clears the market.
+
+    Args:
+        highest: the largest marginal value of any consumer.
+        accuracy: the excess demand that is acceptable once the price has converged.
+        noise: the excess demand that cannot be distinguished from zero.
+        tolerance: the relative step at which the price has converged.
+
+    Attributes:
+        price: the posted price.
+        lower, weight: the lower end of a closed bracket and its weight in the mix; both 0 before.
+        step: the latest relative change of the price.
+        stalled: why no price clears the market; empty while the search can go on.
+    """
+
+    def __init__(self, highest: float, accuracy: float, noise: float, tolerance: float) -> None:
+        self._fast = FalsePosition(highest)
+        self._accuracy, self._noise, self._tolerance = accuracy, noise, tolerance
+        self._ends: dict[bool, tuple[float, float]] = {}  # excess is positive -> price and excess
+        self._steps = 0
+        self.price, self.lower, self.weight, self.step = self._fast.price, 0.0, 0.0, math.inf
+        self.converged, self.stalled = False, ""
+
+    def hear(self, excess: float) -> None:
+        """Choose the next price from the excess demand at the posted one."""
+        acceptable = abs(excess) <= self._accuracy
+        if abs(excess) <= self._noise or (acceptable and (self.converged or self.weight)):
+            self.converged, self.step = True, 0.0
+            return
+        self.converged, self._steps = False, self._steps + 1
+        fraction = self.price / self._fast.highest
+        in_range = fraction < 1.0 / LOWEST if excess > 0.0 else fraction > FREE
+        if self.weight or self._steps > _MOST_STEPS or not in_range:
+            self.stalled = f"no price clears the market: excess demand is {excess:.3g} at {self.price:.6g}"
+            return
+        self._ends[excess > 0.0] = (self.price, excess)
+        if len(self._ends) < 2 or self._steps < _FAST_STEPS:
+            self._fast.hear(excess)
+            following = self._fast.price
+        else:
+            (low, wanted), (high, offered) = self._ends[True], self._ends[False]
+            if high - low <= _NARROW * high:
+                self.price, self.lower, self.weight = high, low, offered / (offered - wanted)
+                return
+            following = math.sqrt(low) * math.sqrt(high)
+        self.step = abs(following / self.price - 1.0)
+        self.converged = acceptable and self.step <= self._tolerance
+        if not self.converged:
+            self.price = following
+
+
+class ProgressMonitor:
+    """Detects that the peak of a measure, taken over ``window`` rounds, has not fallen for ``patience``
+    windows."""
+
+    def __init__(self, window: int, patience: int) -> None:
+        self._window, self.patience = window, window * patience
+        self._best, self._peak, self._round, self._improved = math.inf, 0.0, 0, 0
+
+    def stalled(self, measure: float) -> bool:
+        """Record one round's measure, and return whether progress has stopped."""
+        self._round, self._peak = self._round + 1, max(self._peak, measure)
+        if self._round % self._window == 0:
+            if 0.0 < self._peak < _PROGRESS * self._best:
+                self._best, self._improved = self._peak, self._round
+            self._peak = 0.0
+        return self._round - self._improved >= self.patience
