@@ -49,7 +49,7 @@ def test_recorded_run_is_drawn_replayed_and_told_without_a_complaint(
     result = json.loads((recorded / "result.json").read_text())
     assert page.inner_text("#badge") == "promise kept"
     last = eyes.number("frame")
-    assert last == eyes.number("round") == result["rounds"] - 2  # the round after is only said, not measured
+    assert last == eyes.number("round") == result["rounds"] - 1  # rounds count from 0
     assert page.evaluate(PAINTED, "#graph canvas") > 0.005
     assert page.evaluate(PAINTED, "#above canvas") > 0.005
     rows = page.locator(".table tbody tr")

@@ -70,6 +70,8 @@ def test_a_run_s_result_reads_as_its_numbers_are(run):
     stored = json.loads((run / "result.json").read_text())
     (opened,) = open_runs([run])
     found = opened.result.as_dict()
+    # Laws are derived from the numbers on reading. They may be corrected or added, but none may disappear.
+    assert {law["name"] for law in stored.pop("laws", ())} <= {law["name"] for law in found["laws"]}
     assert {key: found[key] for key in stored if key not in ("finished", "errors", "regrets")} == {
         key: value for key, value in stored.items() if key not in ("finished", "errors", "regrets")
     }

@@ -105,8 +105,6 @@ def main(arguments: argparse.Namespace) -> int:
     drawn = loaded.spec.record.plot and drawable(errors)
     alike = not grids.seeds_matter(plan.source, plan.settings, grid, seeds)
     warnings = [*grids._overwritten(plan.overrides, grid), *([ALIKE] if alike else [])]
-    if plan.counts_steps and loaded.family.name in ("unicast", "multicast", "linear"):
-        warnings.append(f"{out} was begun by version 0.1, so its column play_rounds counts steps")
     for warning in warnings:
         errors.print(f"warning: {warning}", markup=False, highlight=False, soft_wrap=True)
     with FinishedCells(out, what, grid, seeds) as journal:
@@ -125,6 +123,9 @@ def main(arguments: argparse.Namespace) -> int:
         _play(plan, left, min(jobs, max(1, len(left))), journal, errors, quiet=arguments.quiet)
         rows = [{**dict.fromkeys(metrics), **row} for row in journal.rows(cells, grid)]
         result = journal.write(cells, grid)
+    if plan.counts_steps and any(row.get("steps") is not None for row in rows):
+        warning = f"{out} was begun by version 0.1, so its column play_rounds counts steps"
+        errors.print(f"warning: {warning}", markup=False, highlight=False, soft_wrap=True)
     return _report(
         arguments, str(loaded.spec.name), rows, list(grid), metrics, result, drawn=drawn, alike=alike
     )
