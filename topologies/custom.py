@@ -25,6 +25,8 @@ def inside(curvature: float, eta: float) -> bool:
 
 def rule(eta: float) -> str:
     """What is expected of a curvature, in words."""
+    if eta == float("inf"):
+        return "a positive curvature: utilities must be concave"
     return f"a curvature strictly between 1/eta = {1 / eta!r} and eta = {eta!r} (environment.eta)"
 
 

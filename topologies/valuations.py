@@ -40,6 +40,9 @@ if TYPE_CHECKING:
 
 Specs = dict[str, dict[str, Any]]
 
+# The eta of the thesis' simulations. It sets the default ranges of random utilities if none is given.
+_THESIS_ETA = 25.0
+
 
 class Shared(Protocol):
     """The section of an environment whose agents have utilities.
@@ -47,7 +50,7 @@ class Shared(Protocol):
     Attributes:
         goods: K, the numbers that a utility is of. each: one of them, and the key that says how many there
             are.
-        eta: curvatures lie between 1/eta and eta.
+        eta: curvatures lie between 1/eta and eta; None for no bound.
     """
 
     @property
@@ -55,7 +58,7 @@ class Shared(Protocol):
     @property
     def each(self) -> str: ...
     @property
-    def eta(self) -> float: ...
+    def eta(self) -> float | None: ...
 
 
 Rule = Uniform | float | tuple[float, ...]
@@ -109,14 +112,14 @@ def draw_utilities(
             return _log_coshes(section, draw)
         case CustomFamily():
             given = section.agents if section.agents is not None else draw.arguments(section.parameters or {})
-            return custom.utilities(section, given, draw.goods, draw.eta, folder)
+            return custom.utilities(section, given, draw.goods, draw.bound, folder)
 
 
 class _Draw:
     """The numbers of all agents, from the file or from the generator.
 
     Attributes:
-        goods: K. eta: the bound. shape: (N, K).
+        goods: K. eta: sets the default ranges. bound: on curvatures, possibly infinite. shape: (N, K).
     """
 
     def __init__(
@@ -127,7 +130,8 @@ class _Draw:
         rng: np.random.Generator,
     ) -> None:
         self.goods, self._each = environment.goods, environment.each
-        self.eta, self.agents, self.shape = environment.eta, agents, (len(agents), self.goods)
+        self.eta, self.bound = environment.eta or _THESIS_ETA, environment.eta or math.inf
+        self.agents, self.shape = agents, (len(agents), self.goods)
         self._section, self._rng = section, rng
 
     def numbers(self, key: str, default: Rule) -> np.ndarray[Any, np.dtype[np.float64]]:
@@ -227,13 +231,17 @@ def _quadratics(section: QuadraticFamily, draw: _Draw) -> Specs:
     eta = draw.eta
     theta = draw.numbers("theta", Uniform(uniform=(-eta / 2, -1 / (2 * eta))))
     sigma = draw.numbers("sigma", Uniform(uniform=(10.0, 20.0)))
+
+    def allowed(value: float) -> bool:
+        return inside(-2 * value, draw.bound) or (value == 0.0 and draw.bound == math.inf)
+
     wrong = {
         agent: f"theta = {value!r}, a curvature -2 theta = {-2 * value!r}"
         for agent, row in zip(draw.agents, theta.tolist(), strict=True)
-        if (value := next((value for value in row if not inside(-2 * value, eta)), None)) is not None
+        if (value := next((value for value in row if not allowed(value)), None)) is not None
     }
     if wrong:
-        raise draw.blame("theta", wrong, rule(eta))
+        raise draw.blame("theta", wrong, rule(draw.bound))
     return draw.specs("quadratic", theta=theta, sigma=sigma)
 
 
@@ -249,10 +257,10 @@ def _forms(section: QuadraticFormFamily, draw: _Draw) -> Specs:
     wrong = {}
     for agent, hessian in zip(draw.agents, hessians, strict=True):
         values = np.linalg.eigvalsh(-hessian).tolist()
-        if not (inside(values[0], eta) and inside(values[-1], eta)):
+        if not (inside(values[0], draw.bound) and inside(values[-1], draw.bound)):
             wrong[agent] = f"curvatures (eigenvalues of -H) from {values[0]!r} to {values[-1]!r}"
     if wrong:
-        raise draw.blame(key, wrong, rule(eta))
+        raise draw.blame(key, wrong, rule(draw.bound))
     return draw.specs("quadratic-form", hessian=hessians, sigma=sigma)
 
 
@@ -280,18 +288,18 @@ def _log_coshes(section: LogCoshFamily, draw: _Draw) -> Specs:
             {
                 a: f"low = {min(v)!r}, the least curvature"
                 for a, v, _, _ in rows
-                if not all(inside(c, eta) for c in v)
+                if not all(inside(c, draw.bound) for c in v)
             },
-            rule(eta),
+            rule(draw.bound),
         ),
         (
             "high",
             {
                 a: f"high = {max(v)!r}, the greatest curvature"
                 for a, _, v, _ in rows
-                if not all(inside(c, eta) for c in v)
+                if not all(inside(c, draw.bound) for c in v)
             },
-            rule(eta),
+            rule(draw.bound),
         ),
     ):
         if seen:

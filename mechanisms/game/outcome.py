@@ -31,6 +31,7 @@ class Allocated:
         satisfied: whether it was within the threshold when all stopped.
         stopped: free mode: the round of the stopping rule, counted with the set-up, in which all stopped.
         message: its last message, row by row; with everybody's, whoever judges recomputes the rest.
+        stalled: why all agents gave up, or None.
     """
 
     allocation: tuple[float, ...]
@@ -47,6 +48,7 @@ class Allocated:
     satisfied: bool
     stopped: int | None = None
     message: tuple[tuple[float, ...], ...] = ()
+    stalled: str | None = None
 
 
 def rows_of(message: Matrix | None) -> tuple[tuple[float, ...], ...]:

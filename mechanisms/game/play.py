@@ -71,6 +71,7 @@ class Played:
         residual: |beta_i(m) - m_i| at the last messages for which it was computed, in the contract's norm.
         satisfied: whether play ended because every agent was at rest in one and the same round; with
             ``max_rounds``, whether this agent was in the last.
+        stalled: why all agents gave up, or None.
     """
 
     outcome: Outcome
@@ -78,6 +79,7 @@ class Played:
     residual: float
     satisfied: bool
     message: Matrix | None = None
+    stalled: str | None = None
 
 
 def repeated_play(

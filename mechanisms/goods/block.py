@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, cast
 import numpy as np
 
 from vicinal.mechanisms.game.block import Setting, bytes_of, play_together
+from vicinal.mechanisms.goods._search.protocol import reply_bytes, search_price
 from vicinal.mechanisms.goods.protocol import game_of, prepare, utility_of
 from vicinal.mechanisms.goods.proxies import View, reads
 from vicinal.node.consensus.counter_arrays import Counters
@@ -31,12 +32,12 @@ if TYPE_CHECKING:
 
 def fits(part: Part) -> bool:
     """Whether agents by these public rules can be played as arrays."""
-    return bool(part.contract["learning"] == "cournot")
+    return part.contract["learning"] == "cournot" and not part.contract.get("detect_stall")
 
 
 def longest(part: Part, agents: int) -> int:
     """See ``vicinal.mechanisms.registry.longest``: a message tells of everybody."""
-    return bytes_of(part, agents)
+    return bytes_of(part, agents) + agents * reply_bytes(part)
 
 
 def block(parts: Mapping[AgentId, Part]) -> Block:
@@ -53,6 +54,9 @@ def block(parts: Mapping[AgentId, Part]) -> Block:
     tables = yield from one_by_one(
         {i: prepare(parts[i], utilities[i]) for i in members}, {i: parts[i].hears for i in members}
     )
+    searches = {i: search_price(seat) for i in members if (seat := tables[i]._seat(parts[i], utilities[i]))}
+    if searches:
+        return (yield from one_by_one(searches, {i: parts[i].hears for i in members}))
     games = [game_of(parts[i], utilities[i], tables[i]) for i in members]
     setting = Setting(
         members,
@@ -147,5 +151,5 @@ class _Tables:
         allocation, price = rules.allocation(demand, view), rules.price(view)
         off = said[:, 1:] - view.targets
         off[self._all, self._me] = said[self._all, 1 + self._me] - rules.xi * demand
-        squares = np.square(off).reshape(len(off), -1).sum(axis=1)
+        squares = (rules.penalty * np.square(off)).reshape(len(off), -1).sum(axis=1)
         return allocation, price, rules.bill(allocation, price) + squares + rules.anchor(demand, view)

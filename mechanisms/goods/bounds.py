@@ -50,13 +50,15 @@ def bounded(environment: Environment, own: Mapping[str, Own]) -> dict[str, Own]:
     for k, capacity in enumerate(environment.capacities):
         low = math.fsum(u["floor"][k] if "floor" in u else -math.inf for u in found.values())
         high = math.fsum(u["ceiling"][k] if "ceiling" in u else math.inf for u in found.values())
-        if not low < capacity < high:
-            side = ("floors", low, "below") if capacity <= low else ("ceilings", high, "above")
+        rounding = 4.0 * math.ulp(capacity)
+        if capacity < low - rounding or (capacity > high + rounding and not environment.at_most):
+            side = ("floors", low, "at most") if capacity < low else ("ceilings", high, "at least")
+            hint = "" if capacity < low else ", or environment.at_most = true"
             raise Invalid(
                 Problem(
                     f"environment.{side[0][:-1]}",
                     f"all {side[0]} of good {k} add up to {side[1]:.6g}",
-                    f"a sum {side[2]} its capacity, {capacity:.6g}",
+                    f"a sum of {side[2]} its capacity, {capacity:.6g}{hint}",
                 )
             )
     return found

@@ -6,7 +6,7 @@ import sys
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from vicinal.mechanisms.family import Environment, Family, Game, Quantity, later
-from vicinal.mechanisms.goods import bounds, sections
+from vicinal.mechanisms.goods import _settings, bounds, sections
 from vicinal.mechanisms.goods.lies import Answers
 from vicinal.topologies.errors import Invalid, Problem, shown
 from vicinal.topologies.valuations import draw_utilities, spelt
@@ -48,14 +48,20 @@ class PrivateGoods(Environment):
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, Own]:
         """Everybody's utility."""
-        drawn = draw_utilities(spec.utilities, spec.environment, tuple(graph), spec.seed, folder)
-        return (
-            bounds.bounded(spec.environment, drawn) if getattr(spec.environment, "bounded", False) else drawn
-        )
+        environment = spec.environment.model_copy(update={"eta": _settings.eta_of(spec)})
+        own = draw_utilities(spec.utilities, environment, tuple(graph), spec.seed, folder)
+        if getattr(environment, "bounded", False):
+            own = bounds.bounded(environment, own)
+        _settings.check_problem(spec, own)
+        return own
 
     def spelt(self, spec: Scenario, own: Mapping[str, Own]) -> dict[str, Any]:
-        """Utilities agent by agent."""
-        return {"utilities": spelt(spec.utilities, bounds.without(own))}
+        """Return the utilities agent by agent, and the environment with the eta that applies."""
+        environment = spec.environment.model_copy(update={"eta": _settings.eta_of(spec)})
+        return {
+            "environment": environment.model_dump(mode="json", exclude_none=True),
+            "utilities": spelt(spec.utilities, bounds.without(own)),
+        }
 
     def optimum(self, game: Game) -> Amounts:
         """The planner's; raises UtilityError if there is none."""
@@ -91,17 +97,22 @@ def shared_rules(spec: Scenario) -> Rules:
 
     What is shared are the ``capacities`` of private goods, or the ``features`` of public ones. ``max_rounds``
     is there only if set, ``bounded`` only if shares have a floor or ceiling; ``learning`` is a name or, if it
-    has a window, a table.
+    has a window, a table. With ``solver`` the agents derive their scales from the problem.
     """
     environment, learning, stopping = spec.environment, spec.learning, spec.stopping
     public = isinstance(environment, sections.PublicEnvironment)
     limit = {"max_rounds": stopping.max_rounds} if stopping.max_rounds is not None else {}
     window = {"dynamics": learning.dynamics, "k": learning.k}
-    scale = 1.0 if public and stopping.scale is None else stopping.scale
+    solver = _settings.solver_of(spec)
+    scale = 1.0 if public and stopping.scale is None and solver is None else stopping.scale
+    unproved = getattr(spec.mechanism, "unguaranteed", False) or getattr(environment, "bounded", False)
     return {
         **({"features": environment.features} if public else {"capacities": list(environment.capacities)}),
         **({"bounded": True} if getattr(environment, "bounded", False) else {}),
-        "eta": environment.eta,
+        **({"at_most": True} if getattr(environment, "at_most", None) else {}),
+        **({"solver": solver} if solver else {}),
+        **({"detect_stall": True} if unproved and spec.defaults > 1 else {}),
+        "eta": _settings.eta_of(spec),
         "learning": window if learning.k is not None else learning.dynamics,
         "stopping": {"rule": stopping.rule, "tolerance": stopping.tolerance, "scale": scale, **limit},
     }
@@ -111,6 +122,7 @@ class Sharing(Family):
     """What all mechanisms over goods have in common, with tables or on a tree."""
 
     agreed = ("parameters", "bound", "norm", "guaranteed", "play_rounds")
+    diagnostics = frozenset({"residual", "play_rounds", "stopped"})
     takes_learning = True
     lives: ClassVar[Mapping[str, str]] = {
         "rounds": "",
@@ -119,6 +131,7 @@ class Sharing(Family):
 
     def check(self, spec: Scenario) -> None:
         """Learning, stopping and scale."""
+        _settings.check_solver(spec)
         problem = None
         if spec.synchrony.mode == "free" and spec.learning.dynamics != "cournot":
             expected = (
@@ -133,7 +146,11 @@ class Sharing(Family):
         elif spec.stopping.tolerance < FINEST:
             expected = f"at least {FINEST:.2g}: in double precision agents compute nothing more exactly"
             problem = Problem("stopping.tolerance", f"got {spec.stopping.tolerance}", expected)
-        elif spec.stopping.scale is None and not any(getattr(spec.environment, "capacities", (1.0,))):
+        elif (
+            _settings.solver_of(spec) is None
+            and spec.stopping.scale is None
+            and not any(getattr(spec.environment, "capacities", (1.0,)))
+        ):
             problem = Problem(
                 "stopping.scale",
                 "missing, and all of environment.capacities are 0",
@@ -153,7 +170,7 @@ class Sharing(Family):
 
     judge = later("vicinal.mechanisms.goods.judge:judge")
     laws = later("vicinal.mechanisms.goods.judge:laws")
-    checked = later("vicinal.mechanisms.goods.checking.laws:lines")
+    checked = later("vicinal.mechanisms.goods.checking.laws:_lines")
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
         """Shares, prices, taxes, and how far agents are from rest."""

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal.mechanisms.family import Forecast
+from vicinal.mechanisms.goods._scales import search_reason
 from vicinal.mechanisms.goods.judge import undetermined
 from vicinal.mechanisms.goods.parameters import foreseen
 from vicinal.mechanisms.goods.private_contraction import BLOCK_NORM, NoGuarantee
@@ -82,6 +83,8 @@ def outlook(game: Game) -> Outlook:
 
 def forecast(game: Game, *, thorough: bool = False) -> Forecast | None:
     """Whether the contract contracts; computed only where it can be otherwise, or somebody reads it."""
+    if reason := search_reason(game.rules, game.own.values()):
+        return Forecast(facts={"solver": f"price-search, because {reason}"})
     always = game.rules["parameters"] in ("tuned", "eta") and all(
         build(u).separable for u in game.own.values()
     )

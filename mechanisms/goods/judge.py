@@ -8,9 +8,12 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal.mechanisms._comparison import relative
 from vicinal.mechanisms.game.outcome import scale_of
+from vicinal.mechanisms.goods._scales import NEGLIGIBLE, Scales, foresee, may_search
+from vicinal.mechanisms.goods._search.optimum import SearchedGoods
 from vicinal.mechanisms.goods.optimum import PrivateGoods, PublicGoods
-from vicinal.mechanisms.laws import CONTRACTION, EFFICIENCY, TAXES, Law, measured, shown
+from vicinal.mechanisms.laws import CONTRACTION, EFFICIENCY, TAXES, Law, inapplicable, measured, shown
 from vicinal.node.utilities import Bounded, build
 
 if TYPE_CHECKING:
@@ -45,6 +48,8 @@ def judge(run: Played) -> dict[str, Any]:
         floors: of whose shares there is one; beyond_bounds: by how much a share passes a floor or ceiling at
         most,
             relative to the largest. Only with floors or ceilings.
+        price_search: why the agents used it; optimality_error: the largest relative violation of the
+            optimality conditions. Only after a price search.
     Raises:
         UtilityError: if there is no optimum to hold them against.
     """
@@ -60,8 +65,8 @@ def judge(run: Played) -> dict[str, Any]:
     # Exactly rounded and over ascending ids: the same sum whoever adds it up.
     total, size = math.fsum(taxes.values()), math.fsum(map(abs, taxes.values()))
     paid = math.fsum(abs(p * x) for i, own in prices.items() for p, x in zip(own, allocation[i], strict=True))
-    rate = None
-    if run.record is not None and len(run.record) and not run.free:
+    rate, searched = None, _of_search(held)
+    if run.record is not None and len(run.record) and not run.free and not searched:
         from vicinal.runner.show.figures.measures import observed_rate
 
         rate = observed_rate(run.record, optimal)
@@ -76,7 +81,7 @@ def judge(run: Played) -> dict[str, Any]:
         "price_error": max(h.price_error for h in held),
         "tax_sum": total,
         "tax_scale": size,
-        "imbalance": abs(total) / (max(size, paid) or 1.0),
+        "imbalance": relative(total, size, paid, *(h.scales.least_payment for h in held)),
         "welfare": math.fsum(h.welfare for h in held),
         "optimal_welfare": math.fsum(h.optimal_welfare for h in held),
         "parameters": dict(firsts[0]["parameters"]),
@@ -86,16 +91,32 @@ def judge(run: Played) -> dict[str, Any]:
         "spectral_radius": None,
         "observed_rate": rate,
         "tolerance": worst.tolerance,
-        **_of_bounds(run.game.own, allocation),
+        **_of_bounds(run.game.own, allocation, max(h.reference for h in held)),
+        **searched,
     }
 
 
-def _of_bounds(own: Mapping[str, Mapping[str, Any]], allocation: Mapping[str, list[float]]) -> dict[str, Any]:
+def _of_search(held: list[_Held]) -> dict[str, Any]:
+    reason = next((h.scales.search for h in held if h.scales.search), None)
+    if reason is None:
+        return {}
+    return {"price_search": reason, "optimality_error": max(h.violation for h in held)}
+
+
+def _no_contraction(reason: str) -> Law:
+    return inapplicable(
+        CONTRACTION,
+        f"{reason}: a price search found the equilibrium; its steps are not best responses",
+    )
+
+
+def _of_bounds(
+    own: Mapping[str, Mapping[str, Any]], allocation: Mapping[str, list[float]], largest: float
+) -> dict[str, Any]:
     held = [(i, utility) for i, utility in _bounded(own) if i in allocation]
     if not held:
         return {}
     off = [np.maximum(u.low - allocation[i], np.array(allocation[i]) - u.high).max() for i, u in held]
-    largest = max(abs(x) for amounts in allocation.values() for x in amounts) or 1.0
     return {
         "floors": {i: own[i]["floor"] for i, _ in held if "floor" in own[i]},
         "beyond_bounds": max(0.0, float(max(off))) / largest,
@@ -111,6 +132,9 @@ def laws(found: Result) -> Iterator[Law]:
         yield measured(EFFICIENCY, off, tolerance, text, value=f"{off:.1e} off", group=group)
     else:
         yield shown(EFFICIENCY, off, text, value=f"{off:.1e} off", group=group)
+    if (violation := found.numbers.get("optimality_error")) is not None:
+        text = "largest relative error in marginal values, prices and totals"
+        yield measured("optimality", violation, tolerance, text, group=group)
     yield from _shares(found)
     against = f"of an agent's own price; relative to the highest, {_highest(found):.6g}"
     if found.multiplier:
@@ -149,7 +173,11 @@ def _shares(found: Result) -> Iterator[Law]:
 def inside(own: Mapping[str, Mapping[str, Any]], allocation: Mapping[str, Vector]) -> list[int]:
     """Of each good, how many shares are strictly between their bounds."""
     held = dict(_bounded(own))
-    free = [~held[i].bound(x) if i in held else np.ones(x.size, dtype=bool) for i, x in allocation.items()]
+    near = 1e-12 * np.abs(list(allocation.values())).max(axis=0)  # rounding in the planner's price
+    free = [
+        ~(held[i].bound(x - near) | held[i].bound(x + near)) if i in held else np.ones(x.size, dtype=bool)
+        for i, x in allocation.items()
+    ]
     return [int(count) for count in np.sum(free, axis=0)]
 
 
@@ -160,7 +188,7 @@ def undetermined(game: Game) -> str | None:
         return None
     return (
         f"no guarantee: at the optimum every share of good {free.index(0)} is at its floor or ceiling; "
-        "expected one strictly between them, or play may go on for ever"
+        'best responses may go on for ever; expected mechanism.solver = "auto"'
     )
 
 
@@ -171,6 +199,9 @@ def _bounded(own: Mapping[str, Mapping[str, Any]]) -> list[tuple[str, Bounded]]:
 
 def _certificate(found: Result) -> Iterator[Law]:
     group, bound = "contraction bound", found.contraction_bound
+    if reason := found.numbers.get("price_search"):
+        yield _no_contraction(reason)
+        return
     for name, value in found.parameters.items():
         yield shown(name, value, group=group)
     if found.guaranteed and "beyond_bounds" in found.numbers:
@@ -220,6 +251,9 @@ class _Held:
     welfare: float
     optimal_welfare: float
     tolerance: float
+    reference: float
+    scales: Scales
+    violation: float
 
 
 def _hold(game: Game, rules: Mapping[str, Any], part: Component, results: Mapping[str, Any]) -> _Held:
@@ -232,27 +266,46 @@ def _hold(game: Game, rules: Mapping[str, Any], part: Component, results: Mappin
     price_off = max(
         float(np.abs(np.asarray(results[i]["price"]) - optimum.prices[i]).max()) for i in part.heard
     )
-    optimal_welfare = optimum.welfare
+    optimal_welfare, violation = optimum.welfare, 0.0
+    if isinstance(environment, SearchedGoods) and not part.unheard:
+        violation = environment.violation(results)
     if part.unheard:  # of those whose result is known, on both sides
         environment = environment_of(rules, {i: game.own[i] for i in part.heard})
         optimal_welfare = environment.welfare({i: optimum.allocation[i] for i in part.heard})
-    # What was promised is relative to `scale`; what is reported relative to the largest share.
-    scale = scale_of(rules, part.size)
+    scales = foresee(rules, [game.own[i] for i in part.agents])
+    reference, tolerance = _accuracy(scales.complete(rules), part.size, largest)
     return _Held(
         allocation={i: optimum.allocation[i].tolist() for i in part.heard},
         prices={i: optimum.prices[i].tolist() for i in part.heard},
         multiplier=optimum.multiplier.tolist(),
-        allocation_error=off / largest if largest else off,
-        price_error=price_off / highest if highest else price_off,
+        allocation_error=relative(off, reference),
+        price_error=relative(price_off, highest, float(scales.least_price.max())),
         welfare=environment.welfare(allocation),
         optimal_welfare=optimal_welfare,
-        tolerance=rules["stopping"]["tolerance"] * max(1.0, scale / largest if largest else 1.0),
+        tolerance=tolerance,
+        reference=reference,
+        scales=scales,
+        violation=violation,
     )
+
+
+def _accuracy(rules: Mapping[str, Any], agents: int, largest: float) -> tuple[float, float]:
+    """Return the amount that errors are reported relative to, and the limit on such a relative error.
+
+    The agents promise an accuracy relative to ``stopping.scale``. Errors are reported relative to the largest
+    optimal share, unless that is negligible.
+    """
+    scale, tolerance = scale_of(rules, agents), rules["stopping"]["tolerance"]
+    if largest < NEGLIGIBLE * scale:
+        return scale, tolerance
+    return largest, tolerance * max(1.0, scale / largest)
 
 
 def environment_of(rules: Mapping[str, Any], utilities: Mapping[str, Mapping[str, Any]]) -> Environment:
     """What is to be shared or decided, by the public rules, among agents with these utilities."""
     built = {agent: build(utility) for agent, utility in utilities.items()}
+    if may_search(rules) and (scales := foresee(rules, utilities.values())).search:
+        return SearchedGoods(rules, built, scales)
     if "capacities" in rules:
         return PrivateGoods(rules["capacities"], built)
     return PublicGoods(rules["features"], built)

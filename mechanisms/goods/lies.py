@@ -27,15 +27,21 @@ class Answers(Lies):
 
     def held(self, game: Game, results: Results, agents: Sequence[str]) -> Mapping[str, Payoff]:
         """Every agent against the messages with which the others ended."""
+        from vicinal.mechanisms.goods._scales import search_reason
+        from vicinal.mechanisms.goods.checking._searched import rebuild_seats, responding_contracts
         from vicinal.mechanisms.goods.checking.contracts_again import rebuild
         from vicinal.mechanisms.goods.checking.deviations import messages_of
         from vicinal.mechanisms.strategies.answers import claiming, message
 
-        rebuilt, messages = rebuild(game), messages_of(results)
+        messages = messages_of(results)
+        if search_reason(game.rules, game.own.values()):
+            contracts = responding_contracts(rebuild_seats(game), results)
+        else:
+            contracts = rebuild(game).contracts
 
         def held(agent: str) -> Payoff:
-            contract: Any = rebuilt.contracts[agent]
-            view = rebuilt.view(agent, messages)
+            contract: Any = contracts[agent]
+            view = contract.view({j: messages[j] for j in game.graph.successors(agent)})
 
             def payoff(strategy: Strategy, round_: int) -> float:
                 said = message(agent, strategy, contract, claiming(contract, strategy), view, round_)

@@ -146,7 +146,7 @@ def choose(
         ValueError: for an unknown mode, xi or delta out of range, or a curvature outside (1/eta, eta).
     """
     condition = condition_of(rules["mechanism"])
-    n, eta = len(routes.agents), float(rules["eta"])
+    n, eta = len(routes.agents), float(rules["eta"] or math.inf)
     own = condition.curvature_range(utility.curvature)
     if not (1.0 / eta < own[0] and own[1] < eta):
         raise ValueError(

@@ -7,8 +7,12 @@ from dataclasses import astuple, dataclass
 from typing import TYPE_CHECKING, Any
 
 from vicinal.mechanisms import learning
+from vicinal.mechanisms.game._supervision import supervise
 from vicinal.mechanisms.game.outcome import Allocated, goods_of, rows_of, scale_of
 from vicinal.mechanisms.game.play import Game, Played, Rest, repeated_play, threshold
+from vicinal.mechanisms.goods._scales import Scales, contribute, derive, with_maxima
+from vicinal.mechanisms.goods._search import seats
+from vicinal.mechanisms.goods._search.protocol import search_price
 from vicinal.mechanisms.goods.parameters import Certificate, agree, condition_of
 from vicinal.mechanisms.goods.private_contraction import MAXIMUM_NORM, bounded_amplification
 from vicinal.mechanisms.goods.private_goods import PrivateGoods
@@ -16,7 +20,7 @@ from vicinal.mechanisms.goods.public_goods import PublicGoods
 from vicinal.node import utilities
 from vicinal.node.consensus.counters import counters
 from vicinal.node.consensus.survey import survey
-from vicinal.node.protocol import Heard, Part, Routes, Say, together
+from vicinal.node.protocol import Heard, Part, Routes, Say
 from vicinal.node.protocol.errors import TooFew
 
 if TYPE_CHECKING:
@@ -25,27 +29,38 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.game.play import Answering
     from vicinal.node.utilities import Utility
 
-Snapshot = tuple[Any, Any, Any]
+Snapshot = tuple[Any, ...]
 
 # Play without a guarantee: the factor a round that the threshold supposes in place of the bound.
 SUPPOSED = 0.99
+# The price search needs no contraction and chooses its own parameters.
+_NO_CERTIFICATE = Certificate(0.0, 0.0, 1.0, 0.0, seats.NORM, guaranteed=False)
 
 
 @dataclass(frozen=True, slots=True)
 class Table:
-    """What all agents find out and agree on before play."""
+    """What all agents find out and agree on before play. ``maxima`` are empty unless scales are derived."""
 
     routes: Routes
     certificate: Certificate
+    maxima: tuple[float, ...] = ()
+
+    def _scales(self, rules: Mapping[str, Any]) -> Scales | None:
+        return derive(self.maxima, rules, len(self.routes.agents)) if self.maxima else None
+
+    def _seat(self, part: Part, utility: Utility) -> seats.Seat | None:
+        """Return this agent's seat in the price search, or None if the agents play best responses."""
+        scales = self._scales(part.contract)
+        return seats.at_table(part, utility, self.routes, scales) if scales and scales.search else None
 
     def pack(self) -> tuple[Any, ...]:
         """As plain values; ``unpack`` is the inverse."""
-        return (self.routes.pack(), astuple(self.certificate))
+        return (self.routes.pack(), astuple(self.certificate), *self.maxima)
 
     @classmethod
     def unpack(cls, values: tuple[Any, ...]) -> Table:
         """Inverse of ``pack``."""
-        return cls(Routes.unpack(values[0]), Certificate(*values[1]))
+        return cls(Routes.unpack(values[0]), Certificate(*values[1]), tuple(values[2:]))
 
     def result(self, played: Played, stopped: int | None = None) -> Allocated:
         """What an agent knows at the end."""
@@ -64,6 +79,7 @@ class Table:
             satisfied=played.satisfied,
             stopped=stopped,
             message=rows_of(played.message),
+            stalled=played.stalled,
         )
 
 
@@ -87,33 +103,26 @@ def allocate(
         table = yield from prepare(part, utility)
         inner = None
     else:
-        table, inner = Table.unpack(resume[:2]), resume[2]
-    before_play = table.pack()
+        table, inner = Table.unpack(resume[:-1]), resume[-1]
+    if seat := table._seat(part, utility):
+        return (yield from search_price(seat, answering))
     game = game_of(part, utility, table)
-    play = together(
-        lambda resume: repeated_play(
+    played = yield from supervise(
+        lambda max_rounds, resume: repeated_play(
             game.contract,
             learning.build(rules["learning"]),
             game.rest,
-            rules["stopping"].get("max_rounds"),
+            max_rounds,
             game.facts,
             resume,
             answer=None if answering is None else answering(game.contract),
         ),
         lambda resume: counters(table.routes.diameter, resume),
+        rules,
+        (len(table.routes.agents), table.routes.diameter),
+        table.pack(),
         inner,
     )
-    # Not `yield from`: a snapshot counts only if the outermost generator yields it, its own variables in it.
-    say = next(play)
-    while True:
-        if say.snapshot is not None:
-            say.snapshot = (*before_play, say.snapshot)
-        heard = yield say
-        try:
-            say = play.send(heard)
-        except StopIteration as stop:
-            played: Played = stop.value
-            break
     return table.result(played)
 
 
@@ -143,11 +152,17 @@ def prepare(part: Part, utility: Utility) -> Generator[Say, Heard, Table]:
     condition_of(rules["mechanism"])
     if rules["stopping"]["rule"] != "counters":
         raise ValueError(f"unknown stopping rule {rules['stopping']['rule']!r}; expected 'counters'")
-    routes = yield from survey(part.agent)
-    if (n := len(routes.agents)) < 3:
+    if "solver" in rules:
+        routes, maxima = yield from with_maxima(survey(part.agent), contribute(utility))
+    else:
+        routes, maxima = (yield from survey(part.agent)), ()
+    n = len(routes.agents)
+    if maxima and n > 1 and derive(maxima, rules, n).search:
+        return Table(routes, _NO_CERTIFICATE, maxima)
+    if n < 3:
         raise TooFew(f"{n} left in its part of the network; the contract needs at least 3 agents")
     certificate = yield from agree(routes, rules, utility)
-    return Table(routes, certificate)
+    return Table(routes, certificate, maxima)
 
 
 def game_of(part: Part, utility: Utility, table: Table) -> Game:
@@ -155,6 +170,8 @@ def game_of(part: Part, utility: Utility, table: Table) -> Game:
     rules, routes, certificate = part.contract, table.routes, table.certificate
     stopping, n = rules["stopping"], len(routes.agents)
     contract = _contract(rules, routes, part, utility, certificate)
+    if scales := table._scales(rules):
+        rules, contract.penalty = scales.complete(rules), scales.penalty
     # How far from the equilibrium messages may be for the allocation to be as accurate as it should.
     amplification = condition_of(rules["mechanism"]).amplification(n, certificate.weight_sum)
     factor = certificate.bound if certificate.guaranteed else SUPPOSED

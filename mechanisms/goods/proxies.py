@@ -82,6 +82,10 @@ class Proxies(ABC):
         ValueError: for fewer than three agents or a parameter out of range.
     """
 
+    # The weight of the squared terms of the tax, in money per squared amount; the thesis has 1.
+    penalty: Vector | float = 1.0
+    _least_agents = 3
+
     def __init__(
         self,
         routes: Routes,
@@ -91,9 +95,9 @@ class Proxies(ABC):
         delta: float,
     ) -> None:
         n = len(routes.agents)
-        if n < 3:
-            raise ValueError(f"the contract needs at least 3 agents, got {n}")
-        if not 0 < xi < 1 or not 0 < delta < float("inf"):
+        if n < self._least_agents:
+            raise ValueError(f"the contract needs at least {self._least_agents} agents, got {n}")
+        if not 0 < xi < 1 or not np.all(np.isfinite(delta) & (delta > 0)):
             raise ValueError(f"expected 0 < xi < 1 and 0 < delta < inf, got xi = {xi}, delta = {delta}")
         self.utility = utility
         self.agents, self.xi, self.delta = n, xi, delta
@@ -172,7 +176,7 @@ class Proxies(ABC):
         """The three sums of squares of the tax, in money."""
         off = message[1:] - view.targets
         off[self._me] = message[1 + self._me] - self.xi * message[0]
-        return float(np.square(off).sum())
+        return float((self.penalty * np.square(off)).sum())
 
     def residual(self, reply: Matrix, message: Matrix, view: View) -> float:
         """max |reply - message|, in units of demand."""

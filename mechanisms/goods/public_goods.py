@@ -89,8 +89,10 @@ class PublicGoods(Proxies):
 
     def anchor(self, demand: Vector, view: View) -> Vector | float:
         """(delta/2) |xi Z_i^i - xi y_i|^2."""
-        unechoed = np.square(self.xi * (view.own - demand)).sum(axis=-1)
-        return np.asarray(self.delta / 2.0 * unechoed)
+        unechoed = np.square(self.xi * (view.own - demand))
+        if np.ndim(self.delta):  # the price search has one delta per feature
+            return np.asarray((self.delta / 2.0 * unechoed).sum(axis=-1))
+        return np.asarray(self.delta / 2.0 * unechoed.sum(axis=-1))
 
 
 def equilibrium_demands(allocation: Vector, prices: Matrix, delta: float) -> Matrix:

@@ -10,6 +10,8 @@ from vicinal.topologies.families import NUMBERS
 from vicinal.topologies.values import AgentId, Number, PerGood, Section, crossed
 
 ETA = "a finite number > 1; curvatures lie between 1/eta and eta"
+_Solver = Literal["auto", "best-response", "price-search"]
+_SOLVERS = '"auto", "best-response" or "price-search"'
 
 
 class Environment(Section):
@@ -19,7 +21,7 @@ class Environment(Section):
     capacities: Annotated[tuple[Number, ...], Field(strict=False, min_length=1)] = Field(
         description="a list of finite numbers, one per good, at least one"
     )
-    eta: float = Field(default=25.0, gt=1, description=ETA)
+    eta: float | None = Field(default=None, gt=1, description=ETA)
     floor: PerGood | None = Field(default=None, description=f"{NUMBERS}; without it shares may be negative")
     ceiling: PerGood | None = Field(default=None, description=f"{NUMBERS}; without it there is none")
     floors: dict[AgentId, PerGood] | None = Field(
@@ -27,6 +29,9 @@ class Environment(Section):
     )
     ceilings: dict[AgentId, PerGood] | None = Field(
         default=None, description=f"a table: agent id = its ceiling, {NUMBERS}"
+    )
+    at_most: bool | None = Field(
+        default=None, description="true or false; without it the capacities must be used up"
     )
     each: ClassVar[str] = "good of environment.capacities"
 
@@ -46,7 +51,7 @@ class PublicEnvironment(Section):
 
     kind: Literal["public-goods"] = Field(description="the name of an environment")
     features: int = Field(default=1, ge=1, description="a whole number >= 1")
-    eta: float = Field(default=25.0, gt=1, description=ETA)
+    eta: float | None = Field(default=None, gt=1, description=ETA)
     each: ClassVar[str] = "feature of environment.features"
 
     @property
@@ -70,6 +75,7 @@ class Mechanism(Section):
     delta: float | None = Field(
         default=None, gt=0, description='a finite number > 0, with parameters = "explicit"'
     )
+    solver: _Solver | None = Field(default=None, description=_SOLVERS)
     unguaranteed: bool = Field(
         default=False,
         description="true or false: whether agents play although no bound proves that play converges",

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal.mechanisms.goods._search.protocol import Conduct
 from vicinal.mechanisms.goods.proxies import Proxies
 from vicinal.mechanisms.goods.public_goods import PublicGoods
 from vicinal.mechanisms.strategies.claims import Claimed
@@ -14,12 +15,14 @@ from vicinal.mechanisms.strategies.strategy import Seen
 from vicinal.mechanisms.summary.contracts import AnchoredPublic
 
 if TYPE_CHECKING:
+    from vicinal.mechanisms.game.contract import Outcome
     from vicinal.mechanisms.game.play import Answer, Answering
+    from vicinal.mechanisms.goods._search.seats import Seat
     from vicinal.mechanisms.goods.private_goods import PrivateGoods
     from vicinal.mechanisms.strategies.strategy import Strategy
     from vicinal.mechanisms.summary.contracts import Summary
     from vicinal.node.protocol import AgentId, Part, Protocol
-    from vicinal.node.protocol.numbers import Matrix
+    from vicinal.node.protocol.numbers import Matrix, Vector
 
     Side = PrivateGoods | PublicGoods | Summary
 
@@ -31,12 +34,34 @@ def answering(agent: AgentId, strategy: Strategy) -> Answering:
         agent: its id.
         strategy: what it does.
     """
+    return _Deviation(agent, strategy)
 
-    def of(contract: Any) -> Answer:
-        side = claiming(contract, strategy)
-        return lambda round_, view: message(agent, strategy, contract, side, view, round_)
 
-    return of
+class _Deviation(Conduct):
+    """A strategy in best-response play and in the price search."""
+
+    def __init__(self, agent: AgentId, strategy: Strategy) -> None:
+        self.agent, self.strategy = agent, strategy
+
+    def __call__(self, contract: Any) -> Answer:
+        side = claiming(contract, self.strategy)
+        return lambda round_, view: message(self.agent, self.strategy, contract, side, view, round_)
+
+    def respond(self, seat: Seat, round_: int, candidate: Vector) -> Vector:
+        true, claimed = seat.contract.utility, claiming(seat.contract, self.strategy).utility
+        price = claimed.gradient(candidate) if seat.public else candidate
+        wanted = candidate if seat.public else claimed.demand(candidate)
+        finite = np.where(np.isfinite(wanted), wanted, 0.0)
+        seen = Seen(self.agent, round_, price, true, seat.public)
+        extra = checked(self.strategy.ask(finite.copy(), seen), finite, "ask") - finite
+        # An agent that asks for more of a public good reports the marginal value of a lower level.
+        return np.asarray(claimed.gradient(candidate - extra) if seat.public else wanted + extra)
+
+    def announce(self, seat: Seat, round_: int, found: Outcome, message: Matrix) -> Matrix:
+        seen = Seen(self.agent, round_, found.price, seat.contract.utility, seat.public)
+        owed = message[seat.contract.repeated]
+        message[seat.contract.repeated] = checked(self.strategy.repeat(owed.copy(), seen), owed, "repeat")
+        return message
 
 
 def allocating(part: Part, resume: Any, strategy: Strategy) -> Protocol:

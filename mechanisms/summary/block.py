@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal.mechanisms.game.block import Setting, bytes_of, play_together
+from vicinal.mechanisms.goods._search.protocol import reply_bytes, search_price
 from vicinal.mechanisms.goods.protocol import utility_of
 from vicinal.mechanisms.summary.protocol import agree, contract_of, facts_of, prepare, rest_of
 from vicinal.mechanisms.summary.rows import Rows
@@ -30,12 +31,13 @@ if TYPE_CHECKING:
 
 def fits(part: Part) -> bool:
     """Whether agents by these public rules can be played as arrays."""
-    return part.contract["learning"] == "cournot" and not part.contract.get("bounded")
+    rules = part.contract
+    return rules["learning"] == "cournot" and not rules.get("bounded") and not rules.get("detect_stall")
 
 
 def longest(part: Part, agents: int) -> int:
     """See ``vicinal.mechanisms.registry.longest``: a message tells of the neighbours."""
-    return bytes_of(part, len(part.hears))
+    return bytes_of(part, len(part.hears)) + reply_bytes(part)
 
 
 def block(parts: Mapping[AgentId, Part]) -> Block:
@@ -53,7 +55,11 @@ def block(parts: Mapping[AgentId, Part]) -> Block:
     ground = yield from one_by_one(
         {i: prepare(parts[i], utilities[i]) for i in members}, {i: parts[i].hears for i in members}
     )
-    tree = ground[members[0]].tree
+    searches = {i: search_price(seat) for i in members if (seat := ground[i]._seat(parts[i], utilities[i]))}
+    if searches:
+        return (yield from one_by_one(searches, {i: parts[i].hears for i in members}))
+    first = ground[members[0]]
+    rules, tree = first._completed(rules), first.tree
     try:
         agreed = {i: agree(ground[i].tree, utilities[i], rules) for i in members}
     except Exception as error:
@@ -71,7 +77,10 @@ def block(parts: Mapping[AgentId, Part]) -> Block:
     )
     kind, share = contract_of(rules, tree.agents)
     rows = Rows(members, [ground[i].place for i in members], terms)
-    crowd = _Summaries(rows, kind.of_many(Many(utilities), stacked(terms), share))
+    contracts = kind.of_many(Many(utilities), stacked(terms), share)
+    if scales := first._scales(rules):
+        contracts.penalty = scales.penalty
+    crowd = _Summaries(rows, contracts)
     played = yield from play_together(setting, crowd, TreeCounters({i: ground[i].tree for i in members}))
     return {i: ground[i].result(agreed[i], played[i]) for i in members}
 
@@ -98,5 +107,5 @@ class _Summaries:
         """See ``Summary.outcome``."""
         rules, demand = self._rules, said[self._rows.own]
         allocation, price = rules.allocation(demand, view), rules.price(view)
-        squares = self._rows.squares(said, view.targets) + rules.anchor(demand, view)
+        squares = self._rows.squares(said, view.targets, rules.penalty) + rules.anchor(demand, view)
         return allocation, price, (price * (allocation - rules.share)).sum(axis=-1) + squares

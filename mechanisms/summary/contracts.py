@@ -77,6 +77,9 @@ class Summary(ABC):
         ValueError: for a utility of other goods.
     """
 
+    # The weight of the squared terms of the tax, in money per squared amount; the thesis has 1.
+    penalty: Vector | float = 1.0
+
     def __init__(self, place: Place, utility: Utility, terms: Terms, share: Vector) -> None:
         goods = share.size
         if utility.goods != goods or terms.weight.size != goods:
@@ -151,7 +154,7 @@ class Summary(ABC):
         """Allocation, price and tax when this agent says ``message`` against the neighbours' messages."""
         allocation, price = self.allocation(message[0], view), self.price(view)
         off = message[1:] - view.targets[1:]
-        squares = float(np.square(off).sum()) + float(self.anchor(message[0], view))
+        squares = float((self.penalty * np.square(off)).sum()) + float(self.anchor(message[0], view))
         # Not `@`: libraries for linear algebra add up in orders of their own.
         return Outcome(allocation, price, float((price * (allocation - self.share)).sum()) + squares)
 

@@ -7,8 +7,10 @@ from typing import TYPE_CHECKING, ClassVar, Literal
 from pydantic import Field, model_validator
 
 from vicinal.mechanisms.family import Forecast
+from vicinal.mechanisms.goods._scales import search_reason
 from vicinal.mechanisms.goods.family import Sharing, shared_rules
 from vicinal.mechanisms.goods.lies import Answers
+from vicinal.mechanisms.goods.sections import _SOLVERS, _Solver
 from vicinal.mechanisms.summary.variants import CAP
 from vicinal.topologies.errors import invalid, shown
 from vicinal.topologies.values import Section, crossed
@@ -43,6 +45,7 @@ class SummaryMechanism(Section):
     delta: float | None = Field(
         default=None, gt=0, description='a finite number > 0, with parameters = "explicit"'
     )
+    solver: _Solver | None = Field(default=None, description=_SOLVERS)
     unguaranteed: bool = Field(
         default=False,
         description="true or false: whether agents play although no bound proves that play converges",
@@ -104,6 +107,8 @@ class OnTree(Sharing):
 
     def forecast(self, game: Game, *, thorough: bool = False) -> Forecast:
         """Price scale and certificate, which depend on the utilities and not on the graph."""
+        if reason := search_reason(game.rules, game.own.values()):
+            return Forecast(facts={"solver": f"price-search, because {reason}"})
         try:
             agreed = foreseen_terms(game)
         except ValueError as error:

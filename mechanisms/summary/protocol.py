@@ -5,25 +5,28 @@ Nothing that an agent does or keeps grows with the number of agents: there is no
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
 from vicinal.mechanisms import learning
+from vicinal.mechanisms.game._supervision import supervise
 from vicinal.mechanisms.game.free_play import free_play
 from vicinal.mechanisms.game.outcome import Allocated, rows_of, scale_of
 from vicinal.mechanisms.game.play import Game, Played, Rest, repeated_play
+from vicinal.mechanisms.goods._scales import Scales, contribute, derive, may_search
+from vicinal.mechanisms.goods._search import seats
+from vicinal.mechanisms.goods._search.protocol import search_price
 from vicinal.mechanisms.goods.private_contraction import NoGuarantee
 from vicinal.mechanisms.goods.protocol import utility_of
 from vicinal.mechanisms.summary import Anchored, AnchoredPublic, Echoed, Place, terms
 from vicinal.mechanisms.summary.place import roles
 from vicinal.mechanisms.summary.variants import CAP, most_capped
-from vicinal.mechanisms.summary.weights import contribution_of
+from vicinal.mechanisms.summary.weights import contribution, contribution_of
 from vicinal.node.consensus.counters import tree_counters
 from vicinal.node.consensus.spanning_tree import Gathered, convergecast
-from vicinal.node.protocol import Heard, Part, Protocol, Say, together
 from vicinal.node.protocol.errors import TooFew
 from vicinal.node.protocol.free_run import Plan, free_run
 from vicinal.node.protocol.in_rounds import throughout
@@ -33,10 +36,11 @@ if TYPE_CHECKING:
 
     from vicinal.mechanisms.game.play import Answering
     from vicinal.mechanisms.summary import Summary, Terms
+    from vicinal.node.protocol import Heard, Part, Protocol, Say
     from vicinal.node.protocol.numbers import Vector
     from vicinal.node.utilities import Utility
 
-Snapshot = tuple[Any, Any, Any]
+Snapshot = tuple[Any, ...]
 
 # See ``vicinal.mechanisms.summary.weights``.
 NORM = "maximum norm weighted along the tree"
@@ -49,19 +53,36 @@ class Ground:
     Attributes:
         tree: what the wave has gathered.
         place: the agent's place on it.
+        maxima: from which scales are derived; empty if they are not.
     """
 
     tree: Gathered
     place: Place
+    maxima: tuple[float, ...] = ()
+
+    def _scales(self, rules: Mapping[str, Any]) -> Scales | None:
+        return derive(self.maxima, rules, self.tree.agents) if self.maxima else None
+
+    def _completed(self, rules: Mapping[str, Any]) -> Mapping[str, Any]:
+        """Return the rules with the derived ``stopping.scale``."""
+        scales = self._scales(rules)
+        return scales.complete(rules) if scales else rules
+
+    def _seat(self, part: Part, utility: Utility) -> seats.Seat | None:
+        """Return this agent's seat in the price search, or None if the agents play best responses."""
+        scales = self._scales(part.contract)
+        return (
+            seats.on_tree(part, utility, self.tree, self.place, scales) if scales and scales.search else None
+        )
 
     def pack(self) -> tuple[Any, ...]:
         """As plain values; ``unpack`` is the inverse."""
-        return (self.tree.pack(), self.place.pack())
+        return (self.tree.pack(), self.place.pack(), *self.maxima)
 
     @classmethod
     def unpack(cls, values: tuple[Any, ...]) -> Ground:
         """Inverse of ``pack``."""
-        return cls(Gathered.unpack(values[0]), Place.unpack(values[1]))
+        return cls(Gathered.unpack(values[0]), Place.unpack(values[1]), tuple(values[2:]))
 
     def result(self, agreed: Terms, played: Played, stopped: int | None = None) -> Allocated:
         """What an agent knows at the end."""
@@ -80,6 +101,7 @@ class Ground:
             satisfied=played.satisfied,
             stopped=stopped,
             message=rows_of(played.message),
+            stalled=played.stalled,
         )
 
 
@@ -115,34 +137,30 @@ def scalable(
         ground = yield from prepare(part, utility)
         inner = None
     else:
-        ground, inner = Ground.unpack(resume[:2]), resume[2]
-    before_play, tree = ground.pack(), ground.tree
+        ground, inner = Ground.unpack(resume[:-1]), resume[-1]
+    if seat := ground._seat(part, utility):
+        return (yield from search_price(seat, answering))
+    rules, tree = ground._completed(rules), ground.tree
     agreed = agree(tree, utility, rules)
     game = game_of(ground, utility, agreed, rules, rest_of(agreed, rules, tree.agents))
-    play = together(
-        lambda resume: repeated_play(
+    played = yield from supervise(
+        lambda max_rounds, resume: repeated_play(
             game.contract,
             learning.build(rules["learning"]),
             game.rest,
-            rules["stopping"].get("max_rounds"),
+            max_rounds,
             game.facts,
             resume,
             measure=part.record_every > 0,
             answer=None if answering is None else answering(game.contract),
         ),
         lambda resume: tree_counters(tree.parent, tree.children, tree.depth, resume),
+        rules,
+        (tree.agents, tree.diameter),
+        ground.pack(),
         inner,
     )
-    # Not `yield from`: a snapshot counts only if the outermost generator yields it, its own variables in it.
-    say = next(play)
-    while True:
-        if say.snapshot is not None:
-            say.snapshot = (*before_play, say.snapshot)
-        heard = yield say
-        try:
-            say = play.send(heard)
-        except StopIteration as stop:
-            return ground.result(agreed, stop.value)
+    return ground.result(agreed, played)
 
 
 def scalable_freely(part: Part, resume: Any = None) -> Protocol:
@@ -167,7 +185,7 @@ def scalable_freely(part: Part, resume: Any = None) -> Protocol:
 
     def work(ground: Ground, state: Any) -> Protocol:
         agreed = agree(ground.tree, utility, rules)
-        accuracy = rules["stopping"]["tolerance"] * scale_of(rules, ground.tree.agents)
+        accuracy = rules["stopping"]["tolerance"] * scale_of(ground._completed(rules), ground.tree.agents)
         rest = Rest(accuracy / agreed.sensitivity / (agreed.distance + 0.5))
         game = game_of(ground, utility, agreed, rules, rest)
         return free_play(game, len(part.hears), rules["stopping"].get("max_rounds"), state)
@@ -202,19 +220,25 @@ def prepare(part: Part, utility: Utility) -> Generator[Say, Heard, Ground]:
         raise ValueError(f"unknown stopping rule {rules['stopping']['rule']!r}; expected 'counters'")
     if part.hears != part.heard_by:
         raise ValueError(f"agent {part.agent}: the summary mechanism needs links in both directions")
+    extra = contribute(utility) if "solver" in rules else ()
     try:
-        own = contribution_of(utility, rules)
+        if may_search(rules) and not utility.curvature[0].all():
+            # A linear utility makes all agents use the price search, which ignores these numbers.
+            own = contribution(np.ones(utility.goods), np.ones(utility.goods), utility.separable)
+        else:
+            own = contribution_of(utility, rules)
     except ValueError as error:
         raise ValueError(f"agent {part.agent}: {error}") from None
     most = most_capped(rules.get("cap", CAP))
-    tree = yield from convergecast(part.agent, own.sums, own.maxima, own.middles, most)
+    tree = yield from convergecast(part.agent, own.sums, (*own.maxima, *extra), own.middles, most)
     least = 2 if rules["variant"] == "anchored" else 3
     if tree.agents < least:
         raise TooFew(
             f"{tree.agents} left in its part of the network; the contract needs at least {least} agents"
         )
     place = yield from roles(part.agent, tree)
-    return Ground(tree, place)
+    split = len(own.maxima)
+    return Ground(replace(tree, maxima=tree.maxima[:split]), place, tree.maxima[split:])
 
 
 def agree(tree: Gathered, utility: Utility, rules: Mapping[str, Any]) -> Terms:
@@ -246,7 +270,10 @@ def rest_of(agreed: Terms, rules: Mapping[str, Any], agents: int) -> Rest:
 def game_of(ground: Ground, utility: Utility, agreed: Terms, rules: Mapping[str, Any], rest: Rest) -> Game:
     """What this agent plays, once all have agreed."""
     contract, share = contract_of(rules, ground.tree.agents)
-    return Game(contract(ground.place, utility, agreed, share), rest, facts_of(agreed, ground.tree, rest))
+    side = contract(ground.place, utility, agreed, share)
+    if scales := ground._scales(rules):
+        side.penalty = scales.penalty
+    return Game(side, rest, facts_of(agreed, ground.tree, rest))
 
 
 def facts_of(agreed: Terms, tree: Gathered, rest: Rest) -> dict[str, float]:

@@ -116,10 +116,10 @@ class Rows:
             total[self._order[:members]] += targets[first[:members] + place]
         return total
 
-    def squares(self, said: Matrix, targets: Matrix) -> Vector:
+    def squares(self, said: Matrix, targets: Matrix, penalty: Vector | float = 1.0) -> Vector:
         """How far every member's rows but y are from their targets: the sums of squares, shape (n,)."""
         goods = said.shape[1]
-        off = np.append(np.square(said - targets), np.zeros((1, goods)), axis=0)
+        off = np.append(penalty * np.square(said - targets), np.zeros((1, goods)), axis=0)
         off[self.own] = 0.0
         places = self._flat * goods
         places[::2] -= 1

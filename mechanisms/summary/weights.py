@@ -120,7 +120,7 @@ def contribution_of(utility: Utility, rules: Mapping[str, Any]) -> Contribution:
     Raises:
         ValueError: for a curvature outside (1/eta, eta), or an unknown choice of parameters.
     """
-    eta = float(rules["eta"])
+    eta = float(rules["eta"] or math.inf)
     lowest, highest = utility.curvature
     if not (1.0 / eta < lowest.min() and highest.max() < eta):
         raise ValueError(

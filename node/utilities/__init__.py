@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal.node.utilities._linear import PartlyLinear as _PartlyLinear
 from vicinal.node.utilities.bounded import Bounded
 from vicinal.node.utilities.custom import Custom
 from vicinal.node.utilities.errors import CurvatureLeft, NotFinite, NotInverted, UtilityError
@@ -68,6 +69,8 @@ def build(spec: Mapping[str, Any]) -> Utility:
         name, goods, parameters = own
         return Custom.make(name, parameters, goods)
     kind = {"quadratic": Quadratic, "quadratic-form": QuadraticForm, "log-cosh": LogCosh}[family]
+    if family == "quadratic" and not np.all(spec["theta"]):
+        kind = _PartlyLinear
     made: Utility = kind(*(np.asarray(numbers, dtype=np.float64) for numbers in own))
     return made
 

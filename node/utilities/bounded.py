@@ -20,7 +20,7 @@ class Bounded:
 
     Attributes:
         inner: v, separable over goods: only then is a demand the unbounded one, cut off.
-        low, high: shape (K,), low < high; -inf and inf for none.
+        low, high: shape (K,), low <= high; -inf and inf for none.
     Raises:
         ValueError: if v is not separable, or bounds do not fit.
     """
@@ -38,7 +38,7 @@ class Bounded:
             raise ValueError(
                 f"a floor of {self.low.size} and a ceiling of {self.high.size} numbers, expected {self.goods}"
             )
-        if not (self.low < self.high).all():
+        if not (self.low <= self.high).all():
             raise ValueError(f"the floor {self.low.tolist()} is not below the ceiling {self.high.tolist()}")
 
     @property
@@ -70,7 +70,8 @@ class Bounded:
 
     def allows(self, x: Vector) -> bool:
         """Whether x is between the bounds, but for rounding."""
-        hair = 1e-12 * (1.0 + np.abs(x))
+        ends = np.abs([self.low, self.high])
+        hair = 1e-12 * (np.where(np.isfinite(ends), ends, 0.0).max(axis=0) + np.abs(x))
         return bool(((x >= self.low - hair) & (x <= self.high + hair)).all())
 
     def bound(self, x: Vector) -> NDArray[np.bool_]:

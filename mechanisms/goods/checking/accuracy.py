@@ -57,10 +57,11 @@ def _between_bounds(
     agents = sorted(allocation)
     shares = [np.asarray(allocation[i]) for i in agents]
     slopes = np.array([utilities[i].gradient(x) for i, x in zip(agents, shares, strict=True)])
+    typical = np.abs(shares).mean(axis=0)
     free = np.ones(slopes.shape, dtype=bool)
     for k, (i, x) in enumerate(zip(agents, shares, strict=True)):
         if isinstance(utility := utilities[i], Bounded):
-            near = NEAR * (1.0 + np.abs(x))
+            near = NEAR * (typical + np.abs(x))
             free[k] = ~(utility.bound(x - near) | utility.bound(x + near))
     price = np.where(free, slopes, 0.0).sum(axis=0) / np.maximum(1, free.sum(axis=0))
     demands = np.array([utilities[i].demand(price) for i in agents])

@@ -141,7 +141,7 @@ def _summary(parts: Mapping[str, Part], utilities: Mapping[str, Utility]) -> Reb
     rules, agents, diameter = parts[first].contract, ground[first].tree.agents, ground[first].tree.diameter
     terms = {i: scalable.agree(ground[i].tree, utilities[i], rules) for i in parts}
     agreed = terms[first]
-    rest = scalable.rest_of(agreed, rules, agents)
+    rest = scalable.rest_of(agreed, ground[first]._completed(rules), agents)
     games = {i: scalable.game_of(ground[i], utilities[i], terms[i], rules, rest) for i in parts}
     sides: dict[str, Any] = {i: game.contract for i, game in games.items()}
 

@@ -36,7 +36,7 @@ class Best:
 
     Attributes:
         payoff: v_i(x_i) - t_i with the best message found.
-        scale: the size of the numbers that such a payoff is a sum of, at least 1: money.
+        scale: the size of the numbers that such a payoff is a sum of, in money.
         how: the message, in words.
         tried: how many messages were tried.
     """
@@ -54,10 +54,11 @@ class Search:
         contract: the agent's side.
         view: what it reads out of the others' messages.
         seed: of random messages.
+        amount: a typical share of the problem.
     """
 
-    def __init__(self, contract: Contract[Any], view: Any, seed: Sequence[int]) -> None:
-        self.contract, self.view = contract, view
+    def __init__(self, contract: Contract[Any], view: Any, seed: Sequence[int], amount: float = 1.0) -> None:
+        self.contract, self.view, self.amount = contract, view, amount
         self.rng = np.random.default_rng(seed)
         self.tried = 0
 
@@ -65,8 +66,10 @@ class Search:
         """v_i(x_i) - t_i; minus infinity where the utility has no value, or the share passes a bound."""
         self.tried += 1
         outcome, utility = self.contract.outcome(message, self.view), self.contract.utility
-        if isinstance(utility, Bounded) and not utility.allows(outcome.allocation):
-            return -math.inf
+        if isinstance(utility, Bounded):
+            beyond = np.maximum(utility.low - outcome.allocation, outcome.allocation - utility.high)
+            if beyond.max() > 1e-12 * self.size(message):
+                return -math.inf
         try:
             value = utility.value(outcome.allocation)
         except UtilityError:
@@ -75,7 +78,7 @@ class Search:
 
     def size(self, message: Matrix) -> float:
         """The unit of all moves."""
-        return max(1.0, float(np.abs(message).max()))
+        return max(self.amount, float(np.abs(message).max()))
 
     def candidates(
         self, message: Matrix, others: Sequence[Matrix], sizes: Sequence[float] = (1e-2, 1.0)
@@ -171,6 +174,8 @@ def best_deviation(
     seed: Sequence[int],
     *,
     search: bool,
+    amount: float = 1.0,
+    money: float = 1.0,
 ) -> Best:
     """The most that an agent can have, whatever it says.
 
@@ -181,22 +186,23 @@ def best_deviation(
         others: messages of neighbours, of which those of the same shape are tried.
         seed: of random messages.
         search: whether to search; else the closed form is all.
+        amount, money: a typical share and payment of the problem.
     """
-    looking, reply = Search(contract, view, seed), contract.best_response(view)
+    looking, reply = Search(contract, view, seed, amount), contract.best_response(view)
     how = "its best response"
     if search:
         same = [other for other in others if other.shape == message.shape]
         payoff, how = looking.best(reply, how, looking.candidates(message, same))
     else:
         payoff = looking.payoff(reply)
-    return Best(payoff, scale_of(contract, contract.outcome(reply, view)), how, looking.tried)
+    return Best(payoff, scale_of(contract, contract.outcome(reply, view), money), how, looking.tried)
 
 
-def scale_of(contract: Contract[Any], outcome: Outcome) -> float:
-    """The size of the numbers that a payoff is a sum of, at least 1."""
+def scale_of(contract: Contract[Any], outcome: Outcome, money: float = 1.0) -> float:
+    """The size of the numbers that a payoff is a sum of, at least ``money``."""
     value = contract.utility.value(outcome.allocation)
     paid = float(np.abs(outcome.price * outcome.allocation).sum())
-    return max(1.0, abs(value), abs(outcome.tax), paid)
+    return max(money, abs(value), abs(outcome.tax), paid)
 
 
 def messages_of(results: Mapping[str, Mapping[str, Any]]) -> dict[str, Matrix]:

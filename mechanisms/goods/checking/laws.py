@@ -9,11 +9,12 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal.mechanisms.game.outcome import scale_of
-from vicinal.mechanisms.goods.checking import accuracy, planner
-from vicinal.mechanisms.goods.checking.contracts_again import Profile, Rebuilt, rebuild, rounding
-from vicinal.mechanisms.goods.checking.deviations import SIZES, best_deviation, messages_of
+from vicinal.mechanisms.goods._scales import foresee, search_reason
+from vicinal.mechanisms.goods.checking import _accounts, _searched, accuracy, planner
+from vicinal.mechanisms.goods.checking.contracts_again import Rebuilt, rebuild, rounding
+from vicinal.mechanisms.goods.checking.deviations import SIZES, best_deviation
 from vicinal.mechanisms.goods.checking.dynamics import contraction
-from vicinal.mechanisms.goods.judge import environment_of
+from vicinal.mechanisms.goods.judge import _accuracy, environment_of
 from vicinal.mechanisms.laws import (
     DEVIATION,
     EFFICIENCY,
@@ -22,6 +23,7 @@ from vicinal.mechanisms.laws import (
     RATIONALITY,
     TAXES,
     Law,
+    inapplicable,
     measured,
     unchecked,
 )
@@ -29,7 +31,7 @@ from vicinal.node.utilities import Utility, UtilityError
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Iterator
 
     from vicinal.mechanisms.goods.optimum import Optimum
     from vicinal.node.protocol.numbers import Matrix, Vector
@@ -48,9 +50,16 @@ def lines(evidence: Evidence) -> list[Law]:
     Raises:
         UserError: if accounts cannot be read as those of such a run, or cvxpy is missing.
     """
-    case = _Case(evidence)
+    return list(_lines(evidence))
+
+
+def _lines(evidence: Evidence) -> Iterator[Law]:
+    """Yield the lines lazily, the cheapest first."""
     try:
-        return case.lines()
+        if search_reason(evidence.rules, evidence.loaded.utilities.values()):
+            yield from _searched.lines(evidence)
+        else:
+            yield from _Case(evidence).lines()
     except UtilityError as error:
         raise UserError(f"{evidence.loaded.path}: utilities: {error}") from None
 
@@ -69,72 +78,40 @@ class _Case:
             self.rebuilt: Rebuilt = rebuild(evidence.loaded.game())
         except ValueError as error:
             raise UserError(f"{evidence.loaded.path}: agents would refuse to play: {error}") from None
-        self.messages: Profile
-        self.allocation: dict[str, Vector]
-        self.taxes: dict[str, float]
-        try:
-            self._read()
-        except (KeyError, TypeError, ValueError) as error:
-            text = f"the accounts are not those of an allocation: {error}"
-            raise UserError(f"{evidence.directory}: {text}") from None
+        self.messages, self.allocation, self.taxes = _accounts.read(evidence, self.rebuilt.contracts)
         self.environment = environment_of(self.rules, evidence.loaded.utilities)
         self.utilities: dict[str, Utility] = self.environment.utilities
         try:
             self.optimum: Optimum = self.environment.optimum()
         except UtilityError as error:
             raise UserError(f"{evidence.loaded.path}: utilities: there is no optimum: {error}") from None
-        self.largest = max(float(np.abs(x).max()) for x in self.optimum.allocation.values())
-        self.scale = scale_of(self.rules, len(self.agents))
+        self.scales = foresee(self.rules, evidence.loaded.utilities.values())
+        completed = self.scales.complete(self.rules)
+        largest = max(float(np.abs(x).max()) for x in self.optimum.allocation.values())
+        self.largest, self.promised = _accuracy(completed, len(self.agents), largest)
+        self.scale = scale_of(completed, len(self.agents))
         self.asked = float(self.rules["stopping"]["tolerance"])
-        # What is promised is relative to `scale`; what is reported, to the largest share.
-        self.promised = self.asked * max(1.0, self.scale / self.largest if self.largest else 1.0)
         self.word = "promised" if self.rebuilt.guaranteed else "asked for, and guaranteed by nothing"
 
-    def lines(self) -> list[Law]:
-        checks: tuple[Callable[[], Law], ...] = (
-            self.efficiency,
+    def lines(self) -> Iterator[Law]:
+        # In free mode an agent computed its outcome from messages of earlier ticks than the stored ones.
+        drift = 2.0 * self.rebuilt.reach if self.evidence.free else 0.0
+        yield _accounts.recompute(self.evidence, self.rebuilt.contracts, self.messages, self.scales, drift)
+        yield contraction(self.evidence, self.rebuilt, self.messages)
+        for check in (
             self.nash,
-            self.deviation,
             self.feasibility,
             self.balance,
             self.rationality,
-            lambda: contraction(self.evidence, self.rebuilt, self.messages),
-        )
-        return [check() for check in checks]
-
-    def _read(self) -> None:
-        """What the accounts hold.
-
-        Raises:
-            KeyError, TypeError, ValueError: if one lacks some of it.
-        """
-        self.messages = messages_of(self.results)
-        self.allocation = {i: self._numbers(i, "allocation") for i in self.agents}
-        self.taxes = {i: float(self.results[i]["tax"]) for i in self.agents}
-        for i, message in self.messages.items():
-            expected = self.rebuilt.contracts[i].opening().shape
-            if message.shape != expected:
-                raise ValueError(
-                    f"agent {i}: its last message has shape {message.shape}; expected {expected}"
-                )
-
-    def _numbers(self, agent: str, key: str) -> Vector:
-        numbers = np.array(self.results[agent][key], dtype=np.float64)
-        expected = (self.rebuilt.contracts[agent].utility.goods,)
-        if numbers.shape != expected or not np.isfinite(numbers).all():
-            raise ValueError(
-                f"agent {agent}: {key} is {self.results[agent][key]}; expected {expected[0]} numbers"
-            )
-        return numbers
+            self.efficiency,
+            self.deviation,
+        ):
+            yield check()
 
     # -- the optimum ---------------------------------------------------------------------------------
 
     def efficiency(self) -> Law:
         """The shares that agents report against those of a convex program."""
-        if not self.largest:
-            return unchecked(
-                EFFICIENCY, "the optimum is 0 for everybody, so there is nothing to be relative to"
-            )
         loaded = self.evidence.loaded
         try:
             if self.private:
@@ -147,9 +124,15 @@ class _Case:
         except planner.NotExpressible as error:
             return self._without_a_program(str(error))
         except planner.NotSolved as error:
-            return unchecked(EFFICIENCY, f"there is no optimum to compare with: {error}")
-        size = max(float(np.abs(x).max()) for x in best.values())
+            return self._without_a_program(f"there is no optimum to compare with: {error}")
+        size = self.largest
+        # The solver's own error widens the limit below, so the exact planner enforces the fixed one.
+        exact = max(float(np.abs(self.allocation[i] - x).max()) for i, x in self.optimum.allocation.items())
         missed = max(float(np.abs(self.allocation[i] - best[i]).max()) for i in self.agents) / size
+        if missed <= self.promised + off / size and exact / size > self.promised:
+            return measured(
+                EFFICIENCY, exact / size, self.promised, "largest |x - x*|, x* by the exact planner"
+            )
         short = self.environment.welfare(best) - self.environment.welfare(self.allocation)
         return measured(
             EFFICIENCY,
@@ -213,7 +196,16 @@ class _Case:
             contract = self.rebuilt.contracts[i]
             view = self.rebuilt.view(i, self.messages)
             near: list[Matrix] = [self.messages[j] for j in self.rebuilt.hears[i]]
-            best = best_deviation(contract, view, self.messages[i], near, [k, every], search=i in searched)
+            best = best_deviation(
+                contract,
+                view,
+                self.messages[i],
+                near,
+                [k, every],
+                search=i in searched,
+                amount=self.scale,
+                money=self.scales.least_payment,
+            )
             has = self.utilities[i].value(self.allocation[i]) - self.taxes[i]
             tried += best.tried
             gain = (best.payoff - has) / best.scale
@@ -242,10 +234,11 @@ class _Case:
         # A message within the threshold of the best response is short of it by half the curvature of the
         # payoff times its square: that of the valuation, 2 for each square of the tax, and the anchor's.
         first = self.rebuilt.contracts[self.agents[0]]
-        anchor = max(float(np.max(d)) for d in (first.delta, 1.0 / np.asarray(first.delta)))  # type: ignore[attr-defined]
-        steep = max(float(u.curvature[1].max()) for u in self.utilities.values()) + 4.0 + anchor
+        delta, penalty = np.asarray(first.delta), np.max(first.penalty)  # type: ignore[attr-defined]
+        stiffness = float(np.max(1.0 / delta if self.private else delta) + 4.0 * penalty)
+        steep = max(float(u.curvature[1].max()) for u in self.utilities.values()) + stiffness
         numbers = max(message.size for message in self.messages.values())
-        return GAIN + 0.5 * steep * numbers * self.rebuilt.threshold**2
+        return GAIN + 0.5 * steep * numbers * self.rebuilt.threshold**2 / self.scales.least_payment
 
     def _why_gain(self) -> str:
         if self.evidence.free:
@@ -296,7 +289,7 @@ class _Case:
     def _infeasibility(self, x: Matrix) -> float:
         """x has shape (N, K)."""
         if not self.private:
-            return float((x.max(axis=0) - x.min(axis=0)).max()) / (self.largest or 1.0)
+            return float((x.max(axis=0) - x.min(axis=0)).max()) / self.largest
         capacities = np.array(self.rules["capacities"], dtype=np.float64)
         total = np.array([math.fsum(column) for column in x.T.tolist()])
         return float(np.abs(total - capacities).max()) / self._capacity()
@@ -319,7 +312,7 @@ class _Case:
         worst, told = 0.0, 0.0
         for taxes in self._ends("tax"):
             total, size = math.fsum(taxes[i] for i in self.agents), math.fsum(map(abs, taxes.values()))
-            off = abs(total) / max(size, self._paid())
+            off = abs(total) / max(size, self._paid(), self.scales.least_payment)
             if off >= worst:
                 worst, told = off, total
         return measured(
@@ -334,7 +327,7 @@ class _Case:
     def _paid(self) -> float:
         """sum |p| |x|: what changes hands."""
         prices, x = self.optimum.prices, self.optimum.allocation
-        return math.fsum(float(np.abs(prices[i] * x[i]).sum()) for i in self.agents) or 1.0
+        return math.fsum(float(np.abs(prices[i] * x[i]).sum()) for i in self.agents)
 
     def rationality(self) -> Law:
         """Nobody has less than without the mechanism: an equal share, or none of the public good."""
@@ -344,16 +337,24 @@ class _Case:
             if self.private
             else np.zeros(self.rules["features"])
         )
+        able = [i for i in self.agents if _accounts.allows(self.utilities[i], share)]
+        if not able:
+            return inapplicable(RATIONALITY, _accounts.NO_OUTSIDE_OPTION)
         recorded = self._ends("tax")
         shares: list[dict[str, Vector]] = [self.allocation]
         if len(recorded) > 1:
             _, values = self.evidence.complete("allocation")
             shares.append(dict(zip(self.agents, values[-1], strict=True)))
         for taxes, x in zip(recorded, shares, strict=True):
-            for i in self.agents:
+            for i in able:
                 alone = self.utilities[i].value(share)
                 has = self.utilities[i].value(x[i]) - taxes[i]
-                size = max(1.0, abs(alone), abs(has), float(np.abs(self.optimum.prices[i] * x[i]).sum()))
+                size = max(
+                    self.scales.least_payment,
+                    abs(alone),
+                    abs(has),
+                    float(np.abs(self.optimum.prices[i] * x[i]).sum()),
+                )
                 if (alone - has) / size > worst:
                     worst, who = (alone - has) / size, f"{i} has {has:.6g} with it, {alone:.6g} without"
         outside = "an equal share for nothing" if self.private else "nothing, for nothing"

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal.mechanisms.goods._scales import foresee
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
@@ -49,12 +50,15 @@ def cvxpy() -> Any:
     return library
 
 
-def private_goods(utilities: Mapping[str, Mapping[str, Any]], capacities: Vector) -> dict[str, Vector]:
+def private_goods(
+    utilities: Mapping[str, Mapping[str, Any]], capacities: Vector, *, at_most: bool = False
+) -> dict[str, Vector]:
     """max sum v_i(x_i) subject to sum x_i = c, x free but for floors and ceilings.
 
     Args:
         utilities: agent -> its utility as the scenario describes it.
         capacities: c, shape (K,).
+        at_most: whether sum x_i <= c is enough.
     Returns:
         agent -> x_i*, shape (K,).
     Raises:
@@ -62,11 +66,12 @@ def private_goods(utilities: Mapping[str, Mapping[str, Any]], capacities: Vector
     """
     cp = cvxpy()
     agents = sorted(utilities)
-    # In units of an equal share, or 1: solvers dislike numbers of very different sizes.
-    unit = max(1.0, float(np.abs(capacities).max()) / len(agents))
+    unit, scaled = _normalise({"capacities": capacities, "at_most": at_most}, [utilities[i] for i in agents])
     x = cp.Variable((len(agents), capacities.size))
-    value = _welfare(cp, [utilities[i] for i in agents], unit * x)
-    constraints = [cp.sum(x, axis=0) == capacities / unit]
+    value = _welfare(cp, scaled, x)
+    # A generous limit is divided by itself, so that it does not dominate the solver's residuals.
+    excess = (cp.sum(x, axis=0) - capacities / unit) / np.maximum(len(agents), np.abs(capacities / unit))
+    constraints = [excess <= 0.0 if at_most else excess == 0.0]
     for k, i in enumerate(agents):
         if "floor" in utilities[i]:
             constraints.append(x[k] >= np.array(utilities[i]["floor"]) / unit)
@@ -80,10 +85,11 @@ def public_goods(utilities: Mapping[str, Mapping[str, Any]], features: int) -> d
     """max over x in R^P of sum v_i(x); otherwise as ``private_goods``."""
     cp = cvxpy()
     agents = sorted(utilities)
+    unit, scaled = _normalise({"features": features}, [utilities[i] for i in agents])
     x = cp.Variable((1, features))
     everybody = np.ones((len(agents), 1)) @ x
-    _solve(cp.Problem(cp.Maximize(_welfare(cp, [utilities[i] for i in agents], everybody))))
-    return dict.fromkeys(agents, np.asarray(x.value)[0])
+    _solve(cp.Problem(cp.Maximize(_welfare(cp, scaled, everybody))))
+    return dict.fromkeys(agents, unit * np.asarray(x.value)[0])
 
 
 def network(
@@ -93,6 +99,26 @@ def network(
     from vicinal.mechanisms.network.judging import _convex
 
     return _convex.network(contracts, valuations)
+
+
+def _normalise(
+    rules: Mapping[str, Any], utilities: list[Mapping[str, Any]]
+) -> tuple[Vector, list[Mapping[str, Any]]]:
+    """Return the unit of each good, and the utilities in units in which amounts and payments are near 1."""
+    if any(utility["family"] == "custom" for utility in utilities):
+        raise NotExpressible("utilities of family 'custom' are code of the user's, no expression in cvxpy")
+    scales = foresee(rules, utilities)
+    unit, money = scales.amount, float((scales.amount * scales.price).max())
+    factors = {
+        "sigma": unit / money,
+        "hessian": np.outer(unit, unit) / money,
+        **dict.fromkeys(("theta", "low", "high"), unit**2 / money),
+        **dict.fromkeys(("centre", "width"), 1.0 / unit),
+    }
+    return unit, [
+        {key: factors[key] * value if key in factors else value for key, value in utility.items()}
+        for utility in utilities
+    ]
 
 
 def _solve(problem: Any) -> None:

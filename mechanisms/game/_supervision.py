@@ -1,0 +1,74 @@
+"""Repeated play with snapshots of the set-up, and stall detection where no contraction is proved."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from vicinal.node.consensus.extremes import maximum
+from vicinal.node.protocol import together
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Generator, Mapping
+
+    from vicinal.mechanisms.game.play import Played
+    from vicinal.node.protocol import Heard, Protocol, Say
+
+# The largest residual must fall by this factor from one window of rounds to the next.
+PROGRESS = 0.999
+
+
+def supervise(
+    play: Callable[[int | None, Any], Protocol],
+    stopping: Callable[[Any], Protocol],
+    rules: Mapping[str, Any],
+    size: tuple[int, int],
+    setup: tuple[Any, ...],
+    resume: Any,
+) -> Generator[Say, Heard, Played]:
+    """Run ``repeated_play`` beside its stopping rule.
+
+    With ``rules["detect_stall"]`` the agents pause after every window of rounds and flood the window's
+    largest residual. If it has not fallen, all of them stop in the next round.
+
+    Args:
+        play: makes ``repeated_play`` from a round limit and a snapshot.
+        stopping: makes the stopping rule from a snapshot.
+        rules: the public rules.
+        size: the number of agents and the diameter.
+        setup: the result of the set-up. Snapshots are this tuple with one more element.
+        resume: the last element of a snapshot, or None.
+    """
+    agents, diameter = size
+    window = max(1000, 20 * agents * diameter) if rules.get("detect_stall") else 0
+    peak, previous = 0.0, math.inf
+    if window and resume is not None:
+        resume, peak, previous = resume
+    running = together(partial(play, rules["stopping"].get("max_rounds")), stopping, resume)
+    say = next(running)
+    played: Played
+    while True:
+        if say.snapshot is not None:
+            say.snapshot = (*setup, (say.snapshot, peak, previous) if window else say.snapshot)
+        heard = yield say
+        try:
+            say = running.send(heard)
+        except StopIteration as stop:
+            played = stop.value
+            return played
+        if not window:
+            continue
+        state = say.snapshot[0]
+        _, residual, _, rounds, _ = state
+        peak = max(peak, residual)
+        if rounds % window == 0:
+            (peak,) = yield from maximum((peak,), diameter)
+            if peak > PROGRESS * previous:
+                break
+            peak, previous = 0.0, peak
+    # The stopping rule is no longer needed. Its silent stand-in also keeps this last round out of snapshots.
+    played = yield from together(lambda _: play(rounds + 1, state), lambda _: maximum((), 2))
+    reason = f'best responses made no progress in {window} rounds; try mechanism.solver = "auto"'
+    return replace(played, satisfied=False, stalled=reason)

@@ -1,0 +1,151 @@
+"""The typical amount and price of a problem, from which all defaults with a unit are derived.
+
+Every agent contributes a few numbers per good. Their maxima travel with the messages that explore the
+network, so agreeing on them takes no extra round.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.node.protocol import Say, together
+from vicinal.node.protocol.shapes import AMOUNT, many
+from vicinal.node.utilities import Bounded, build
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Generator, Mapping
+
+    from vicinal.node.consensus.extremes import Numbers
+    from vicinal.node.protocol import Heard, Protocol
+    from vicinal.node.protocol.numbers import Vector
+    from vicinal.node.utilities import Utility
+
+# Best response with full tables has one step size for all agents and goods. It becomes too slow when the
+# largest curvature exceeds the smallest by more than this factor.
+MAX_SPREAD = 1000.0
+# Outcomes below this fraction of the problem's scale are compared with that fraction, not with themselves.
+NEGLIGIBLE = 1e-4
+
+
+@dataclass(frozen=True, slots=True)
+class Scales:
+    """Scales that are identical at all agents. Arrays have one entry per good.
+
+    Attributes:
+        amount, price: a typical share and marginal value, both positive.
+        curvature: the smallest positive curvature, or 0 if all utilities are linear.
+        search: why the agents use the price search, or None if they play best responses.
+    """
+
+    amount: Vector
+    price: Vector
+    curvature: Vector
+    search: str | None
+
+    @property
+    def penalty(self) -> Vector:
+        """The weight of the squared terms of the tax, in money per squared amount."""
+        return self.price / self.amount
+
+    @property
+    def least_price(self) -> Vector:
+        """The reference for price errors when the optimal price is about zero."""
+        return np.asarray(np.maximum(self.curvature * self.amount, NEGLIGIBLE * self.price))
+
+    @property
+    def least_payment(self) -> float:
+        """The reference for tax errors when almost no money changes hands."""
+        return float((self.least_price * self.amount).sum())
+
+    def complete(self, rules: Mapping[str, Any]) -> Mapping[str, Any]:
+        """Return the rules with ``stopping.scale`` filled in, if it is to be derived."""
+        if "solver" not in rules or rules["stopping"].get("scale") is not None:
+            return rules
+        return {**rules, "stopping": {**rules["stopping"], "scale": float(self.amount.max())}}
+
+
+def bounds_of(utility: Utility) -> tuple[Vector, Vector]:
+    """Return floor and ceiling, infinite where there is none."""
+    if isinstance(utility, Bounded):
+        return utility.low, utility.high
+    return np.full(utility.goods, -np.inf), np.full(utility.goods, np.inf)
+
+
+def contribute(utility: Utility) -> Numbers:
+    """Return the non-negative numbers whose maxima over all agents ``derive`` needs."""
+    low, high = bounds_of(utility)
+    smallest = np.clip(0.0, low, high)
+    flattest, steepest = utility.curvature
+    columns = (
+        utility.gradient(smallest),
+        steepest,
+        1.0 / np.where(flattest > 0.0, flattest, np.inf),
+        smallest,
+        np.where(np.isfinite(high), high, np.where(np.isfinite(low), low, 0.0)),
+    )
+    return (float(not utility.separable), float(not flattest.all()), *np.abs(columns).ravel().tolist())
+
+
+def derive(maxima: Numbers, rules: Mapping[str, Any], agents: int) -> Scales:
+    """Compute the scales and choose the solver from the maxima of all contributions."""
+    coupled, linear = maxima[:2]
+    slope, steepest, response, forced, bound = np.reshape(maxima[2:], (5, -1))
+    flattest = 1.0 / np.where(response > 0.0, response, np.inf)
+    wanted = slope / np.where(steepest > 0.0, steepest, np.inf)
+    share = np.abs(rules.get("capacities", 0.0)) / agents
+    if rules.get("at_most"):  # a generous limit says nothing about the size of the shares
+        share = np.minimum(share, _first_positive(bound, slope * response, share))
+    # The constant 1 is reached only if all data are 0. The answer is then 0 in every unit.
+    amount = _first_positive(np.maximum(share, forced), np.minimum(wanted, bound), wanted, bound, 1.0)
+    price = _first_positive(np.maximum(slope, flattest * amount), 1.0)
+    tables = "variant" not in rules
+    reasons = {
+        "the scenario asks for the price search": rules.get("solver") == "price-search",
+        "a utility is linear": linear,
+        "capacities are upper limits": rules.get("at_most"),
+        "shares have floors or ceilings": rules.get("bounded"),
+        "there are only two agents": tables and agents == 2,
+        "curvatures differ too much": tables and steepest.max() * response.max() > MAX_SPREAD * (1 + 1e-9),
+    }
+    search = next((reason for reason, holds in reasons.items() if holds), None)
+    return Scales(amount, price, flattest, search if may_search(rules) and not coupled else None)
+
+
+def may_search(rules: Mapping[str, Any]) -> bool:
+    """Return whether the rules allow the price search."""
+    return rules.get("solver") in ("auto", "price-search")
+
+
+def foresee(rules: Mapping[str, Any], own: Collection[Mapping[str, Any]]) -> Scales:
+    """Return the scales on which agents with these utilities agree. For judges, which know all utilities."""
+    maxima = np.max([contribute(build(spec)) for spec in own], axis=0)
+    return derive(tuple(maxima.tolist()), rules, len(own))
+
+
+def search_reason(rules: Mapping[str, Any], own: Collection[Mapping[str, Any]]) -> str | None:
+    """Return why agents with these utilities use the price search, or None if they do not."""
+    return foresee(rules, own).search if may_search(rules) else None
+
+
+def with_maxima(main: Protocol, values: Numbers) -> Generator[Say, Heard, tuple[Any, Numbers]]:
+    """Run ``main``, which must last as many rounds as the diameter, and flood maxima in its messages."""
+    accepts = many(AMOUNT, len(values), len(values))
+
+    def flood(resume: None) -> Protocol:
+        nonlocal values
+        while True:
+            heard = yield Say(values, kind="maximum", accepts=accepts)
+            for other in heard.said.values():
+                values = tuple(map(max, values, other))
+
+    result = yield from together(lambda resume: main, flood)
+    return result, values
+
+
+def _first_positive(first: Vector, *others: Vector | float) -> Vector:
+    for other in others:
+        first = np.where(first > 0.0, first, other)
+    return first

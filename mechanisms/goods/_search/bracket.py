@@ -1,0 +1,179 @@
+"""Root bracketing for a sum of non-increasing functions, which may be flat, jump or be infinite.
+
+For a private good the variable is the price and each agent replies with its demand. For a public good the
+variable is the level and each agent replies with its marginal value. Decisions depend only on the totals,
+so all agents take the same steps.
+"""
+
+from __future__ import annotations
+
+import math
+import sys
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+import numpy as np
+
+from vicinal.mechanisms.goods._scales import bounds_of
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+
+    from vicinal.mechanisms.goods._scales import Scales
+    from vicinal.node.protocol.numbers import Matrix, Vector
+    from vicinal.node.utilities import Utility
+
+CANDIDATES = 25
+# A reply has three rows: its finite part, the sign of its infinite part, and the size of the finite part.
+ROWS = 3
+_RESOLUTION = 16 * sys.float_info.epsilon
+# Roots are searched between these multiples of the problem's scale.
+_SMALLEST, _LARGEST = 2.0**-70, 2.0**60
+
+
+class _Point(NamedTuple):
+    position: float
+    total: Vector  # shape (ROWS,)
+    own: Matrix  # shape (ROWS,), or (ROWS, N) for a judge that replies for all agents
+
+
+class _Bracket:
+    """The search for one good. Of several roots it finds the one nearest to zero.
+
+    The root lies beyond ``near`` and not beyond ``far``, seen from zero.
+    """
+
+    def __init__(self, target: float, unit: float, at_most: bool) -> None:
+        self.target, self.unit, self.at_most = target, unit, at_most
+        self.direction = 0.0
+        self.near: _Point | None = None
+        self.far: _Point | None = None
+        self.done = False
+
+    def candidates(self) -> Vector:
+        near, far = self.near, self.far
+        if near is None:
+            half = CANDIDATES // 2
+            return np.arange(-half, half + 1.0) * (self.unit / 8.0)
+        if far is None:
+            return near.position * np.arange(2.0, CANDIDATES + 2.0)
+        width = far.position - near.position
+        # The even grid shrinks the bracket 16-fold whatever the function. The points around the secant's
+        # root end the search early where the function is smooth.
+        grid = near.position + width * np.arange(1, 16) / 16.0
+        root = near.position + width * self._fraction(near, far, _RESOLUTION)
+        step = _RESOLUTION * root
+        offsets = np.array([1e-3 * width, 1e-6 * width, 6.0 * step, 0.4 * step])
+        tiny = self.direction * _SMALLEST * self.unit
+        points = np.concatenate([grid, root - offsets, root + offsets, [root, tiny]])
+        return np.asarray(np.clip(points, min(near.position, far.position), max(near.position, far.position)))
+
+    def narrow(self, points: list[_Point]) -> None:
+        if self.near is None:
+            self.near = points[CANDIDATES // 2]
+            self.direction = self._side(self.near)
+            if self.direction == 0.0 or (self.at_most and self.direction < 0.0):
+                self.direction, self.far, self.done = 0.0, self.near, True
+                return
+        for point in sorted(points, key=lambda point: abs(point.position)):
+            if self.direction * point.position <= abs(self.near.position):
+                continue
+            if self._side(point) != self.direction:
+                self.far = point
+                break
+            self.near = point
+        if self.far is None:
+            self.done = not abs(self.near.position) < _LARGEST * self.unit
+        else:
+            width = abs(self.far.position - self.near.position)
+            self.done = not width > max(_RESOLUTION * abs(self.far.position), _SMALLEST * self.unit)
+
+    def estimate(self) -> tuple[float, Any]:
+        """Return the root and the own reply there, interpolated so that all replies add up to the target."""
+        assert self.near is not None
+        near, far = self.near, self.far or self.near
+        fraction = self._fraction(near, far)
+        own = near.own[0] + fraction * (far.own[0] - near.own[0])
+        missing = self.target - (near.total[0] + fraction * (far.total[0] - near.total[0]))
+        for end in (near, far):
+            if end.total[1] * missing > 0.0:  # agents with unlimited demand share the rest equally
+                own = own + missing * end.own[1] / end.total[1]
+                break
+        if self.done and near.position == 0.0:
+            return 0.0, own
+        return near.position + fraction * (far.position - near.position), own
+
+    def _side(self, point: _Point) -> float:
+        """Return the sign of the excess over the target, or 0 if rounding explains it."""
+        finite, infinite, size = point.total
+        if infinite:
+            return math.copysign(1.0, infinite)
+        excess = finite - self.target
+        return math.copysign(1.0, excess) if abs(excess) > _RESOLUTION * size else 0.0
+
+    def _fraction(self, near: _Point, far: _Point, slack: float = 0.0) -> float:
+        drop = near.total[0] - far.total[0]
+        excess = near.total[0] - self.target - self.direction * slack * near.total[2]
+        return float(min(1.0, max(0.0, excess / drop))) if drop else 0.0
+
+
+class RootSearch:
+    """One bracket per good, advanced together."""
+
+    def __init__(self, rules: Mapping[str, Any], scales: Scales) -> None:
+        self._public = "features" in rules
+        units = (scales.amount if self._public else scales.price).tolist()
+        targets = rules.get("capacities", [0.0] * len(units))
+        at_most = bool(rules.get("at_most"))
+        self._brackets = [_Bracket(c, unit, at_most) for c, unit in zip(targets, units, strict=True)]
+
+    @property
+    def done(self) -> bool:
+        """Whether every bracket has converged or stalled."""
+        return all(bracket.done for bracket in self._brackets)
+
+    @property
+    def stalled(self) -> str | None:
+        """Why the finished search found no root, or None."""
+        for k, bracket in enumerate(self._brackets):
+            if bracket.far is None:
+                if self._public:
+                    return f"no level of feature {k} makes the marginal values add up to 0"
+                return f"no price makes the demands for good {k} add up to {bracket.target:g}"
+        return None
+
+    def candidates(self) -> Matrix:
+        """Return the positions to try next, shape (CANDIDATES, K)."""
+        return np.column_stack([bracket.candidates() for bracket in self._brackets])
+
+    def narrow(self, candidates: Matrix, total: Matrix, own: Matrix) -> None:
+        """Update the brackets from the summed and the own replies, both as ``reply`` returns them."""
+        for k, bracket in enumerate(self._brackets):
+            if not bracket.done:
+                bracket.narrow(list(map(_Point, candidates[:, k].tolist(), total[k], own[k])))
+
+    def estimate(self) -> tuple[Vector, Matrix]:
+        """Return the current roots and the own replies there."""
+        roots, replies = zip(*(bracket.estimate() for bracket in self._brackets), strict=True)
+        return np.array(roots), np.array(replies)
+
+    def spare(self) -> Vector:
+        """Return the capacity that is left over at price 0."""
+        return np.array(
+            [b.target - b.near.total[0] if b.near and not b.direction else 0.0 for b in self._brackets]
+        )
+
+    def uncertainty(self) -> float:
+        """Return how much the own allocation differs between the ends of a bracket."""
+        ends = [(b.near, b.far) for b in self._brackets if b.near and b.far]
+        gaps = (a.position - b.position if self._public else a.own[0] - b.own[0] for a, b in ends)
+        return max((abs(float(gap)) for gap in gaps), default=0.0)
+
+
+def reply(utility: Utility, respond: Callable[[Vector], Vector], candidates: Matrix) -> Matrix:
+    """Evaluate ``respond`` at all candidates. The result has shape (K, CANDIDATES, ROWS) and is finite."""
+    values = np.array([respond(candidate) for candidate in candidates])
+    low, high = bounds_of(utility)
+    base = np.where(np.isfinite(low), low, np.where(np.isfinite(high), high, 0.0))
+    unlimited = np.isinf(values)
+    finite = np.where(unlimited, base, values)
+    return np.stack([finite.T, (np.sign(values) * unlimited).T, np.abs(finite).T], axis=-1)

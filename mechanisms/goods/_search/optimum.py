@@ -1,0 +1,73 @@
+"""The judge's optimum for problems that the price search solves, and an independent test of optimality."""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.mechanisms.goods._scales import bounds_of
+from vicinal.mechanisms.goods._search.bracket import RootSearch, reply
+from vicinal.mechanisms.goods._search.sums import add
+from vicinal.mechanisms.goods.optimum import Environment, Optimum
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.mechanisms.family import Results
+    from vicinal.mechanisms.goods._scales import Scales
+    from vicinal.node.protocol.numbers import Matrix
+    from vicinal.node.utilities import Utility
+
+
+class SearchedGoods(Environment):
+    """Separable goods whose optimal shares or prices need not be unique."""
+
+    def __init__(self, rules: Mapping[str, Any], utilities: Mapping[str, Utility], scales: Scales) -> None:
+        super().__init__(scales.amount.size, utilities)
+        self._rules, self._scales, self._public = rules, scales, "features" in rules
+
+    def optimum(self) -> Optimum:
+        """Run the agents' search centrally, so that ties are broken in the same way.
+
+        If the problem is infeasible, the result is the point at which the search stalls. ``violation``
+        rejects that point.
+        """
+        search = RootSearch(self._rules, self._scales)
+        while not search.done:
+            candidates = search.candidates()
+            replies = self._replies(candidates)
+            search.narrow(candidates, add(replies), np.stack(replies, axis=-1))
+        root, responses = search.estimate()
+        common, own = dict.fromkeys(self.utilities, root), dict(zip(self.utilities, responses.T, strict=True))
+        if self._public:
+            return Optimum(common, own, self.welfare(common), np.empty(0))
+        return Optimum(own, common, self.welfare(own), root)
+
+    def violation(self, results: Results) -> float:
+        """Return the largest relative violation of the optimality conditions, without using the search.
+
+        Marginal values must equal prices except at a bound. Private goods must have one price and add up to
+        the capacity. A public good must have one level, and its prices must add up to zero.
+        """
+        x = np.array([results[i]["allocation"] for i in self.utilities])
+        p = np.array([results[i]["price"] for i in self.utilities])
+        amount = np.maximum(np.abs(x).max(axis=0), self._scales.amount)
+        price = np.maximum(np.abs(p).max(axis=0), self._scales.least_price)
+        errors = []
+        for utility, share, paid in zip(self.utilities.values(), x, p, strict=True):
+            low, high = bounds_of(utility)
+            # A projected gradient step has length 0 exactly where the share is optimal at its price.
+            step = (utility.gradient(share) - paid) / np.maximum(price / amount, utility.curvature[1])
+            errors.append((np.clip(share + step, low, high) - share) / amount)
+        if self._public:
+            errors += [np.ptp(x, axis=0) / amount, p.sum(axis=0) / price]
+        else:
+            spare = (self._rules["capacities"] - np.array(list(map(math.fsum, x.T)))) / amount
+            errors.append(np.minimum(spare, p[0] / price) if self._rules.get("at_most") else spare)
+            errors.append(np.ptp(p, axis=0) / price)
+        return float(np.abs(errors).max())
+
+    def _replies(self, candidates: Matrix) -> list[Matrix]:
+        return self._all(lambda _, u: reply(u, u.gradient if self._public else u.demand, candidates))

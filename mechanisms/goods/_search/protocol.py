@@ -1,0 +1,126 @@
+"""One agent's part in the price search: bracket the price, then send the equilibrium message."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.mechanisms.game.contract import Outcome
+from vicinal.mechanisms.game.outcome import Allocated, goods_of, rows_of
+from vicinal.mechanisms.game.play import measurements
+from vicinal.mechanisms.goods._scales import may_search
+from vicinal.mechanisms.goods._search.bracket import CANDIDATES, ROWS, RootSearch, reply
+from vicinal.mechanisms.goods._search.seats import NORM
+from vicinal.node.protocol import Say
+
+if TYPE_CHECKING:
+    from collections.abc import Generator
+
+    from vicinal.mechanisms.game.play import Answering
+    from vicinal.mechanisms.goods._search.seats import Seat
+    from vicinal.node.protocol import Heard, Part
+    from vicinal.node.protocol.numbers import Matrix, Vector
+
+
+class Conduct:
+    """How an honest agent behaves in the search. Strategies override these methods."""
+
+    def respond(self, seat: Seat, round_: int, candidate: Vector) -> Vector:
+        """Return the demand at a price, or the marginal value at a level of the public good."""
+        utility = seat.contract.utility
+        return utility.gradient(candidate) if seat.public else utility.demand(candidate)
+
+    def announce(self, seat: Seat, round_: int, found: Outcome, message: Matrix) -> Matrix:
+        """Return what to send in place of the equilibrium message."""
+        return message
+
+
+class _Searcher:
+    """The search, with a current estimate that can be recorded or returned in any round."""
+
+    def __init__(self, seat: Seat, conduct: Conduct) -> None:
+        self.seat, self.conduct = seat, conduct
+        self.outcome = Outcome(seat.share, np.zeros_like(seat.share), 0.0)
+        self.message = seat.contract.opening()
+        self.residual = float(seat.scales.amount.max())
+        self.rounds = 0
+
+    def run(self) -> Generator[Say, Heard, str | None]:
+        """Return the reason for a stall, or None after the equilibrium messages have been exchanged."""
+        seat, contract = self.seat, self.seat.contract
+        search = RootSearch(seat.rules, seat.scales)
+        while not search.done:
+            candidates = search.candidates()
+            own = reply(contract.utility, partial(self.conduct.respond, seat, self.rounds + 1), candidates)
+            search.narrow(candidates, (yield from seat.total(own)), own)
+            root, response = search.estimate()
+            amount, price = (root, response) if seat.public else (response, root)
+            self.outcome = Outcome(amount, price, float((price * (amount - seat.share)).sum()))
+            self.residual = search.uncertainty()
+        if search.stalled:
+            return search.stalled
+        found = self.outcome
+        unused = search.spare() / seat.agents if seat.rules.get("at_most") else 0.0
+        demand = seat.equilibrium_demand(found.allocation + unused, found.price)
+        following = contract.opening()
+        following[0] = demand
+        # After D rounds every demand has reached every agent. One more round shows the final messages.
+        for _ in range(seat.diameter + 1):
+            self.message = following
+            heard = yield Say(self.message, kind="play", accepts=contract.accepts)
+            view = contract.view(heard.said)
+            following = self.conduct.announce(seat, self.rounds, found, seat.message(demand, view))
+        self.outcome = contract.outcome(self.message, view)
+        self.residual = contract.residual(following, self.message, view)
+        return None
+
+
+def search_price(seat: Seat, answering: Answering | None = None) -> Generator[Say, Heard, Allocated]:
+    """Find this agent's allocation, price and tax. All agents return in the same round.
+
+    The number of rounds is bounded, so the search takes no snapshots: like the survey, it is replayed after
+    a restart.
+
+    Raises:
+        ValueError: if ``answering`` only defines replies for best-response play.
+    """
+    conduct = answering or Conduct()
+    if not isinstance(conduct, Conduct):
+        raise ValueError('custom answers need mechanism.solver = "best-response"')
+    searcher = _Searcher(seat, conduct)
+    steps = searcher.run()
+    say = next(steps)
+    say.record = {"N": float(seat.agents), "diameter": float(seat.diameter), **seat.parameters}
+    satisfied, stalled = False, None
+    while searcher.rounds != seat.rules["stopping"].get("max_rounds"):
+        heard = yield say
+        searcher.rounds += 1
+        try:
+            say = steps.send(heard)
+        except StopIteration as stop:
+            satisfied, stalled = stop.value is None, stop.value
+            break
+        say.record = measurements(searcher.outcome, searcher.residual)
+    return Allocated(
+        allocation=tuple(searcher.outcome.allocation.tolist()),
+        price=tuple(searcher.outcome.price.tolist()),
+        tax=searcher.outcome.tax,
+        agents=seat.agents,
+        diameter=seat.diameter,
+        parameters=seat.parameters,
+        bound=1.0,
+        norm=NORM,
+        guaranteed=True,
+        play_rounds=searcher.rounds,
+        residual=searcher.residual,
+        satisfied=satisfied,
+        message=rows_of(searcher.message),
+        stalled=stalled,
+    )
+
+
+def reply_bytes(part: Part) -> int:
+    """Return the size of one agent's reply to the candidates, or 0 if the rules exclude the search."""
+    return 8 * CANDIDATES * ROWS * goods_of(part.contract) if may_search(part.contract) else 0

@@ -1,0 +1,155 @@
+"""An agent's contract and network position when the price search replaces best response.
+
+The equilibrium outcome does not depend on xi, delta or the weights. They are chosen so that the amount and
+the price contribute about equally to a demand, which preserves the digits of both.
+"""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import TYPE_CHECKING, Any, cast
+
+import numpy as np
+
+from vicinal.mechanisms.goods._search.sums import sum_by_routes, sum_by_tree
+from vicinal.mechanisms.goods.private_goods import PrivateGoods
+from vicinal.mechanisms.goods.proxies import Proxies
+from vicinal.mechanisms.goods.public_goods import PublicGoods
+from vicinal.mechanisms.summary import Anchored, AnchoredPublic, Terms
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Generator, Mapping
+
+    from vicinal.mechanisms.game.contract import Outcome
+    from vicinal.mechanisms.goods._scales import Scales
+    from vicinal.mechanisms.summary import Place, Summary
+    from vicinal.node.consensus.spanning_tree import Gathered
+    from vicinal.node.protocol import Heard, Part, Routes, Say
+    from vicinal.node.protocol.numbers import Matrix, Vector
+    from vicinal.node.utilities import Utility
+
+NORM = "none: price search"
+
+
+class _PrivateTable(PrivateGoods):
+    _least_agents = 2  # three are needed for the contraction, not for the equilibrium
+
+
+class _PublicTable(PublicGoods):
+    _least_agents = 2
+
+
+@dataclass(frozen=True, slots=True)
+class Seat:
+    """Everything that one agent needs for the search.
+
+    Attributes:
+        total: the protocol that sums an array over all agents.
+    """
+
+    rules: Mapping[str, Any]
+    scales: Scales
+    contract: Proxies | Summary
+    agents: int
+    diameter: int
+    total: Callable[[Matrix], Generator[Say, Heard, Matrix]]
+
+    @property
+    def public(self) -> bool:
+        """Whether the good is public."""
+        return "features" in self.rules
+
+    @property
+    def share(self) -> Vector:
+        """The amount that is free of charge: c/N, or nothing of a public good."""
+        return _share(self.rules, self.agents)
+
+    @property
+    def parameters(self) -> dict[str, float]:
+        """The contract's parameters by name."""
+        deltas = np.ravel(self.contract.delta).tolist()
+        named = {"delta": deltas[0]} if len(deltas) == 1 else {f"delta.{k}": d for k, d in enumerate(deltas)}
+        return {"xi": self.contract.xi, **named} if isinstance(self.contract, Proxies) else named
+
+    def equilibrium_demand(self, amount: Vector, price: Vector) -> Vector:
+        """Return the demand y_i at which the contract gives this amount at this price."""
+        n, delta, tables = self.agents, self.contract.delta, isinstance(self.contract, Proxies)
+        if self.public:
+            return amount + price / (delta * n) if tables else amount / n + price / delta
+        return ((n - 1) / n if tables else 1.0) * (amount - self.share) + delta * price / n
+
+    def message(self, demand: Vector, view: Any) -> Matrix:
+        """Return the message that has this demand and relays the other agents' demands faithfully."""
+        if isinstance(self.contract, Proxies):
+            return self.contract.repeating(demand, view)
+        return np.vstack([demand, view.targets[1:]])
+
+
+class _UpperLimit:
+    """A contract for capacities that need not be used up: nobody has to take more than it wants for free.
+
+    The allocation rule always hands out the whole capacity. At price 0 every agent is granted an equal part
+    of the spare capacity on top of its demand, and leaves that part unused.
+    """
+
+    utility: Utility
+
+    def outcome(self, message: Matrix, view: Any) -> Outcome:
+        granted: Outcome = super().outcome(message, view)  # type: ignore[misc]  # a mixin
+        satiation = self.utility.demand(np.zeros(self.utility.goods))
+        return replace(granted, allocation=np.minimum(granted.allocation, satiation))
+
+
+class _LimitedTable(_UpperLimit, _PrivateTable):
+    pass
+
+
+class _LimitedSummary(_UpperLimit, Anchored):
+    pass
+
+
+def at_table(part: Part, utility: Utility, routes: Routes, scales: Scales) -> Seat:
+    """Return the seat of an agent under a contract with full tables."""
+    rules, n = part.contract, len(routes.agents)
+    xi = 1.0 - 0.5 / n
+    # The contracts broadcast delta, so every good can have its own.
+    delta = cast("float", scales.penalty / n if "features" in rules else n / scales.penalty)
+    contract: Proxies
+    if "features" in rules:
+        contract = _PublicTable(routes, part.hears, utility, rules["features"], xi, delta)
+    else:
+        kind = _LimitedTable if rules.get("at_most") else _PrivateTable
+        contract = kind(routes, part.hears, utility, rules["capacities"], xi, delta)
+    contract.penalty = scales.penalty
+    return Seat(rules, scales, contract, n, routes.diameter, partial(sum_by_routes, routes))
+
+
+def on_tree(part: Part, utility: Utility, tree: Gathered, place: Place, scales: Scales) -> Seat:
+    """Return the seat of an agent under the anchored summary contract with equal weights."""
+    rules, n = part.contract, tree.agents
+    public, weight = "features" in rules, np.full(utility.goods, 1.0 / n)
+    terms = Terms(
+        weight=weight,
+        rest=1.0 - weight,
+        delta=n * scales.penalty if public else n / scales.penalty,
+        stretch=1.0,
+        norm=(weight, {j: weight * branch.agents for j, branch in tree.behind.items()}),
+        by_good=True,
+        limit=1.0,
+        amplification=math.inf,
+        distance=math.inf,
+        sensitivity=math.inf,
+        largest=1.0 / n,
+    )
+    kind = AnchoredPublic if public else _LimitedSummary if rules.get("at_most") else Anchored
+    contract = kind(place, utility, terms, _share(rules, n))
+    contract.penalty = scales.penalty
+    return Seat(rules, scales, contract, n, tree.diameter, partial(sum_by_tree, tree))
+
+
+def _share(rules: Mapping[str, Any], agents: int) -> Vector:
+    if "features" in rules:
+        return np.zeros(rules["features"])
+    return np.asarray(rules["capacities"], dtype=np.float64) / agents

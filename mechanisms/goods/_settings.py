@@ -1,0 +1,111 @@
+"""Which solver and curvature bound a scenario means, and whether its problem can be solved with them."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from vicinal.node.utilities import build
+from vicinal.topologies.errors import invalid, shown
+from vicinal.topologies.valuations import _THESIS_ETA
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.mechanisms.family import Own
+    from vicinal.topologies.model import Scenario
+
+# An eta up to this value declares that curvatures are near 1 in the scenario's units, which is what the
+# constants of the thesis assume. A larger one says nothing useful about the scale.
+INFORMATIVE_ETA = 1000.0
+
+
+def solver_of(spec: Scenario) -> str | None:
+    """Return the solver, or None for best response with the constants of the thesis."""
+    mechanism, environment = spec.mechanism, spec.environment
+    if not hasattr(mechanism, "solver"):  # a user's mechanism in one of these environments
+        return None
+    if mechanism.solver is not None:
+        return str(mechanism.solver)
+    if spec.defaults == 1 or mechanism.parameters in ("eta", "proof"):
+        return None
+    corners = getattr(environment, "bounded", False) or getattr(environment, "at_most", None)
+    if not corners and environment.eta is not None and environment.eta <= INFORMATIVE_ETA:
+        return None
+    return "best-response" if _best_response_setting(spec) else "auto"
+
+
+def eta_of(spec: Scenario) -> float | None:
+    """Return the public bound on curvatures, or None if the agents need none."""
+    eta: float | None = spec.environment.eta
+    if eta is None and (solver_of(spec) is None or spec.mechanism.parameters in ("eta", "proof")):
+        return _THESIS_ETA
+    return eta
+
+
+def may_search(spec: Scenario) -> bool:
+    """Return whether the scenario allows the price search."""
+    return solver_of(spec) in ("auto", "price-search")
+
+
+def require_search(spec: Scenario, key: str, got: str) -> None:
+    """Raise Invalid about ``key`` unless the scenario allows the price search."""
+    if not may_search(spec):
+        setting = _best_response_setting(spec) or 'mechanism.solver = "auto"'
+        raise invalid(key, got, f"{setting}, because only the price search solves such a problem")
+
+
+def check_solver(spec: Scenario) -> None:
+    """Raise Invalid if the solver contradicts another setting."""
+    if may_search(spec) and (setting := _best_response_setting(spec)):
+        raise invalid("mechanism.solver", f"got {shown(solver_of(spec))}", f'"best-response", or {setting}')
+
+
+def check_problem(spec: Scenario, own: Mapping[str, Own]) -> None:
+    """Raise Invalid if the problem has no optimum, or needs the price search and cannot use it."""
+    linear = [i for i, utility in own.items() if 0.0 in utility.get("theta", ())]
+    if linear:
+        key, got = "utilities", f"agent {linear[0]} has theta = 0"
+        _check_finite_optimum(spec, {i: own[i] for i in linear}, len(own))
+    elif getattr(spec.environment, "at_most", None):
+        key, got = "environment.at_most", "got true"
+    elif len(own) == 2 and spec.mechanism.name in ("private-goods", "public-goods"):
+        key, got = "topology", "got 2 agents"
+    elif solver_of(spec) == "price-search":
+        key, got = "mechanism.solver", 'got "price-search"'
+    else:
+        return
+    require_search(spec, key, got)
+    for i, utility in own.items():
+        if not build(utility).separable:
+            expected = 'mechanism.name = "summary"' if key == "topology" else "separable utilities"
+            raise invalid(key, f"{got}, and goods depend on each other for agent {i}", expected)
+
+
+def _check_finite_optimum(spec: Scenario, linear: Mapping[str, Own], agents: int) -> None:
+    for k in range(spec.environment.goods):
+        slopes = [(utility["sigma"][k], i) for i, utility in linear.items() if utility["theta"][k] == 0.0]
+        if not hasattr(spec.environment, "capacities"):
+            if len(slopes) == agents:
+                raise invalid("utilities", f"all are linear in feature {k}", "theta < 0 for some agent")
+            continue
+        buyers = [(slope, i) for slope, i in slopes if "ceiling" not in linear[i]]
+        sellers = [(slope, i) for slope, i in slopes if "floor" not in linear[i]]
+        if not sellers:
+            continue
+        cost, seller = min(sellers)
+        if (buyers and max(buyers)[0] > cost) or (spec.environment.at_most and cost <= 0.0):
+            got = f"agent {seller} has theta = 0 and would give up an unlimited amount of good {k}"
+            raise invalid("utilities", got, f"environment.floor or environment.floors.{seller}")
+
+
+def _best_response_setting(spec: Scenario) -> str | None:
+    """If a setting applies to best response only, return the value that would allow the price search."""
+    for key, value, default in (
+        ("learning.dynamics", spec.learning.dynamics, "cournot"),
+        ("synchrony.mode", spec.synchrony.mode, "rounds"),
+        ("mechanism.parameters", getattr(spec.mechanism, "parameters", "tuned"), "tuned"),
+        ("mechanism.variant", getattr(spec.mechanism, "variant", "anchored"), "anchored"),
+    ):
+        if value != default:
+            return f"{key} = {shown(default)}"
+    return None

@@ -1,0 +1,94 @@
+"""Read the agents' reported outcomes, and recompute them from their final messages."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.mechanisms.goods.checking.deviations import messages_of
+from vicinal.mechanisms.laws import Law, measured
+from vicinal.node.utilities import Bounded
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.mechanisms.game.contract import Contract
+    from vicinal.mechanisms.goods._scales import Scales
+    from vicinal.mechanisms.goods.checking.contracts_again import Profile
+    from vicinal.node.protocol.numbers import Vector
+    from vicinal.node.utilities import Utility
+    from vicinal.runner.commands.check.evidence import Evidence
+
+OUTCOME = "outcome"
+NO_OUTSIDE_OPTION = "an equal share, the outside option, is outside every agent's bounds"
+# The same formulas on the same messages differ only by the order in which a platform adds numbers.
+_ROUNDING = 1e-10
+
+
+def allows(utility: Utility, share: Vector) -> bool:
+    """Return whether a share is within the agent's bounds."""
+    return not isinstance(utility, Bounded) or utility.allows(share)
+
+
+def read(
+    evidence: Evidence, contracts: Mapping[str, Contract[Any]]
+) -> tuple[Profile, dict[str, Vector], dict[str, float]]:
+    """Return the reported messages, allocations and taxes.
+
+    Raises:
+        UserError: if a field is missing or has the wrong shape.
+    """
+    results = evidence.results
+    try:
+        messages = messages_of(results)
+        for i, message in messages.items():
+            _check_shapes(i, results[i], message.shape, contracts[i].opening().shape)
+        allocation = {i: np.array(result["allocation"], dtype=np.float64) for i, result in results.items()}
+        return messages, allocation, {i: float(result["tax"]) for i, result in results.items()}
+    except (KeyError, TypeError, ValueError) as error:
+        raise UserError(
+            f"{evidence.directory}: the accounts are not those of an allocation: {error}"
+        ) from None
+
+
+def _check_shapes(
+    agent: str, result: Mapping[str, Any], shape: tuple[int, ...], due: tuple[int, ...]
+) -> None:
+    for key in ("allocation", "price"):
+        numbers = np.array(result[key], dtype=np.float64)
+        if numbers.shape != due[1:] or not np.isfinite(numbers).all():
+            raise ValueError(f"agent {agent}: {key} is {result[key]}; expected {due[1]} numbers")
+    if shape != due:
+        raise ValueError(f"agent {agent}: its last message has shape {shape}; expected {due}")
+
+
+def recompute(
+    evidence: Evidence,
+    contracts: Mapping[str, Contract[Any]],
+    messages: Profile,
+    scales: Scales,
+    drift: float = 0.0,
+) -> Law:
+    """Compare every reported allocation, price and tax with what the contract gives for the final messages.
+
+    ``drift`` is how far the messages that an agent last received may be from the stored ones.
+    """
+    results, worst, flaw = evidence.results, 0.0, None
+    limit = _ROUNDING + len(contracts) * drift / float(scales.amount.min())
+    for i, contract in contracts.items():
+        view = contract.view({j: messages[j] for j in evidence.loaded.graph.successors(i)})
+        due = contract.outcome(messages[i], view)
+        amount = np.maximum(np.abs(due.allocation), scales.amount)
+        price = np.maximum(np.abs(due.price), scales.price)
+        for key, scale in (("allocation", amount), ("price", price), ("tax", (amount * price).sum())):
+            expected = np.asarray(getattr(due, key))
+            error = float(np.max(np.abs(np.asarray(results[i][key], float) - expected) / scale))
+            worst = max(worst, error)
+            if flaw is None and not error <= limit:
+                flaw = f"agent {i} reports {key} = {results[i][key]}; the messages give {expected.tolist()}"
+    reason = (
+        "largest relative error of a reported allocation, price or tax, recomputed from the final messages"
+    )
+    return measured(OUTCOME, worst, limit, reason, flaw)

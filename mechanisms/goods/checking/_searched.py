@@ -1,0 +1,177 @@
+"""The lines of ``vicinal check`` for a run that used the price search. Every limit is the run's tolerance."""
+
+from __future__ import annotations
+
+import copy
+import math
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.mechanisms import laws
+from vicinal.mechanisms._comparison import relative
+from vicinal.mechanisms.goods import protocol as tables
+from vicinal.mechanisms.goods._scales import bounds_of
+from vicinal.mechanisms.goods._search.optimum import SearchedGoods
+from vicinal.mechanisms.goods._search.seats import NORM
+from vicinal.mechanisms.goods.checking import _accounts, planner
+from vicinal.mechanisms.goods.checking.deviations import best_deviation
+from vicinal.mechanisms.goods.judge import _no_contraction
+from vicinal.mechanisms.laws import Law, inapplicable, measured
+from vicinal.mechanisms.summary import protocol as summary
+from vicinal.node.protocol import lockstep
+from vicinal.node.utilities import Bounded
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from vicinal.mechanisms.family import Game, Results
+    from vicinal.mechanisms.game.contract import Contract
+    from vicinal.mechanisms.goods._search.seats import Seat
+    from vicinal.runner.commands.check.evidence import Evidence
+
+# An agent with a linear utility and no bound may deviate by this many times the size of its share.
+_REACH = 100.0
+# The message spaces of at most this many agents are searched. All agents try their best response.
+_SEARCHED = 200
+
+
+def rebuild_seats(game: Game) -> dict[str, Seat]:
+    """Repeat the agents' set-up in lockstep and return their seats."""
+    parts = game.parts("check")
+    prepare = summary.prepare if "variant" in game.rules else tables.prepare
+    utilities = {i: tables.utility_of(part) for i, part in parts.items()}
+    hears = {i: part.hears for i, part in parts.items()}
+    prepared = lockstep.run({i: prepare(parts[i], utilities[i]) for i in parts}, hears).results
+    return {i: prepared[i]._seat(parts[i], utilities[i]) for i in parts}
+
+
+def responding_contracts(seats: Mapping[str, Seat], results: Results) -> Mapping[str, Contract[Any]]:
+    """Return contracts whose best responses are finite, by bounding linear utilities far from the outcome."""
+    contracts = {i: copy.copy(seat.contract) for i, seat in seats.items()}
+    for i, contract in contracts.items():
+        utility = contract.utility
+        if not seats[i].public and not utility.curvature[0].all():
+            reach = _REACH * np.maximum(np.abs(results[i]["allocation"]), seats[i].scales.amount)
+            low, high = bounds_of(utility)
+            contract.utility = Bounded(utility, np.maximum(low, -reach), np.minimum(high, reach))
+    return contracts
+
+
+def lines(evidence: Evidence) -> Iterator[Law]:
+    """Yield the lines, the cheapest first."""
+    run = _SearchedRun(evidence)
+    yield _accounts.recompute(evidence, run.contracts, run.messages, run.scales)
+    for check in (run.nash, run.feasibility, run.balance, run.rationality, run.efficiency, run.deviation):
+        yield check()
+    yield _no_contraction(str(run.scales.search))
+
+
+class _SearchedRun:
+    def __init__(self, evidence: Evidence) -> None:
+        self.rules, self.results, self.game = evidence.rules, evidence.results, evidence.loaded.game()
+        self.seats = rebuild_seats(self.game)
+        self.first = self.seats[evidence.agents[0]]
+        self.scales, self.limit = self.first.scales, self.rules["stopping"]["tolerance"]
+        self.contracts: dict[str, Contract[Any]] = {i: seat.contract for i, seat in self.seats.items()}
+        self.utilities = {i: contract.utility for i, contract in self.contracts.items()}
+        self.messages, self.allocation, self.taxes = _accounts.read(evidence, self.contracts)
+        self.views = {
+            i: contract.view({j: self.messages[j] for j in self.game.graph.successors(i)})
+            for i, contract in self.contracts.items()
+        }
+        self.environment = SearchedGoods(self.rules, self.utilities, self.scales)
+        self.optimum = optimum = self.environment.optimum()
+        self.amount = np.abs([self.scales.amount, *optimum.allocation.values()]).max(axis=0)
+        price = np.abs([self.scales.least_price, *optimum.prices.values()]).max(axis=0)
+        self.money = float((price * self.amount).sum())
+
+    def payoff(self, agent: str) -> float:
+        return self.utilities[agent].value(self.allocation[agent]) - self.taxes[agent]
+
+    def nash(self) -> Law:
+        worst, flaw = self.environment.violation(self.results), None
+        for i, seat in self.seats.items():
+            message = self.messages[i]
+            error = float(np.abs((message - seat.message(message[0], self.views[i])) / self.amount).max())
+            worst = max(worst, error)
+            if error > self.limit:
+                flaw = flaw or f"the message of agent {i} does not relay its neighbours' messages"
+            agreed = {"parameters": seat.parameters, "bound": 1.0, "norm": NORM, "guaranteed": True}
+            for key, due in agreed.items():
+                if (got := self.results[i].get(key)) != due:
+                    flaw = flaw or f"agent {i} reports {key} = {got!r}; the scenario gives {due!r}"
+        reason = "largest relative error in relayed demands, marginal values, prices and totals"
+        return measured(laws.NASH, worst, self.limit, reason, flaw)
+
+    def feasibility(self) -> Law:
+        x = np.array([self.allocation[i] for i in self.utilities])
+        if self.first.public:
+            errors, reason = np.ptp(x, axis=0), "spread of the level among agents"
+        else:
+            low, high = np.swapaxes([bounds_of(utility) for utility in self.utilities.values()], 0, 1)
+            excess = x.sum(axis=0) - self.rules["capacities"]
+            excess = np.maximum(excess, 0.0) if self.rules.get("at_most") else np.abs(excess)
+            errors, reason = np.vstack([excess, low - x, x - high]), "violation of a capacity or bound"
+        worst = float((errors / self.amount).max())
+        return measured(laws.FEASIBILITY, worst, self.limit, f"{reason}, relative to the largest share")
+
+    def balance(self) -> Law:
+        total = math.fsum(self.taxes.values())
+        reason = f"|sum of taxes| ({total:.2e}) relative to the cost of the largest share"
+        return measured(laws.TAXES, relative(total, self.money), self.limit, reason)
+
+    def rationality(self) -> Law:
+        losses = []
+        for i, utility in self.utilities.items():
+            share = self.first.share
+            if self.rules.get("at_most"):
+                share = np.minimum(share, utility.demand(np.zeros(utility.goods)))
+            if _accounts.allows(utility, share):
+                losses.append(((utility.value(share) - self.payoff(i)) / self.money, i))
+        if not losses:
+            return inapplicable(laws.RATIONALITY, _accounts.NO_OUTSIDE_OPTION)
+        worst, agent = max(losses)
+        outside = "no public good" if self.first.public else "a free equal share"
+        reason = f"largest relative loss against {outside} ({agent})"
+        if excluded := len(self.utilities) - len(losses):
+            reason += f"; not promised to {excluded} agents whose bounds exclude that share"
+        return measured(laws.RATIONALITY, worst, self.limit, reason)
+
+    def efficiency(self) -> Law:
+        """Optimal shares need not be unique, so the convex program is compared by its welfare."""
+        errors = [(self.allocation[i] - x) / self.amount for i, x in self.optimum.allocation.items()]
+        worst, reason = float(np.abs(errors).max()), "largest |x - x*| relative to the largest share"
+        try:
+            if self.first.public:
+                best = planner.public_goods(self.game.own, self.rules["features"])
+            else:
+                capacities = np.array(self.rules["capacities"], dtype=np.float64)
+                best = planner.private_goods(self.game.own, capacities, at_most="at_most" in self.rules)
+        except (planner.NotExpressible, planner.NotSolved) as error:
+            worst = max(worst, self.environment.violation(self.results))
+            reason += f", or error in the optimality conditions; no convex program: {error}"
+        else:
+            shortfall = self.environment.welfare(best) - self.environment.welfare(self.allocation)
+            worst = max(worst, shortfall / self.money)
+            reason += f", or relative shortfall of welfare against cvxpy and Clarabel ({shortfall:.1e})"
+        return measured(laws.EFFICIENCY, worst, self.limit, reason)
+
+    def deviation(self) -> Law:
+        gains, tried, stride = [], 0, math.ceil(len(self.seats) / _SEARCHED)
+        for k, (i, contract) in enumerate(responding_contracts(self.seats, self.results).items()):
+            best = best_deviation(
+                contract,
+                self.views[i],
+                self.messages[i],
+                [self.messages[j] for j in self.game.graph.successors(i)],
+                [k],
+                search=k % stride == 0,
+                amount=float(self.amount.max()),
+                money=self.money,
+            )
+            gains.append(((best.payoff - self.payoff(i)) / best.scale, i, best.how))
+            tried += best.tried
+        worst, agent, how = max(gains)
+        reason = f"largest relative gain from another final message ({agent}, by {how}); {tried:,} tried"
+        return measured(laws.DEVIATION, worst, self.limit, reason)
