@@ -117,6 +117,7 @@ nav:
       - Private goods: private-goods.md
       - Public goods: public-goods.md
       - Summaries on a tree: summary.md
+      - Units and the price search: price-search.md
       - Learning: learning.md
       - Networks:
           - networks.md

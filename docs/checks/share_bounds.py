@@ -43,7 +43,7 @@ def drawn(seed: int, mechanism: str) -> dict:
             "edges": [[f"a{i:02}", f"a{j:02}"] for i, j in tree.edges],
         },
         "environment": {"capacities": capacities, "floor": 0.0, **ceiling},
-        "mechanism": {"name": mechanism},
+        "mechanism": {"name": mechanism, "solver": "best-response"},
         "utilities": {"family": ("quadratic", "log-cosh")[int(rng.integers(2))]},
         "stopping": {"max_rounds": LIMIT},
         "seed": seed,

@@ -15,6 +15,7 @@ MEANINGS: dict[str, dict[str, str]] = {
         "name": "which mechanism is played",
         "parameters": "how the public constants are chosen",
         "delta": "the price scale",
+        "solver": "how agents reach the equilibrium: by best responses or by a price search",
         "unguaranteed": "whether to play without a proof of convergence; the run then promises nothing",
         "eta": "the bound on everybody's curvature that all agents know",
         "loss": "how likely it is that a message does not arrive",
@@ -77,6 +78,7 @@ MEANINGS: dict[str, dict[str, str]] = {
     "FromLinks": {"links": "how those who share a link are connected"},
     "Environment": {
         "capacities": "how much of each good there is",
+        "at_most": "whether capacities are upper limits that need not be used up",
         "floor": "the least share of everybody",
         "ceiling": "the largest share of everybody",
         "floors": "the least share of single agents, in place of `floor`",

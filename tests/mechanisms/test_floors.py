@@ -50,7 +50,7 @@ def test_with_a_floor_shares_are_those_of_the_constrained_planner(mechanism):
     assert found.optimal_allocation["a1"][0] == pytest.approx(4 / 3, rel=1e-14)
     assert law(found, "negative share") is None
     assert law(found, "bounds").verdict == "pass"
-    assert "no bound on the rounds" in law(found, "contraction").reason
+    assert "price search" in law(found, "contraction").reason
 
 
 def test_a_battery_has_bounds_of_its_own_and_the_others_keep_theirs():
@@ -106,7 +106,7 @@ def test_a_resolved_scenario_with_bounds_loads_again(tmp_path):
 @pytest.mark.parametrize(
     ("bounds", "words"),
     [
-        (", floor=1.0", "environment.floor: all floors of good 0 add up to 4"),
+        (", floor=1.5", "environment.floor: all floors of good 0 add up to 6"),
         (", ceiling=0.5", "environment.ceiling: all ceilings of good 0 add up to 2"),
         (", floors={a9=0.0}", "environment.floors.a9: no such agent"),
         (", floor=[0.0, 0.0]", "environment.floor: got 2 numbers"),
@@ -125,4 +125,4 @@ def test_bounds_are_refused_where_nothing_is_proved():
     # Everybody is at a bound: prices are not determined, and play may go on for ever.
     everybody = ", floor=0.0, floors={a0=-5.0}, ceilings={a1=3.0, a2=3.0, a3=3.0}"
     with pytest.raises(UserError, match="every share of good 0 is at its floor or ceiling"):
-        run("ring-12", overrides=four(everybody), lockstep=True, plot=False)
+        run("ring-12", overrides=[*four(everybody), "mechanism.solver=best-response"], lockstep=True, plot=False)

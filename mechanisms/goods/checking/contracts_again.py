@@ -50,6 +50,7 @@ class Rebuilt:
         settled: rounds of play after which messages are exact, where the factor is 0; else None.
         nash: makes the Nash message of all from the optimum.
         size: of a profile's difference in the norm.
+        diameter: of the graph, or of the spanning tree.
     """
 
     contracts: Mapping[str, Contract[Any]]
@@ -65,6 +66,7 @@ class Rebuilt:
     settled: int | None
     nash: Callable[[Optimum], Profile]
     size: Callable[[Profile], float]
+    diameter: int = 0
 
     def view(self, agent: str, profile: Mapping[str, Matrix]) -> Any:
         """What an agent reads out of a profile."""
@@ -128,6 +130,7 @@ def _tables(parts: Mapping[str, Part], utilities: Mapping[str, Utility]) -> Rebu
         constant=certificate.xi ** -found[first].routes.diameter if rules.get("bounded") else lengths,
         factor=certificate.bound,
         settled=None,
+        diameter=found[first].routes.diameter,
         nash=nash,
         size=size,
     )
@@ -185,6 +188,7 @@ def _summary(parts: Mapping[str, Part], utilities: Mapping[str, Utility]) -> Reb
         # one in which a round contracts by L^(1/D).
         constant=1.0 / limit if 0.0 < limit < 1.0 else 1.0,
         factor=agreed.bound(diameter),
+        diameter=diameter,
         settled=diameter + 1 if limit == 0.0 else None,
         nash=nash,
         size=size,

@@ -77,6 +77,7 @@ def _certificate(evidence: Evidence, rebuilt: Rebuilt) -> str | None:
     expected = {
         "parameters": rebuilt.parameters,
         "bound": rebuilt.bound,
+        "diameter": rebuilt.diameter,
         "norm": rebuilt.norm,
         "guaranteed": rebuilt.guaranteed,
     }
