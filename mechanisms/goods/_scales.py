@@ -28,6 +28,8 @@ if TYPE_CHECKING:
 MAX_SPREAD = 1000.0
 # Outcomes below this fraction of the problem's scale are compared with that fraction, not with themselves.
 NEGLIGIBLE = 1e-4
+# Stands for a missing floor, because messages hold only finite numbers.
+_UNLIMITED = 1e300
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,6 +86,7 @@ def contribute(utility: Utility) -> Numbers:
         steepest,
         1.0 / np.where(flattest > 0.0, flattest, np.inf),
         smallest,
+        np.clip(-low, 0.0, _UNLIMITED),
         np.where(np.isfinite(high), high, np.where(np.isfinite(low), low, 0.0)),
     )
     return (float(not utility.separable), float(not flattest.all()), *np.abs(columns).ravel().tolist())
@@ -92,12 +95,15 @@ def contribute(utility: Utility) -> Numbers:
 def derive(maxima: Numbers, rules: Mapping[str, Any], agents: int) -> Scales:
     """Compute the scales and choose the solver from the maxima of all contributions."""
     coupled, linear = maxima[:2]
-    slope, steepest, response, forced, bound = np.reshape(maxima[2:], (5, -1))
+    slope, steepest, response, forced, supply, bound = np.reshape(maxima[2:], (6, -1))
     flattest = 1.0 / np.where(response > 0.0, response, np.inf)
     wanted = slope / np.where(steepest > 0.0, steepest, np.inf)
     share = np.abs(rules.get("capacities", 0.0)) / agents
     if rules.get("at_most"):  # a generous limit says nothing about the size of the shares
-        share = np.minimum(share, _first_positive(bound, slope * response, share))
+        satiation = slope * response * (not linear)
+        share = np.minimum(share, _first_positive(np.minimum(bound, satiation), bound, satiation, share))
+    # Where agents can trade, a capacity such as 0.1 + 0.2 - 0.3 is far below their shares.
+    share = np.where(share > 0.0, np.maximum(share, 1e-6 * np.minimum(wanted, supply)), 0.0)
     # The constant 1 is reached only if all data are 0. The answer is then 0 in every unit.
     amount = _first_positive(np.maximum(share, forced), np.minimum(wanted, bound), wanted, bound, 1.0)
     price = _first_positive(np.maximum(slope, flattest * amount), 1.0)

@@ -107,7 +107,7 @@ def allocate(
     if seat := table._seat(part, utility):
         return (yield from search_price(seat, answering))
     game = game_of(part, utility, table)
-    played = yield from supervise(
+    play = supervise(
         lambda max_rounds, resume: repeated_play(
             game.contract,
             learning.build(rules["learning"]),
@@ -123,7 +123,14 @@ def allocate(
         table.pack(),
         inner,
     )
-    return table.result(played)
+    # Not `yield from`: a snapshot counts only if the outermost generator yields it, its own variables in it.
+    say = next(play)
+    while True:
+        heard = yield say
+        try:
+            say = play.send(heard)
+        except StopIteration as stop:
+            return table.result(stop.value)
 
 
 def utility_of(part: Part) -> Utility:

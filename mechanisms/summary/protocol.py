@@ -143,7 +143,7 @@ def scalable(
     rules, tree = ground._completed(rules), ground.tree
     agreed = agree(tree, utility, rules)
     game = game_of(ground, utility, agreed, rules, rest_of(agreed, rules, tree.agents))
-    played = yield from supervise(
+    play = supervise(
         lambda max_rounds, resume: repeated_play(
             game.contract,
             learning.build(rules["learning"]),
@@ -160,7 +160,14 @@ def scalable(
         ground.pack(),
         inner,
     )
-    return ground.result(agreed, played)
+    # Not `yield from`: a snapshot counts only if the outermost generator yields it, its own variables in it.
+    say = next(play)
+    while True:
+        heard = yield say
+        try:
+            say = play.send(heard)
+        except StopIteration as stop:
+            return ground.result(agreed, stop.value)
 
 
 def scalable_freely(part: Part, resume: Any = None) -> Protocol:

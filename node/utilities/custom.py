@@ -48,6 +48,10 @@ class UserUtility(Protocol):
         ...
 
 
+# Between these marginal values the gradient is inverted to a relative accuracy. Below, squares underflow.
+_NO_PRICE, _SMALL_PRICE = 1e-100, 1e-3
+
+
 class Custom:
     """A user's utility, wrapped.
 
@@ -123,11 +127,17 @@ class Custom:
         watch = Checked(self.gradient, self.curvature, self.separable)
         start, accuracy = self._start(price, ridge), goal(price)
         lowest, highest = self.curvature
+        aim, noise = accuracy, 0.0
+        if np.abs(price).max() < _SMALL_PRICE:
+            # The promised accuracy is absolute here, which is too coarse if all marginal values are small.
+            size = float((np.abs(price) + np.abs(self.gradient(start)) + lowest * np.abs(start)).max())
+            if _NO_PRICE < size < _SMALL_PRICE:
+                aim, noise = accuracy * size, float(accuracy.max())
         if self.separable:
-            x = invert_separable(watch.gradient, price, ridge, self.curvature, start, accuracy)
+            x = invert_separable(watch.gradient, price, ridge, self.curvature, start, aim, noise)
         else:
             bounds = float(lowest[0]), float(highest[0])
-            x = invert(watch.gradient, price, ridge, bounds, start, accuracy, hessian=self._hessian)
+            x = invert(watch.gradient, price, ridge, bounds, start, aim, noise, hessian=self._hessian)
         g = watch.around(x)
         # Once more, at the very point: a utility that only claims to be separable is not solved by now.
         residual = g - ridge * x - price

@@ -23,6 +23,7 @@ PHASES = (STARTING, SURVEY, AGREEING, PLAYING, STOPPING)
 _PHASE_OF_KIND = {
     "": STARTING,
     "survey": SURVEY,
+    "survey+maximum": SURVEY,
     "tree": SURVEY,
     "minimum": AGREEING,
     "maximum": AGREEING,

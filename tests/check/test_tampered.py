@@ -68,7 +68,7 @@ def verdicts(directory):
 @pytest.mark.parametrize("kind", KINDS)
 def test_every_line_passes_on_what_was_recorded(recorded, kind):
     found = verdicts(recorded(KINDS[kind]))
-    assert found == dict.fromkeys([name for name in NAMES if name != PROBE], "pass")
+    assert found == dict.fromkeys([name for name in (*NAMES, "outcome") if name != PROBE], "pass")
 
 
 def test_what_the_run_says_of_itself_is_not_believed(main_job):
@@ -83,7 +83,7 @@ def softest(evidence):
     return sorted(curved, key=curved.__getitem__)[:2]
 
 
-def test_a_trade_at_the_market_price_fails_efficiency_alone(main_job):
+def test_a_trade_at_the_market_price_fails_efficiency(main_job):
     """Nobody loses more than the square of what is traded, and what is handed out is the same in sum."""
     one, other = softest(gather(main_job))
 
@@ -94,7 +94,7 @@ def test_a_trade_at_the_market_price_fails_efficiency_alone(main_job):
             result["tax"] += by * result["price"][0]
 
     tampering.accounts(main_job, trade)
-    assert failed(main_job) == (EFFICIENCY,)
+    assert failed(main_job) == (EFFICIENCY, "outcome")
 
 
 def test_a_proxy_that_nobody_reads_fails_the_nash_message_alone(main_job):
@@ -107,13 +107,13 @@ def test_a_proxy_that_nobody_reads_fails_the_nash_message_alone(main_job):
 
 
 @pytest.mark.parametrize("by", [1e-3, -1e-3])
-def test_a_payoff_that_messages_do_not_give_fails_the_best_deviation_alone(main_job, by):
+def test_a_payoff_that_messages_do_not_give_fails_the_best_deviation(main_job, by):
     def redistribute(accounts):
         accounts["a03"]["result"]["tax"] += by
         accounts["a07"]["result"]["tax"] -= by
 
     tampering.accounts(main_job, redistribute)
-    assert failed(main_job) == (DEVIATION,)
+    assert failed(main_job) == (DEVIATION, "outcome")
 
 
 def test_too_much_handed_out_in_a_round_of_rest_fails_feasibility_alone(main_job):

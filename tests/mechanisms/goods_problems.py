@@ -43,6 +43,19 @@ def random_problem(seed):
     }
 
 
+class Bent:
+    """A user's utility with v'(x) = money (3 - x - tanh x)."""
+
+    def __init__(self, money):
+        self.money, self.curvature = money, (money, 2.0 * money)
+
+    def value(self, x):
+        return self.money * float((3.0 * x - x * x / 2.0 - np.log(np.cosh(x))).sum())
+
+    def gradient(self, x):
+        return self.money * (3.0 - x - np.tanh(x))
+
+
 def play(problem, out, overrides=(), how="lockstep"):
     return vicinal.run(problem, out=out, overrides=overrides, plot=False, **{how: True})
 

@@ -125,4 +125,9 @@ def test_bounds_are_refused_where_nothing_is_proved():
     # Everybody is at a bound: prices are not determined, and play may go on for ever.
     everybody = ", floor=0.0, floors={a0=-5.0}, ceilings={a1=3.0, a2=3.0, a3=3.0}"
     with pytest.raises(UserError, match="every share of good 0 is at its floor or ceiling"):
-        run("ring-12", overrides=[*four(everybody), "mechanism.solver=best-response"], lockstep=True, plot=False)
+        run(
+            "ring-12",
+            overrides=[*four(everybody), "mechanism.solver=best-response"],
+            lockstep=True,
+            plot=False,
+        )

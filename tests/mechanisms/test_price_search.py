@@ -10,6 +10,7 @@ import pytest
 from tests.mechanisms.goods_problems import column, play, random_problem, scenario
 from vicinal.mechanisms.goods.judge import environment_of
 from vicinal.mechanisms.testing import undetected_alterations
+from vicinal.node.utilities import Custom
 from vicinal.runner.commands.check.evidence import gather
 from vicinal.runner.commands.check.judging import judge
 from vicinal.runner.errors import UserError
@@ -25,6 +26,8 @@ KNOWN = {
     "tie": (([0] * 3, [5, 5, 1], 3), {"floors": 0, "ceilings": [2, 4, 4]}, [1, 2, 0], 5),
     "unbounded linear": (([0, -1, -0.5], [8, 14, 20], 10), {}, [-5, 3, 12], 8),
     "spare": (([-0.5] * 3, [2, 3, 4], 30), {"floors": 0, "at_most": True}, [2, 3, 4], 0),
+    "no real limit": (([-0.5] * 3, [2, 3, 4.1], 1e13), {"floors": 0, "at_most": True}, [2, 3, 4.1], 0),
+    "almost no capacity": (([-0.5] * 3, [2, 3, 4], 0.1 + 0.2 - 0.3), {"floors": -3}, [-1, 0, 1], 3),
     "scarce": (([-0.5] * 3, [2, 3, 4], 6), {"at_most": True}, [1, 2, 3], 1),
     "two agents": (([-0.5, -1], [10, 14], 10), {}, [16 / 3, 14 / 3], 14 / 3),
     "interior": (([-0.002] * 3, [0.3, 0.31, 0.32], 60), {}, [17.5, 20, 22.5], 0.23),
@@ -145,3 +148,18 @@ def test_cycling_best_responses_stop_together_and_say_why(tmp_path):
 def test_refusals_name_the_cause(problem, settings, words, tmp_path):
     with pytest.raises((ScenarioError, UserError), match=words):
         play(problem, tmp_path / "run", settings)
+
+
+@pytest.mark.parametrize("money", [1e-15, 1e15])
+def test_a_users_utility_is_inverted_in_every_unit(money):
+    utility = Custom.make("tests.mechanisms.goods_problems:Bent", {"money": money}, 1)
+    assert utility.demand(utility.gradient(np.array([1.5]))) == pytest.approx([1.5], rel=1e-10)
+
+
+@both
+def test_the_search_stalls_if_the_remaining_agents_cannot_use_the_capacity(summary, tmp_path):
+    problem = scenario([-1] * 4, [4, 9, 7, 5], 7, floors=0, ceilings=2, summary=summary)
+    problem["faults"] = {"event": [{"kind": "leave", "at": 0.01, "agents": ["a3"]}]}
+    result = play(problem, tmp_path / "run", how="virtual")
+    assert not result.kept_promise
+    assert "no price makes the demands for good 0 add up to 7" in result.stalled

@@ -156,11 +156,9 @@ class RootSearch:
         roots, replies = zip(*(bracket.estimate() for bracket in self._brackets), strict=True)
         return np.array(roots), np.array(replies)
 
-    def spare(self) -> Vector:
-        """Return the capacity that is left over at price 0."""
-        return np.array(
-            [b.target - b.near.total[0] if b.near and not b.direction else 0.0 for b in self._brackets]
-        )
+    def used(self) -> Vector:
+        """Return how much of each capacity the agents use: all of it, unless the price is 0."""
+        return np.array([b.near.total[0] if b.near and not b.direction else b.target for b in self._brackets])
 
     def uncertainty(self) -> float:
         """Return how much the own allocation differs between the ends of a bracket."""

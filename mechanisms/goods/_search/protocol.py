@@ -62,8 +62,7 @@ class _Searcher:
         if search.stalled:
             return search.stalled
         found = self.outcome
-        unused = search.spare() / seat.agents if seat.rules.get("at_most") else 0.0
-        demand = seat.equilibrium_demand(found.allocation + unused, found.price)
+        demand = seat.equilibrium_demand(found.allocation, found.price, search.used())
         following = contract.opening()
         following[0] = demand
         # After D rounds every demand has reached every agent. One more round shows the final messages.

@@ -73,12 +73,12 @@ class Seat:
         named = {"delta": deltas[0]} if len(deltas) == 1 else {f"delta.{k}": d for k, d in enumerate(deltas)}
         return {"xi": self.contract.xi, **named} if isinstance(self.contract, Proxies) else named
 
-    def equilibrium_demand(self, amount: Vector, price: Vector) -> Vector:
-        """Return the demand y_i at which the contract gives this amount at this price."""
+    def equilibrium_demand(self, amount: Vector, price: Vector, used: Vector) -> Vector:
+        """Return the demand y_i that gives this amount at this price, if all amounts add up to ``used``."""
         n, delta, tables = self.agents, self.contract.delta, isinstance(self.contract, Proxies)
         if self.public:
             return amount + price / (delta * n) if tables else amount / n + price / delta
-        return ((n - 1) / n if tables else 1.0) * (amount - self.share) + delta * price / n
+        return ((n - 1) / n if tables else 1.0) * (amount - used / n) + delta * price / n
 
     def message(self, demand: Vector, view: Any) -> Matrix:
         """Return the message that has this demand and relays the other agents' demands faithfully."""

@@ -97,7 +97,13 @@ class _SearchedRun:
             worst = max(worst, error)
             if error > self.limit:
                 flaw = flaw or f"the message of agent {i} does not relay its neighbours' messages"
-            agreed = {"parameters": seat.parameters, "diameter": seat.diameter, "bound": 1.0, "norm": NORM, "guaranteed": True}
+            agreed = {
+                "parameters": seat.parameters,
+                "diameter": seat.diameter,
+                "bound": 1.0,
+                "norm": NORM,
+                "guaranteed": True,
+            }
             for key, due in agreed.items():
                 if (got := self.results[i].get(key)) != due:
                     flaw = flaw or f"agent {i} reports {key} = {got!r}; the scenario gives {due!r}"

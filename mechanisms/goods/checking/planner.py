@@ -23,6 +23,8 @@ if TYPE_CHECKING:
 
 # Clarabel stops at gaps and residuals of this size, relative and absolute: as good as doubles give.
 SOLVER = {"tol_gap_abs": 1e-12, "tol_gap_rel": 1e-12, "tol_feas": 1e-12, "max_iter": 200}
+# With Clarabel's default of 0.99 the solution for log-cosh utilities is up to ten times less accurate.
+_STEP = 0.95
 
 
 class NotExpressible(Exception):
@@ -77,7 +79,7 @@ def private_goods(
             constraints.append(x[k] >= np.array(utilities[i]["floor"]) / unit)
         if "ceiling" in utilities[i]:
             constraints.append(x[k] <= np.array(utilities[i]["ceiling"]) / unit)
-    _solve(cp.Problem(cp.Maximize(value), constraints))
+    _solve(cp.Problem(cp.Maximize(value), constraints), max_step_fraction=_STEP)
     return dict(zip(agents, np.asarray(unit * x.value), strict=True))
 
 
@@ -88,7 +90,7 @@ def public_goods(utilities: Mapping[str, Mapping[str, Any]], features: int) -> d
     unit, scaled = _normalise({"features": features}, [utilities[i] for i in agents])
     x = cp.Variable((1, features))
     everybody = np.ones((len(agents), 1)) @ x
-    _solve(cp.Problem(cp.Maximize(_welfare(cp, scaled, everybody))))
+    _solve(cp.Problem(cp.Maximize(_welfare(cp, scaled, everybody))), max_step_fraction=_STEP)
     return dict.fromkeys(agents, unit * np.asarray(x.value)[0])
 
 
@@ -121,14 +123,14 @@ def _normalise(
     ]
 
 
-def _solve(problem: Any) -> None:
+def _solve(problem: Any, **options: float) -> None:
     cp = cvxpy()
     with warnings.catch_warnings():
         # "may be inaccurate": short of 1e-12, which for cones of exponentials is the rule. How short it is is
         # found out later, and told.
         warnings.filterwarnings("ignore", "Solution may be inaccurate", UserWarning)
         try:
-            problem.solve(solver=cp.CLARABEL, **SOLVER)
+            problem.solve(solver=cp.CLARABEL, **SOLVER, **options)
         except cp.SolverError as error:
             raise NotSolved(f"Clarabel failed: {error}") from error
     if problem.status not in ("optimal", "optimal_inaccurate"):
