@@ -6,7 +6,9 @@ from pathlib import Path
 import numpy as np
 import pytest
 
+from vicinal.mechanisms.apex.ballot import Certificate
 from vicinal.mechanisms.apex.market import Market, market_of
+from vicinal.mechanisms.apex.place_menu import Menu
 from vicinal.mechanisms.apex.units import UNIT
 from vicinal.mechanisms.family import Played
 from vicinal.mechanisms.registry import protocol_of
@@ -158,3 +160,23 @@ def test_an_altered_field_is_named(kind):
     for field, value in altered.items():
         results = {**run.results, "a01": {**honest, field: value}}
         assert f"agent a01, {field}:" in judged(loaded, replace(run, results=results, thorough=True)).verdict
+
+
+@pytest.mark.parametrize(
+    ("law", "fields"),
+    [
+        ("budget", {"spent": 9.0, "budget": 9.0}),
+        ("feasibility", {"allocation": [1.0, 1.0, 0.0]}),
+        ("agreement", {"mark": "00"}),
+    ],
+)
+def test_a_broken_promise_fails_its_law(law, fields):
+    loaded, run = play("items", SCORES["items"], rounds=8)
+    run.results["a01"].update(fields)
+    assert verdicts(judged(loaded, run))[law] == "fail"
+
+
+def test_false_reports_expose_an_understated_certificate(monkeypatch):
+    monkeypatch.setattr(Menu, "certificate", lambda *arguments: Certificate(0.0, 0.0, 0.0))
+    loaded, run = play("items", [[2, 1]] * 2, rounds=8, cap=0.5)
+    assert verdicts(judged(loaded, replace(run, thorough=True)))["best-deviation"] == "fail"
