@@ -7,9 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import networkx as nx
 
-from vicinal.mechanisms._comparison import relative_difference
-from vicinal.mechanisms._mismatches import Mismatch
-from vicinal.mechanisms.consensus.judge import ROUNDING
+from vicinal.mechanisms._result_fields import ExpectedField
 from vicinal.node.consensus.run import EXACT
 from vicinal.node.consensus.trimmed import trim
 
@@ -20,8 +18,8 @@ if TYPE_CHECKING:
     from vicinal.runner.commands.check.evidence import Evidence
 
 
-def find_mismatches(evidence: Evidence) -> Iterator[Mismatch]:
-    """Yield the fields that differ from what the primitive gives on the scenario's graph and values.
+def recompute(evidence: Evidence) -> Iterator[ExpectedField]:
+    """Yield the fields that the primitive gives on the scenario's graph and values.
 
     The values of all primitives but trimmed averaging are left to the line ``efficiency``.
     """
@@ -38,10 +36,9 @@ def find_mismatches(evidence: Evidence) -> Iterator[Mismatch]:
                 game.rules, result["diameter"]
             )
         for name, value in expected.items():
-            if result.get(name) != value:
-                yield Mismatch(i, name, result.get(name), value)
-        if trimmed and relative_difference(result["value"], [trimmed[i]], size) > ROUNDING:
-            yield Mismatch(i, "value", result["value"], [trimmed[i]])
+            yield ExpectedField(i, name, value)
+        if trimmed:
+            yield ExpectedField(i, "value", [trimmed[i]], size)
 
 
 def _setup_rounds(rules: Rules, diameter: int) -> int:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from vicinal.mechanisms._mismatches import judge_mismatches
+from vicinal.mechanisms._result_fields import compare_fields
 from vicinal.mechanisms.consensus import scenario
 from vicinal.mechanisms.consensus.sections import ConsensusEnvironment, ConsensusMechanism
 from vicinal.mechanisms.family import Environment, Family, Forecast, Quantity, later
@@ -99,9 +99,9 @@ class Consensus(Family):
 
     def checked(self, evidence: Evidence) -> Iterator[Law]:
         """Recompute the agents' results, and judge again."""
-        from vicinal.mechanisms.consensus._recompute import find_mismatches
+        from vicinal.mechanisms.consensus._recompute import recompute
 
-        yield judge_mismatches(find_mismatches(evidence))
+        yield compare_fields(evidence.results, recompute(evidence))
         yield from self.laws(evidence.judged())
 
     def silent(self, rules: Rules) -> bool:

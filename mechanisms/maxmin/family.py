@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, Literal
 
 from pydantic import Field
 
-from vicinal.mechanisms._mismatches import judge_mismatches
+from vicinal.mechanisms._result_fields import compare_fields
 from vicinal.mechanisms.family import Family, Quantity, later
 from vicinal.mechanisms.maxmin.lies import Reporting
 from vicinal.mechanisms.trading.environment import Bandwidth
@@ -63,10 +63,10 @@ class Maxmin(Family):
 
     def checked(self, evidence: Evidence) -> Iterator[Law]:
         """Recompute the agents' results, judge again, and list the laws that do not apply."""
-        from vicinal.mechanisms.maxmin._recompute import find_mismatches
+        from vicinal.mechanisms.maxmin._recompute import recompute
         from vicinal.mechanisms.maxmin.judge import absent
 
-        yield judge_mismatches(find_mismatches(evidence))
+        yield compare_fields(evidence.results, recompute(evidence))
         yield from self.laws(evidence.judged())
         yield from absent()
 

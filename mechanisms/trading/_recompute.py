@@ -6,7 +6,7 @@ import math
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms._comparison import relative, relative_difference
-from vicinal.mechanisms._mismatches import Mismatch
+from vicinal.mechanisms._result_fields import ExpectedField
 from vicinal.mechanisms.trading.bids import most, raised
 from vicinal.mechanisms.trading.judge import SPENT
 from vicinal.mechanisms.trading.optimum import _demands, links_of
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from vicinal.runner.commands.check.evidence import Evidence
 
 
-def find_mismatches(evidence: Evidence) -> Iterator[Mismatch]:
+def recompute(evidence: Evidence) -> Iterator[ExpectedField]:
     """Yield the fields that differ from what the mechanism gives for the reported bids.
 
     In free mode each agent reports a slightly different moment, so the limit there is the square root of the
@@ -31,7 +31,7 @@ def find_mismatches(evidence: Evidence) -> Iterator[Mismatch]:
         costs = [cost or 0.0 for cost in result["costs"].values()]
         spent = not costs or (min(costs) >= 0.0 and abs(math.fsum(costs) - 1.0) <= SPENT)
         if result["costs"].keys() != set(served.get(i, ())) or not spent:
-            yield Mismatch(i, "costs", result["costs"], "one budget, spent on the links that it needs")
+            yield ExpectedField(i, "costs", "one budget, spent on the links that it needs")
             return  # nothing else can be recomputed from such bids
     limit = math.sqrt(game.rules["stopping"]["tolerance"]) if evidence.free else SPENT
     post = Post(links_of(game.own), served, game.rules["rho"], demands)
@@ -44,7 +44,7 @@ def find_mismatches(evidence: Evidence) -> Iterator[Mismatch]:
         }
         for name, value in expected.items():
             if relative_difference(result[name], value) > limit:
-                yield Mismatch(i, name, result[name], value)
+                yield ExpectedField(i, name, value)
         due = {j: prices[j] for j in game.own[i]["holds"]}
         # A vanishing price still changes in free mode. Its scale is the price that takes a whole budget.
         scales = {
@@ -57,8 +57,8 @@ def find_mismatches(evidence: Evidence) -> Iterator[Mismatch]:
         if result["prices"].keys() != due.keys() or any(
             relative(result["prices"][j] - q, q, scales.get(j, 0.0)) > limit for j, q in due.items()
         ):
-            yield Mismatch(i, "prices", result["prices"], due)
+            yield ExpectedField(i, "prices", due)
         # The survey takes 2 D + 2 message rounds, and each round of bids two.
         rounds = (evidence.accounts[i]["rounds"] - 2 * result["diameter"] - 1) // 2
         if not evidence.free and result["play_rounds"] != rounds:
-            yield Mismatch(i, "play_rounds", result["play_rounds"], rounds)
+            yield ExpectedField(i, "play_rounds", rounds)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING, ClassVar
 
-from vicinal.mechanisms._mismatches import judge_mismatches
+from vicinal.mechanisms._result_fields import compare_fields
 from vicinal.mechanisms.family import Family, Quantity, later
 from vicinal.mechanisms.trading.environment import Bandwidth
 from vicinal.mechanisms.trading.lies import Bidding
@@ -101,10 +101,10 @@ class TradingPost(Family):
 
     def checked(self, evidence: Evidence) -> Iterator[Law]:
         """Recompute the agents' results, judge again, and list the laws that do not apply."""
-        from vicinal.mechanisms.trading._recompute import find_mismatches
+        from vicinal.mechanisms.trading._recompute import recompute
         from vicinal.mechanisms.trading.judge import absent
 
-        yield judge_mismatches(find_mismatches(evidence))
+        yield compare_fields(evidence.results, recompute(evidence))
         yield from self.laws(evidence.judged())
         yield from absent()
 

@@ -65,7 +65,7 @@ def consensus_freely(part: Part, resume: Any = None) -> Protocol:
                 facts_of(*size) if state is None else None,
             ),
             result=lambda size, everything, stopped, ticks: Agreed(
-                primitive, exact_sum(everything), *size, ticks, True, True, stopped=stopped
+                primitive, exact_sum(everything), size[0], size[1], ticks, True, True, stopped=stopped
             ),
             pack=tuple,
             unpack=tuple,

@@ -53,7 +53,7 @@ GAMES = {
         "topology={generator='path', agents=6}",
         "mechanism.primitive=flow",
         "stopping={tolerance=1e-9}",
-        "environment={kind='consensus', values={a00=1.3e9,a01=2.7e9,a02=9.1e9,a03=4.4e9,a04=5.9e9,a05=7.2e9}}",
+        "environment.values={a00=1.3e9,a01=2.7e9,a02=9.1e9,a03=4.4e9,a04=5.9e9,a05=7.2e9}",
     ),
     "trading that falls back and stalls": (
         "trading-links-10",
@@ -156,6 +156,7 @@ def said_soundly(round_, says):
 
 
 IN_PARTIES = [
+    *("the default tolerance", "an average that stalls"),
     *("one good", "full tables, a public good", "full tables, two goods, one-way links"),
     *("ratio with windows", "flow with counters", "Chebyshev's weights", "an exact sum"),
     *("trading by price, rho 0.9", "trading by momentum, rho 0.0"),
