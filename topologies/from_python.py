@@ -67,6 +67,10 @@ def load(
         unstated = utilities is None and kind is not None and lacks_utilities(data, kind)
         if capacities is not None and isinstance(section, dict):
             shared = (kind or Environment()).shared(_amounts(capacities), list(nodes or ()))
+            if (
+                kind is not None and "capacities" in shared
+            ):  # the labels of a Series need not be valid link ids
+                shared = kind.shared(_amounts(_keep_labels(capacities)), list(nodes or ()))
             if nodes is None and (own := sorted(shared.keys() & section.keys() - {"capacity", "capacities"})):
                 # Who uses what is in the scenario and would be lost.
                 expected = f"overrides of single amounts in environment.{own[0]}"

@@ -5,6 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
     from vicinal.topologies._named_values import NamedValues
 
 
@@ -16,6 +18,14 @@ def match_alternatives(section: dict[str, Any], table: NamedValues) -> dict[str,
 def match_items(section: dict[str, Any], table: NamedValues) -> dict[str, list[Any]]:
     """Order the scores as ``environment.items``."""
     return table.match_declared(section, "items")
+
+
+def name_capacities(capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, Any]:
+    """Keep the names of the items' capacities. Unnamed ones arrive as ``good-0``, ``good-1``, ..."""
+    counts = list(capacities.values())
+    if list(capacities) != [f"good-{k}" for k in range(len(counts))]:
+        return {"capacities": dict(capacities)}
+    return {"capacities": counts[0] if len(counts) == 1 else counts}
 
 
 def match_partners(section: dict[str, Any], table: NamedValues) -> dict[str, list[Any]]:

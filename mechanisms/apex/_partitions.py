@@ -13,8 +13,10 @@ INDIVISIBLE = "items cannot be divided among components"
 
 def capacity_use(game: Game, results: Results) -> dict[str, tuple[float, float]]:
     """Return item -> (the sum of these agents' chances of it, its number of places)."""
-    names = next(iter(game.own.values()))["names"]
+    first = next(iter(game.own.values()))
+    names = first["names"]
+    places = first.get("capacities", [1] * len(names))
     return {
-        f"item {name}": (math.fsum(result["allocation"][k] for result in results.values()), 1.0)
+        f"item {name}": (math.fsum(result["allocation"][k] for result in results.values()), places[k])
         for k, name in enumerate(names)
     }

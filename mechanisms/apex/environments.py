@@ -162,6 +162,7 @@ class Items(Environment):
 
     kind = "items"
     match_names = later("vicinal.mechanisms.apex._named_scores:match_items")
+    shared = later("vicinal.mechanisms.apex._named_scores:name_capacities")
     capacity_use = later("vicinal.mechanisms.apex._partitions:capacity_use")
     why_indivisible = later("vicinal.mechanisms.apex._partitions:INDIVISIBLE")
     wants = "environment.scores"

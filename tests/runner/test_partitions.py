@@ -65,6 +65,13 @@ def test_each_component_has_its_own_table_of_taxes(tmp_path):
     assert (result.verdict, check(tmp_path / "run").failed) == ("kept", ())
 
 
+@pytest.mark.parametrize(("limit", "expected"), [(100.0, ()), (50.0, ("shared-capacity",))])
+def test_an_upper_limit_fails_only_if_the_total_demand_exceeds_it(limit, expected, tmp_path):
+    result, failed = play(tmp_path, {**SUMMARY, "environment": {"capacities": [limit], "at_most": True}})
+    assert totals(result) == pytest.approx([46.0, 24.0])
+    assert (result.kept_promise, failed) == (not expected, expected)
+
+
 def test_check_judges_every_component(tmp_path):
     play(tmp_path, SUMMARY, "members")
     for agent in (AGENTS[0], AGENTS[-1]):
@@ -93,11 +100,11 @@ def test_an_agent_that_leaves_can_split_the_network(capacity, expected, tmp_path
 
 
 def test_an_item_cannot_go_to_two_components(tmp_path):
-    items = {"kind": "items", "scores": {i: list(range(7)) for i in AGENTS}}
+    items = {"kind": "items", "capacities": [5, 2], "scores": {i: [0, 1] for i in AGENTS}}
     result, failed = play(
         tmp_path, {"environment": items, "mechanism": {"name": "apex-allocation", "rounds": 12}}
     )
-    assert 'use 2 of 1 (set recovery.on_down = "wait")' in result.verdict
+    assert 'use 4 of 2 (set recovery.on_down = "wait")' in result.verdict
     assert "shared-capacity" in failed
 
 

@@ -59,6 +59,20 @@ def test_goods_vectors_and_undeclared_alternatives_are_matched(seed):
         load(RING, utilities=wants, capacities=[4.0] * 4)
 
 
+@pytest.mark.parametrize("capacities", [{"late": 1, "early": 3}, pd.Series({"late": 1, "early": 3}), [3, 1]])
+def test_capacities_of_items_are_matched(capacities):
+    rows = {i: {"early": 2, "late": 1} for i in RING}
+    loaded = load(RING, utilities=rows, capacities=capacities, mechanism="apex-allocation")
+    assert (loaded.own["a"]["names"], loaded.own["a"]["capacities"]) == (["early", "late"], [3, 1])
+
+
+def test_coefficients_of_needs_are_matched():
+    rows = {"a": {"ram": 4, "cpu": 1}, "b": {"cpu": 3, "ram": 1}, "c": {"cpu": 2}}
+    frame, capacities = pd.DataFrame.from_dict(rows, orient="index"), {"cpu": 9, "ram": 18}
+    loaded = load(nx.complete_graph(rows), utilities=frame, capacities=capacities, mechanism="maxmin")
+    assert {i: own["coefficients"] for i, own in loaded.own.items()} == rows
+
+
 def test_partners_are_named_by_their_nodes():
     rows = {"São": {2: 1, 10: 9}, 2: {"São": 3}, 10: {"São": 4}}
     loaded = load(
