@@ -6,7 +6,9 @@ import itertools
 import math
 from typing import TYPE_CHECKING, Any
 
+from vicinal.mechanisms.consensus.judge import _tolerance
 from vicinal.mechanisms.family import Workload
+from vicinal.node.consensus._scale import centre
 from vicinal.runner.commands.simulate.promises import diameter
 
 if TYPE_CHECKING:
@@ -102,7 +104,7 @@ def free_consensus(
 def averages(parts: Mapping[AgentId, Part], results: Mapping[AgentId, Any]) -> Iterator[str]:
     """Whoever is satisfied has a mean within the tolerance."""
     rules = next(iter(parts.values())).contract
-    primitive, stopping = rules["primitive"], rules["stopping"]
+    primitive = rules["primitive"]
     values = [parts[i].utility["value"][0] for i in parts]
     found = {i: results[i].value for i in parts}
     if len({results[i].satisfied for i in parts}) != 1:
@@ -116,17 +118,18 @@ def averages(parts: Mapping[AgentId, Part], results: Mapping[AgentId, Any]) -> I
         if min(estimates) < min(values) or max(estimates) > max(values):
             yield f"trimmed: an estimate outside [{min(values)}, {max(values)}]"
     else:
-        mean, limit = math.fsum(values) / len(values), stopping["tolerance"]
+        mean, limit = math.fsum(values) / len(values), _tolerance(rules, min(values), max(values))
+        rounding = ROUNDING * 0.5 * (max(values) - min(values))
         # Chebyshev's two-step recursion and flows are not monotone: what was within the tolerance when it
         # was asked may be a little further apart when all stop.
         slack = (
             1.0 if primitive == "ratio" or (rules.get("rho") is None and primitive == "metropolis") else 4.0
         )
         off = max(abs(estimate - mean) for estimate in estimates)
-        if off > slack * limit + ROUNDING:
+        if off > slack * limit + rounding:
             yield f"{primitive}: satisfied, but {off:.3g} off the mean; promised {limit:g}"
         apart = max((abs(a - b) for a, b in itertools.pairwise(sorted(estimates))), default=0.0)
-        if apart > slack * limit + ROUNDING:
+        if apart > slack * limit + rounding:
             yield f"{primitive}: satisfied, but two estimates are {apart:.3g} apart; promised {limit:g}"
 
 
@@ -135,10 +138,11 @@ def balance(part: Part, say: Say) -> str | None:
     if part.contract["primitive"] != "ratio" or say.snapshot is None:
         return None
     y, z, _, _, _, _, links = say.snapshot[0][2]
-    (x,) = part.utility["value"]
-    size = 1.0 + sum(abs(s) + abs(r) for _, s, _, r, _ in links)
+    (x,) = centre(part, say.snapshot[0][0][2:]).utility["value"]
+    size = abs(x) + sum(abs(s) + abs(r) for _, s, _, r, _ in links)
     if abs(y + sum(s - r for _, s, _, r, _ in links) - x) > BALANCED * size:
         return f"y and its links do not add up to {x}"
+    size = 1.0 + sum(abs(t) + abs(r) for _, _, t, _, r in links)
     if abs(z + sum(t - r for _, _, t, _, r in links) - 1.0) > BALANCED * size:
         return "z and its links do not add up to 1"
     return None

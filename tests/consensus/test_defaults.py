@@ -11,6 +11,7 @@ from vicinal import run
 from vicinal.mechanisms.testing import undetected_alterations
 from vicinal.node.consensus.run_freely import consensus_freely
 from vicinal.runner.commands.check.judging import judge
+from vicinal.runner.commands.simulate.simulate import run_seed
 from vicinal.topologies import load_scenario
 
 RATES = [1.3, 2.7, 9.1, 4.4]
@@ -88,3 +89,14 @@ def test_scale_and_stall_detection_resume_from_snapshots(monkeypatch):
 def test_check_detects_every_altered_field(tmp_path, primitive, more):
     solve(tmp_path / "run", RATES, primitive, more)
     assert undetected_alterations(tmp_path / "run") == []
+
+
+@pytest.mark.parametrize("rule", ["counters", "windows"])
+def test_the_default_tolerance_holds_under_simulated_faults(rule):
+    overrides = [
+        "topology={generator='path',agents=3}",
+        "environment.values={uniform=[1e9,9e9]}",
+        "synchrony.mode=free",
+        f"stopping={{rule='{rule}'}}",
+    ]
+    assert run_seed(1, [load_scenario("consensus-ratio-er-31", overrides)]).violations == []

@@ -16,7 +16,11 @@ COST = "{form='quadratic',slope=1.0}"
     [
         ("trading-links-10", "environment.draw.lnks=3", "draw.lnks: .* one of agents, links, each, supply "),
         ("trading-links-10", "environment.draw={agents=9}", "draw.links: missing .* a whole number of links"),
-        ("two-sided-log-15", PLAYER % ("valuaton={}", COST, COST), "ann.valuaton: .* valuation, cost, capacity "),
+        (
+            "two-sided-log-15",
+            PLAYER % ("valuaton={}", COST, COST),
+            "ann.valuaton: .* valuation, cost, capacity ",
+        ),
         (
             "two-sided-log-15",
             PLAYER % ("valuation={form='log',weight=nan,scale=1.0}", COST, COST),

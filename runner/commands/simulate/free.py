@@ -79,12 +79,16 @@ class FreeWatch(Watch):
         """Whether the stop rests upon what it must."""
         stopping = self._rules.get("stopping", {})
         if self._windows:
+            limit = stopping["tolerance"]
+            if stopping.get("relative"):
+                inputs = [part.utility["value"][0] for part in self._parts.values()]
+                limit *= max(inputs) - min(inputs)
             start = stopped - max(1, self._diameter)  # the last round before the window that decided
             newest = {i: self._of(epoch, i, start)[-1:] for i in self._parts}
             estimates = [e for (e,) in newest.values() if type(e) is float and np.isfinite(e)]
             if len(estimates) < len(self._parts):
                 self.violate(f"{where}: early stop: in round {start} of the side somebody had no estimate")
-            elif max(estimates) - min(estimates) > stopping["tolerance"]:
+            elif max(estimates) - min(estimates) > limit:
                 apart = max(estimates) - min(estimates)
                 self.violate(f"{where}: early stop: in round {start} estimates were {apart:.3g} apart")
             return
