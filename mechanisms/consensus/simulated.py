@@ -118,7 +118,7 @@ def averages(parts: Mapping[AgentId, Part], results: Mapping[AgentId, Any]) -> I
         if min(estimates) < min(values) or max(estimates) > max(values):
             yield f"trimmed: an estimate outside [{min(values)}, {max(values)}]"
     else:
-        mean, limit = math.fsum(values) / len(values), _tolerance(rules, min(values), max(values))
+        mean, limit = math.fsum(values) / len(values), _tolerance(dict(rules), min(values), max(values))
         rounding = ROUNDING * 0.5 * (max(values) - min(values))
         # Chebyshev's two-step recursion and flows are not monotone: what was within the tolerance when it
         # was asked may be a little further apart when all stop.
