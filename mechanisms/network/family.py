@@ -56,7 +56,11 @@ class Network(Environment):
     def spelt(self, spec: Scenario, own: Mapping[str, Own]) -> dict[str, Any]:
         """Links by hand, utilities agent by agent."""
         stopping = spec.stopping.model_dump(mode="json", exclude_none=True)
+        mechanism = spec.mechanism.model_dump(mode="json", exclude_none=True)
+        if spec.defaults == 1:
+            mechanism = scenario._ABSOLUTE | mechanism
         return {
+            "mechanism": mechanism,
             "environment": scenario.resolved_environment(dict(own)),
             "stopping": {**stopping, "rule": scenario.rule(spec)},
         }
@@ -101,6 +105,7 @@ class Unicast(Family):
     section: ClassVar[type[Section]] = NetworkMechanism
     lives: ClassVar[Mapping[str, str]] = {"rounds": ""}  # ``mechanisms.registry`` has it by name
     agreed = ("factor", "depth", "moves", "steps", "gap", "satisfied")
+    diagnostics = frozenset({"depth", "moves", "steps", "gap"})
     # Whoever is silent may still use its share.
     leaving = frozenset({"leave"})
     lies = Quoting()
@@ -144,7 +149,7 @@ class Unicast(Family):
         yield from promises.outcome(found)
         yield from promises.promises(found)
 
-    checked = later("vicinal.mechanisms.network.judging.checking:lines")
+    checked = later("vicinal.mechanisms.network.judging.checking:_generate_lines")
 
     def upgraded(self, found: Mapping[str, Any]) -> dict[str, Any]:
         """Rounds of play were worked out by whoever wanted to know."""

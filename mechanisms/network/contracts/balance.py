@@ -43,7 +43,7 @@ def powers(prices: Sequence[float], loads: Sequence[float]) -> tuple[float, ...]
     )
 
 
-def everywhere(n: int, sums: Sequence[float], capacity: float, eta: float) -> float:
+def everywhere(n: int, sums: Sequence[float], capacity: float, eta: float, weight: float = 1.0) -> float:
     """f_i of (3.28)-(3.29): balance at every profile whose demands are feasible, from eight power sums.
 
     The literal double and quadruple sums are tested to be equal; this form costs O(N) instead of O(N^4).
@@ -53,6 +53,7 @@ def everywhere(n: int, sums: Sequence[float], capacity: float, eta: float) -> fl
         sums: of p, p^2, z, z^2, p z, p^2 z, p z^2 and (p z)^2 over all but the agent, z_j = A_j y_j.
         capacity: c of the row.
         eta: of the tax.
+        weight: of both penalties in the tax.
     Raises:
         ValueError: for fewer than five; the coefficients 1/(N-4) do not exist then.
     """
@@ -74,4 +75,4 @@ def everywhere(n: int, sums: Sequence[float], capacity: float, eta: float) -> fl
     one = p1 * z1 * pz - p1 * pzz - z1 * ppz + 2.0 * ppzz - pz * pz
     none = two_prices * 0.5 * (z1 * z1 - z2) - one - both
     products = 4.0 / (n - 1) * (none / (n - 4) + one / (n - 3) + both / (n - 2))
-    return first + second + eta * (constant + squares + products)
+    return first + weight * second + weight * eta * (constant + squares + products)

@@ -61,11 +61,23 @@ class Contract(Protocol):
 
     @property
     def lowest(self) -> float:
-        """The smallest demand that it may quote; 0 in chapters 1 and 2, d > 0 in chapter 3."""
+        """The smallest demand that it may quote; 0 in chapters 1 and 2, the floor d in chapter 3."""
 
     @property
     def highest(self) -> float:
         """H, the largest demand that it can use."""
+
+    @property
+    def corners(self) -> bool:
+        """Whether optima outside the published assumptions are supported."""
+
+    @property
+    def equal_share(self) -> float:
+        """Its amount if each of its links were split equally."""
+
+    @property
+    def money(self) -> float:
+        """The scale of money that the agents agreed on."""
 
     def limits(self, tables: Tables) -> Mapping[str, float]:
         """Own channel -> the factor that it allows; ``FREE`` if any."""

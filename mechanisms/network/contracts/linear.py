@@ -22,6 +22,7 @@ import math
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.network.contracts import balance, row_sums
+from vicinal.mechanisms.network.contracts._scales import ScaledContract
 from vicinal.mechanisms.network.contracts.contract import Quote, Quotes, SeenRows, Share, Table, Tables
 from vicinal.mechanisms.network.contracts.links import GUARD
 from vicinal.mechanisms.network.contracts.row_sums import RowSums
@@ -63,7 +64,7 @@ def scaled(row: Row, load: float) -> float:
     return min(BELOW_ONE, (row.capacity - row.base) / (load - row.base))
 
 
-class Linear:
+class Linear(ScaledContract):
     """One agent's side of the contract.
 
     Args:
@@ -75,6 +76,7 @@ class Linear:
         ceiling: the largest demand; needed if no row limits it.
         balance: "weak", "equilibrium" or "everywhere".
         eta: > 0; equilibria exist for every one. With "everywhere" individual rationality needs it small.
+        corners: whether the floor may be 0.
     Raises:
         ValueError: naming the agent and the row, for what section 0 rejects.
     """
@@ -90,6 +92,7 @@ class Linear:
         ceiling: float | None = None,
         balance: str = "equilibrium",
         eta: float = 0.05,
+        corners: bool = False,
     ) -> None:
         if not rows and group is None:
             raise ValueError(f"agent {me}: in no row and no group; expected at least one")
@@ -100,7 +103,7 @@ class Linear:
         for row in rows:
             if me not in row.carriers:
                 raise ValueError(f"agent {me}: not in row {row.name}")
-            if balance != "everywhere":
+            if balance != "everywhere" or len(row.coefficients) == 1:
                 continue
             if len(row.coefficients) < 5:
                 raise ValueError(
@@ -123,9 +126,22 @@ class Linear:
         self.rows = {row.name: row for row in sorted(rows, key=lambda row: row.name)}
         self.channels = tuple(sorted([*self.rows, *([group.name] if group is not None else [])]))
         self.lowest, self.highest = floor, min(limits)
-        if not 0.0 < self.lowest < self.highest:
+        if not 0.0 <= floor < self.highest or (floor == 0.0 and not corners):
             raise ValueError(f"agent {me}: floor {floor}; expected between 0 and {self.highest}")
         self.balance, self.eta = balance, eta
+        self.ceiling = math.inf if ceiling is None else ceiling
+        self.corners, self.reach = corners, max(limits)
+        split = [
+            row.capacity / a / len(row.reduced)
+            for row in rows
+            for a, on in row.reduced
+            if me in on and a > 0.0
+        ]
+        self.equal_share = min([self.highest, *split])
+
+    def weights(self, row: Row) -> tuple[float, float]:
+        """Return the weight of both penalties on a row, and eta in the row's units."""
+        return self.price_weight(row.capacity), self.eta * self.slack_unit(row.capacity**2)
 
     def read(self, tables: Tables) -> SeenRows:
         """What the agent needs of its tables: sums of rows, and the group's table; the methods below take
@@ -162,17 +178,21 @@ class Linear:
         x = self.allocation(tables, factor)
         terms: list[float] = []
         for name, row in self.rows.items():
-            coefficient = row.coefficients.get(self.me)
-            if coefficient is None:
-                continue  # its demand counts by its group, but it neither pays nor quotes
+            if not row.charges(self.me):
+                continue
+            coefficient, (weight, eta) = row.coefficients[self.me], self.weights(row)
             sums = self.sums(name, tables)
             own, mean = sums.own[P], sums.others(row_sums.PRICE) / (len(row.coefficients) - 1)
             slack = self.slack(row, sums, factor)
-            terms += (coefficient * x * mean, (own - mean) ** 2, self.eta * mean * own * slack**2)
+            terms += (
+                coefficient * x * mean,
+                weight * (own - mean) ** 2,
+                weight * eta * mean * own * slack**2,
+            )
             if self.balance != "weak":
                 terms.append(-self.back(name, sums))
         if self.group is not None:
-            terms += _ties(self.group, self.peers(tables), self.me, x)
+            terms += _ties(self.group, self.peers(tables), self.me, x, self.price_weight(self.highest))
         return Share(x, math.fsum(terms))
 
     def reply(self, y: float, tables: Tables, factor: float) -> Quotes:
@@ -180,13 +200,13 @@ class Linear:
         quotes: dict[str, tuple[float, ...]] = {}
         for name, row in self.rows.items():
             changed = {**tables[name], self.me: (y, *tables[name][self.me][1:])}
-            if self.me not in row.coefficients:
+            if not row.charges(self.me):
                 quotes[name] = (y, 0.0)
                 continue
             sums = self.sums(name, {name: changed})
             mean = sums.others(row_sums.PRICE) / (len(row.coefficients) - 1)
             slack = self.slack(row, sums, factor)
-            quotes[name] = (y, max(0.0, mean * (1.0 - 0.5 * self.eta * slack**2)))
+            quotes[name] = (y, max(0.0, mean * (1.0 - 0.5 * self.weights(row)[1] * slack**2)))
         if self.group is not None:
             table = tables[self.group.name]
             last, after = neighbours(self.group, self.me)
@@ -201,11 +221,13 @@ class Linear:
         if self.balance != "equilibrium":
             return 0.0
         x, left, paid = self.allocation(tables, factor), list[float](), list[float]()
+        if self.corners:
+            x = max(x, self.equal_share)  # an agent with a share of 0 pays nothing to compare with
         for name, row in self.rows.items():
-            if self.me in row.coefficients:
+            if row.charges(self.me):
                 sums = self.sums(name, tables)
                 mean = sums.others(row_sums.PRICE) / (len(row.coefficients) - 1)
-                left.append(self.eta * (mean * self.slack(row, sums, factor)) ** 2)
+                left.append(math.prod(self.weights(row)) * (mean * self.slack(row, sums, factor)) ** 2)
                 paid.append(abs(row.coefficients[self.me]) * x * mean)
         return math.fsum(left) / math.fsum(paid) if any(left) else 0.0
 
@@ -237,7 +259,8 @@ class Linear:
         row, sums = self.rows[name], self.sums(name, {name: seen})
         if self.balance == "everywhere":
             power = [sums.others(k) for k in POWER_SUMS]
-            return balance.everywhere(len(row.coefficients), power, row.capacity, self.eta)
+            weight, eta = self.weights(row)
+            return balance.everywhere(len(row.coefficients), power, row.capacity, eta, weight)
         prices, loads, worth = (sums.others(k) for k in (row_sums.PRICE, row_sums.PAID, row_sums.WORTH))
         return balance.at_equilibrium(len(row.coefficients) - 1, prices, loads, worth)
 
@@ -283,16 +306,22 @@ def neighbours(group: Group, me: AgentId) -> tuple[AgentId | None, AgentId | Non
     )
 
 
-def _ties(group: Group, table: Table, me: AgentId, x: float) -> list[float]:
+def _ties(group: Group, table: Table, me: AgentId, x: float, weight: float) -> list[float]:
     """The tax terms of the rows between a member and its neighbours: A x p_partner + (p - p_partner)^2."""
     own, terms = table[me], list[float]()
     last, after = neighbours(group, me)
     if after is not None:
         theirs = table[after]
         terms += (x * theirs[UP_LAST], -x * theirs[DOWN_LAST])
-        terms += ((own[UP_NEXT] - theirs[UP_LAST]) ** 2, (own[DOWN_NEXT] - theirs[DOWN_LAST]) ** 2)
+        terms += (
+            weight * (own[UP_NEXT] - theirs[UP_LAST]) ** 2,
+            weight * (own[DOWN_NEXT] - theirs[DOWN_LAST]) ** 2,
+        )
     if last is not None:
         theirs = table[last]
         terms += (-x * theirs[UP_NEXT], x * theirs[DOWN_NEXT])
-        terms += ((own[UP_LAST] - theirs[UP_NEXT]) ** 2, (own[DOWN_LAST] - theirs[DOWN_NEXT]) ** 2)
+        terms += (
+            weight * (own[UP_LAST] - theirs[UP_NEXT]) ** 2,
+            weight * (own[DOWN_LAST] - theirs[DOWN_NEXT]) ** 2,
+        )
     return terms

@@ -79,7 +79,7 @@ def of_parts(link: Link, own: Quote, mine: Sequence[float], parts: Sequence[Sequ
     theirs, prices, guesses = (math.fsum((*parts[k], -mine[k])) for k in range(3))
     if asking == 0.0:
         limit = FREE
-    elif asking == 1.0:
+    elif asking == 1.0 and not link.corners:
         # Strictly inside the capacity, so the allocation jumps when a second agent joins: erratum 5. The
         # sums over those that demand are this one's.
         limit = min(FREE, link.capacity / (a * (y + 1.0)))

@@ -6,6 +6,7 @@ import math
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, ClassVar
 
+from vicinal.mechanisms.network.contracts._scales import ScaledContract
 from vicinal.mechanisms.network.contracts.contract import FREE
 
 if TYPE_CHECKING:
@@ -28,14 +29,18 @@ class Link:
         capacity: c > 0.
         coefficients: member -> a_j > 0; ids ascending, so that sums have one order.
         groups: member -> its multicast group; None for unicast.
+        corners: whether a single user may fill the link. The published rule (1.8) forbids that.
         members: the ids, ascending.
+        contested: whether at least two agents (groups) use the link. Other links are free of charge.
     """
 
     name: str
     capacity: float
     coefficients: Mapping[AgentId, float]
     groups: Mapping[AgentId, str] | None = None
+    corners: bool = False
     members: tuple[AgentId, ...] = field(init=False)
+    contested: bool = field(init=False)
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "members", tuple(sorted(self.coefficients)))
@@ -47,7 +52,9 @@ class Link:
                 raise ValueError(
                     f"link {self.name}, agent {j}: coefficient {a}; expected a finite number > 0"
                 )
-        if len(self.members) < 2:
+        rivals = self.members if self.groups is None else set(self.groups.values())
+        object.__setattr__(self, "contested", len(rivals) > 1)
+        if len(self.members) < 2 and not self.corners:
             raise ValueError(
                 f"link {self.name}: used by {', '.join(self.members) or 'nobody'} alone; expected at least "
                 "2 agents, for nobody may set the price that it pays"
@@ -56,7 +63,7 @@ class Link:
             return
         if set(self.groups) != set(self.members):
             raise ValueError(f"link {self.name}: groups for {sorted(self.groups)}, members {self.members}")
-        if len(set(self.groups.values())) < 2:
+        if not self.contested and not self.corners:
             raise ValueError(
                 f"link {self.name}: used by group {next(iter(self.groups.values()))} alone; "
                 "expected at least 2 groups"
@@ -80,7 +87,7 @@ class Link:
         return {k: tuple(members) for k, members in found.items()}
 
 
-class OnLinks:
+class OnLinks(ScaledContract):
     """An agent's side of a mechanism in which whoever demands something on its links gets r times that.
 
     Args:
@@ -119,6 +126,9 @@ class OnLinks:
         self.links = {link.name: link for link in sorted(links, key=lambda link: link.name)}
         self.channels = tuple(self.links)
         self.highest = min(link.capacity / link.coefficients[me] for link in links)
+        self.reach = max(link.capacity / link.coefficients[me] for link in links)
+        self.equal_share = min(link.capacity / link.coefficients[me] / len(link.members) for link in links)
+        self.corners = all(link.corners for link in links)
 
     def factor(self, least: float) -> float:
         """r, a hair below the exact one so that rounding cannot exceed a capacity; 0 if nobody demands."""

@@ -48,7 +48,9 @@ def limit(link: Link, loads: Mapping[str, float]) -> float:
     asking = [load for load in loads.values() if load > 0.0]
     if not asking:
         return FREE
-    return min(FREE, link.capacity / (math.fsum(asking) if len(asking) > 1 else asking[0] + 1.0))
+    return min(
+        FREE, link.capacity / (math.fsum(asking) if len(asking) > 1 or link.corners else asking[0] + 1.0)
+    )
 
 
 class Multicast(OnLinks):
@@ -101,6 +103,9 @@ class Multicast(OnLinks):
         x = self.allocation(tables, factor)
         terms: list[float] = []
         for name, link in self.links.items():
+            if not link.contested:
+                continue
+            weight, unit = self.price_weight(link.capacity), self.slack_unit(link.capacity)
             table, coefficient = tables[name], link.coefficients[self.me]
             loads, rest, wbar = self._loads(name, table), *self._sums(name, table)
             before, after = ring(self.groups[name], link, self.me)
@@ -111,30 +116,34 @@ class Multicast(OnLinks):
             slack = link.capacity - factor * math.fsum(loads.values())
             terms += (
                 coefficient * x * price,
-                (quote[Q2] - table[after][Q1]) ** 2 if after != self.me else 0.0,
-                off**2,
-                self.eta * price * (quote[Q1] - price) * kept,
-                self.xi * wbar * off * slack,
+                weight * (quote[Q2] - table[after][Q1]) ** 2 if after != self.me else 0.0,
+                weight * off**2,
+                weight * unit * self.eta * price * (quote[Q1] - price) * kept,
+                weight * unit * self.xi * wbar * off * slack,
             )
             if self.strong:
                 others = len(link.members) - 1
                 rho = math.fsum(q[RHO] for j, q in table.items() if j != self.me) / others
                 terms.append(-rho * self._paid(name, table) / others)
         if self.strong:
-            terms.append(self.zeta * (own[RHO] - factor) ** 2)
+            terms.append(self.zeta * self.guess_unit * (own[RHO] - factor) ** 2)
         return Share(x, math.fsum(terms))
 
     def reply(self, y: float, tables: Tables, factor: float) -> Quotes:
         """Best prices at demand y: q2 = q1 of the successor, rho = r, q1 where its quadratic is lowest."""
         quotes: dict[str, tuple[float, ...]] = {}
         for name, link in self.links.items():
+            if not link.contested:
+                quotes[name] = (y, 0.0, 0.0, factor)
+                continue
+            unit = self.slack_unit(link.capacity)
             table = {**tables[name], self.me: (y, *tables[name][self.me][1:])}
             loads, rest, wbar = self._loads(name, table), *self._sums(name, table)
             before, after = ring(self.groups[name], link, self.me)
             price = table[before][Q2] if before != self.me else wbar
             kept = factor * (loads[self._group(link)] - link.coefficients[self.me] * y)
             slack = link.capacity - factor * math.fsum(loads.values())
-            q1 = wbar - rest - 0.5 * (self.eta * price * kept + self.xi * wbar * slack)
+            q1 = wbar - rest - 0.5 * unit * (self.eta * price * kept + self.xi * wbar * slack)
             quotes[name] = (y, max(0.0, q1), table[after][Q1] if after != self.me else 0.0, factor)
         return quotes
 

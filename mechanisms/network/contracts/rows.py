@@ -47,6 +47,7 @@ class Row:
         groups: those that have a member in the row; a group's reduced coefficient is the sum of its members'.
         floors: agent -> d_j > 0, below every optimal amount and, all together, below the capacity; for
             everybody in ``carriers``, equal within a group.
+        corners: whether floors may be 0, and the row may limit a single amount.
         carriers: all agents whose demand the row needs, ascending: those with a coefficient, and the other
             members of their groups.
         reduced: (coefficient, agents that share the amount), by smallest agent.
@@ -61,6 +62,7 @@ class Row:
     coefficients: Mapping[AgentId, float]
     floors: Mapping[AgentId, float]
     groups: tuple[Group, ...] = ()
+    corners: bool = False
     carriers: tuple[AgentId, ...] = field(init=False)
     reduced: tuple[tuple[float, tuple[AgentId, ...]], ...] = field(init=False)
     paying: Mapping[AgentId, float] = field(init=False)
@@ -74,7 +76,7 @@ class Row:
         for j, a in coefficients.items():
             if a == 0.0 or not math.isfinite(a):
                 raise ValueError(f"row {self.name}, agent {j}: coefficient {a}; expected a finite one, not 0")
-        if len(coefficients) < 2:
+        if len(coefficients) < 2 and not self.corners:
             raise ValueError(
                 f"row {self.name}: concerns {', '.join(coefficients) or 'nobody'} alone; expected 2 agents"
             )
@@ -96,13 +98,14 @@ class Row:
             weights.update(dict.fromkeys(members, a / len(members)))
             on = [i for i in members if i in coefficients]
             paying.update({i: a / len(on) for i in on})
-        if sum(a > 0.0 for a, _ in reduced) < 2:
+        if sum(a > 0.0 for a, _ in reduced) < (1 if self.corners else 2):
             raise ValueError(
                 f"row {self.name}: only one amount counts in it; expected 2 groups or single agents or more, "
                 "or equilibria appear that are no optimum"
             )
         for j in carriers:
-            if not 0.0 < self.floors.get(j, 0.0) < math.inf:
+            floor = self.floors.get(j, math.nan)
+            if not (0.0 < floor < math.inf or (self.corners and floor == 0.0)):
                 raise ValueError(f"row {self.name}, agent {j}: floor {self.floors.get(j)}; expected > 0")
         for name, value in (("coefficients", coefficients), ("carriers", carriers)):
             object.__setattr__(self, name, value)
@@ -115,6 +118,10 @@ class Row:
                 f"row {self.name}: the floors alone take {2.0 * self.base}; expected less than the capacity "
                 f"{self.capacity}"
             )
+
+    def charges(self, agent: AgentId) -> bool:
+        """Return whether the agent pays on this row, which needs another agent to quote its price."""
+        return agent in self.coefficients and len(self.coefficients) > 1
 
     def load(self, amounts: Mapping[AgentId, float]) -> float:
         """A_l applied to the amounts, each group at its mean; correctly rounded."""

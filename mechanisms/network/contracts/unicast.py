@@ -11,6 +11,9 @@ on each of its links: its demand, the price that it proposes there, and with str
 pbar is the mean price of the others on the link, so nobody sets the price that it pays. rhobar is taken over
 the others on the same link, not over the whole network: this keeps all properties (spec, section 1) and
 needs no further sum. At the equilibrium y = s x*, p = lambda*, rho = 1/s for any s > 0.
+
+With ``Link.corners`` r^l = c/Y^l also for a single demand, and a link with one member adds nothing to the
+tax. ``_scales`` converts the weights to the units of the problem.
 """
 
 from __future__ import annotations
@@ -39,7 +42,7 @@ def limit(link: Link, demands: Mapping[AgentId, float]) -> float:
     asking = [j for j in link.members if demands[j] > 0.0]
     if not asking:
         return FREE
-    if len(asking) == 1:
+    if len(asking) == 1 and not link.corners:
         # Strictly inside the capacity, so the allocation jumps when a second agent joins: erratum 5.
         (i,) = asking
         return min(FREE, link.capacity / (link.coefficients[i] * (demands[i] + 1.0)))
@@ -98,17 +101,21 @@ class Unicast(OnLinks):
         terms: list[float] = []
         for name, link in self.links.items():
             sums, others = self.sums(name, tables), len(link.members) - 1
-            mean, rho = sums.prices / others, sums.own[RHO]
+            rho = sums.own[RHO]
+            if not link.contested:
+                continue
+            mean = sums.prices / others
+            weight, eta = self.price_weight(link.capacity), self.eta * self.slack_unit(link.capacity)
             off = sums.own[P] - mean
             terms += (
                 link.coefficients[self.me] * x * mean,
-                off**2,
-                self.eta * mean * off * (link.capacity - factor * sums.load),
+                weight * off**2,
+                weight * eta * mean * off * (link.capacity - factor * sums.load),
             )
             if self.strong:
                 terms.append(-(sums.guesses / others) * mean * sums.theirs / others)
         if self.strong:
-            terms.append(self.zeta * (rho - factor) ** 2)
+            terms.append(self.zeta * self.guess_unit * (rho - factor) ** 2)
         return Share(x, math.fsum(terms))
 
     def reply(self, y: float, tables: Seen, factor: float) -> Quotes:
@@ -116,9 +123,10 @@ class Unicast(OnLinks):
         quotes: dict[str, tuple[float, float, float]] = {}
         for name, link in self.links.items():
             sums = self.sums(name, tables)
-            mean = sums.prices / (len(link.members) - 1)
+            mean = sums.prices / (len(link.members) - 1) if link.contested else 0.0
+            eta = self.eta * self.slack_unit(link.capacity)
             slack = link.capacity - factor * (sums.theirs + link.coefficients[self.me] * y)
-            quotes[name] = (y, max(0.0, mean * (1.0 - 0.5 * self.eta * slack)), factor)
+            quotes[name] = (y, max(0.0, mean * (1.0 - 0.5 * eta * slack)), factor)
         return quotes
 
     @property

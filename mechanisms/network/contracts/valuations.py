@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 class Valuation(Protocol):
-    """v, twice differentiable and strictly concave on x >= 0, with a finite slope at 0."""
+    """v, twice differentiable and strictly concave on x >= 0. Only ``_Isoelastic`` is unbounded at 0."""
 
     @property
     def increasing(self) -> bool:
@@ -215,6 +215,78 @@ class Quadratic:
         return (price - self.sigma) / (2.0 * self.theta)
 
 
+@dataclass(frozen=True, slots=True)
+class _Isoelastic:
+    """v(x) = w x^(1-alpha) / (1 - alpha), or w log x for alpha = 1: the families with s = 0.
+
+    The slope at 0 is infinite, and v(0) is minus infinity for alpha >= 1.
+    """
+
+    w: float
+    alpha: float
+    increasing = True
+
+    def __post_init__(self) -> None:
+        _positive(w=self.w, alpha=self.alpha)
+
+    def value(self, x: float) -> float:
+        power = 1.0 - self.alpha
+        if x <= 0.0:
+            return 0.0 if power > 0.0 else -math.inf
+        return self.w * (_power(x, power) / power if power else math.log(x))
+
+    def slope(self, x: float) -> float:
+        return self.w * _power(x, -self.alpha) if x > 0.0 else math.inf
+
+    def curvature(self, x: float) -> float:
+        return self.alpha * self.slope(x) / x if x > 0.0 else math.inf
+
+    def wanted(self, price: float) -> float:
+        return _power(self.w / price, 1.0 / self.alpha) if price > 0.0 else math.inf
+
+
+def _power(base: float, exponent: float) -> float:
+    """Return ``base ** exponent`` for a positive base, or infinity if that overflows."""
+    return math.pow(base, exponent) if exponent * math.log(base) < 700.0 else math.inf
+
+
+@dataclass(frozen=True, slots=True)
+class _Indifferent:
+    """v(x) = 0: any family with w = 0. The agent demands nothing, even at price 0."""
+
+    increasing = True  # weakly; a demand of 0 stays 0 when demands are scaled up
+
+    def value(self, x: float) -> float:
+        return 0.0
+
+    def slope(self, x: float) -> float:
+        return 0.0
+
+    def curvature(self, x: float) -> float:
+        return 0.0
+
+    def wanted(self, price: float) -> float:
+        return 0.0
+
+
+def _gain(v: Valuation, start: float, end: float) -> tuple[float, float]:
+    """Return v(end) - v(start), and the magnitude to which its rounding error is proportional.
+
+    A saturating utility is a large constant minus a small term, so subtracting two values loses the digits
+    that a proof of accuracy needs.
+    """
+    low, high = sorted((start, end))
+    shifted = low + getattr(v, "s", 0.0)
+    if isinstance(v, Exponential):
+        gain = -v.slope(low) * v.s * math.expm1((low - high) / v.s)
+    elif isinstance(v, Log | AlphaFair | _Isoelastic) and shifted > 0.0:
+        log, power = math.log1p((high - low) / shifted), 1.0 - getattr(v, "alpha", 1.0)
+        gain = v.slope(low) * shifted * (math.expm1(power * log) / power if power else log)
+    else:
+        return v.value(end) - v.value(start), abs(v.value(end))
+    return math.copysign(gain, end - start), gain + v.slope(high) * high
+
+
 # family -> what its spec has beside the name of the family.
 FAMILIES: dict[str, tuple[type[Any], tuple[str, ...]]] = {
     "log": (Log, ("w", "s")),
@@ -242,5 +314,18 @@ def build(spec: Mapping[str, Any]) -> Valuation:
         raise ValueError(
             f"utility {family!r} with {', '.join(sorted(given)) or 'nothing'}; expected {', '.join(keys)}"
         )
+    if given.get("alpha") == 0.0:
+        raise ValueError(
+            "alpha = 0 is a linear utility, whose demand no price determines; expected alpha > 0: "
+            "alpha = 0.01 comes close to the largest weighted throughput"
+        )
+    if given.get("w") == 0.0:
+        build({**spec, "w": 1.0})  # check the other parameters
+        return _Indifferent()
+    if given.get("s") == 0.0 and family != "exponential":
+        if family == "square-root":
+            _positive(w=given["w"])
+            return _Isoelastic(0.5 * given["w"], 0.5)
+        return _Isoelastic(float(given["w"]), float(given.get("alpha", 1.0)))
     made: Valuation = kind(**{key: float(value) for key, value in given.items()})
     return made

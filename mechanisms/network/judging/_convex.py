@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import inspect
+import math
 from typing import TYPE_CHECKING, Any
-
-import numpy as np
 
 from vicinal.mechanisms.goods.checking.planner import NotSolved, _solve, cvxpy
 
@@ -35,7 +34,9 @@ def network(
 
     cp = cvxpy()
     agents = sorted(contracts)
-    amount = dict(zip(agents, (x := cp.Variable(len(agents), nonneg=True)), strict=True))
+    # Clarabel needs numbers near 1: amounts are multiples of equal shares, and loads fractions of capacities.
+    unit = {i: contracts[i].equal_share for i in agents}
+    x = dict(zip(agents, cp.Variable(len(agents), nonneg=True), strict=True))
     constraints: list[Any] = []
     seen: set[str] = set()
     for i in agents:
@@ -47,20 +48,26 @@ def network(
             seen.add(name)
             groups = getattr(link, "groups", None)
             if isinstance(contract, Linear) or groups is None:
-                load = sum(a * amount[j] for j, a in link.coefficients.items())
+                load = sum(a * unit[j] / link.capacity * x[j] for j, a in link.coefficients.items())
             else:
                 load = sum(
-                    cp.max(cp.hstack([link.coefficients[j] * amount[j] for j in members]))
+                    cp.max(
+                        cp.hstack([link.coefficients[j] * unit[j] / link.capacity * x[j] for j in members])
+                    )
                     for members in link.of_group().values()
                 )
-            constraints.append(load <= link.capacity)
+            constraints.append(load <= 1.0)
         if isinstance(contract, Linear):
-            constraints.append(amount[i] <= contract.highest)
+            constraints.append(x[i] <= contract.highest / unit[i])
             if contract.group is not None:
-                constraints.append(amount[i] == amount[contract.group.members[0]])
-    value = sum(_valuation(cp, valuations[i], amount[i]) for i in agents)
-    _solve(cp.Problem(cp.Maximize(value), constraints))
-    return dict(zip(agents, map(float, x.value), strict=True))
+                first = contract.group.members[0]
+                constraints.append(x[i] == unit[first] / unit[i] * x[first])
+        if valuations[i].get("w") == 0.0:
+            constraints.append(x[i] == 0.0)
+    terms = [_valuation(cp, valuations[i], x[i], unit[i]) for i in agents]
+    money = max(weight for weight, _ in terms) or 1.0
+    _solve(cp.Problem(cp.Maximize(sum(weight / money * shape for weight, shape in terms)), constraints))
+    return {i: unit[i] * float(x[i].value) for i in agents}
 
 
 def _power(cp: Any, x: Any, exponent: float) -> Any:
@@ -69,23 +76,25 @@ def _power(cp: Any, x: Any, exponent: float) -> Any:
     return cp.power(x, exponent, **exact)
 
 
-def _valuation(cp: Any, spec: Mapping[str, Any], x: Any) -> Any:
-    """v(x) of one amount, but for a constant; families as in
-    ``vicinal.mechanisms.network.contracts.valuations``."""
-    w, s = float(spec.get("w", 0.0)), float(spec.get("s", 0.0))
+def _valuation(cp: Any, spec: Mapping[str, Any], x: Any, unit: float) -> tuple[float, Any]:
+    """Return v(unit x), up to a constant, as a weight in money times an expression near 1 at x = 1."""
+    if spec["family"] == "quadratic":
+        linear, square = spec["sigma"] * unit, spec["theta"] * unit**2
+        weight = abs(linear) - square
+        return weight, linear / weight * x + square / weight * cp.square(x)
+    w, s = float(spec["w"]), float(spec["s"])
+    if w == 0.0:
+        return 0.0, x
+    shifted = s / (s + unit) + unit / (s + unit) * x
     match spec["family"]:
         case "log":
-            return w * cp.log(1.0 + x / s)
+            return w, cp.log(shifted)
         case "exponential":
-            return -w * cp.exp(-x / s)
+            return w * math.exp(-unit / s), -cp.exp(unit / s * (1.0 - x))
         case "square-root":
-            return w * np.sqrt(s) * cp.sqrt(1.0 + x / s)
+            return w * math.sqrt(s + unit), cp.sqrt(shifted)
         case "alpha-fair":
-            alpha = float(spec["alpha"])
-            if alpha == 1.0:
-                return w * cp.log(1.0 + x / s)
+            power = 1.0 - float(spec["alpha"])
             # A power below 1 is concave; one below 0 convex, and divided by 1 - alpha < 0 concave again.
-            return w * s ** (1.0 - alpha) / (1.0 - alpha) * _power(cp, 1.0 + x / s, 1.0 - alpha)
-        case "quadratic":
-            return float(spec["sigma"]) * x + float(spec["theta"]) * cp.square(x)
+            return w * (s + unit) ** power, _power(cp, shifted, power) / power if power else cp.log(shifted)
     raise NotSolved(f"unknown valuation {spec['family']!r}")

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal.mechanisms.network.contracts.contract import FREE
+from vicinal.mechanisms.network.contracts.linear import Linear
 from vicinal.mechanisms.network.judging.in_one_place import gather
 from vicinal.mechanisms.network.judging.scan import payoffs
 
@@ -88,6 +89,11 @@ def with_demand(contract: Contract, tables: Tables, rest: float, y: float) -> Qu
     return contract.reply(y, changed, factor_of(contract, changed, rest))
 
 
+def _ceiling(contract: Contract) -> float:
+    """Return the largest demand that the agent may quote."""
+    return contract.ceiling if isinstance(contract, Linear) and contract.corners else math.inf
+
+
 def best_response(contract: Contract, tables: Tables, rest: float, cap: float = math.inf) -> Response:
     """Search the best message against the others': a scan of demands, then ever closer around the best one.
 
@@ -109,6 +115,7 @@ def best_response(contract: Contract, tables: Tables, rest: float, cap: float = 
         return payoff(contract, tables, rest, quotes), quotes
 
     top = min(cap, MOST * max(contract.highest, present))
+    top = min(top, _ceiling(contract))
     candidates = {
         min(max(s * base, contract.lowest), top) for s in SCAN for base in (present, contract.highest)
     }

@@ -17,10 +17,11 @@ from vicinal.mechanisms.laws import (
     Law,
     inapplicable,
     measured,
-    unchecked,
 )
 from vicinal.mechanisms.network.contracts.contract import Share
 from vicinal.mechanisms.network.judging import best_response, laws
+from vicinal.mechanisms.network.judging._accounts import check_accounts
+from vicinal.mechanisms.network.judging._assumptions import find_monopolists, find_waivers
 from vicinal.mechanisms.network.judging.in_one_place import gather
 from vicinal.mechanisms.network.judging.incentives import NEGLIGIBLE, stakes, standings
 from vicinal.mechanisms.network.judging.judge import contracts_of
@@ -29,7 +30,7 @@ from vicinal.mechanisms.network.judging.record import overshoot_of
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Iterator, Mapping
 
     from vicinal.mechanisms.network.contracts.contract import Contract, Tables
     from vicinal.mechanisms.network.judging.optimum import Optimum
@@ -42,7 +43,12 @@ SEARCHED, TRIES = 400, 40
 
 
 def lines(evidence: Evidence) -> list[Law]:
-    """The lines about a network run but those of every run.
+    """The lines about a network run but those of every run."""
+    return list(_generate_lines(evidence))
+
+
+def _generate_lines(evidence: Evidence) -> Iterator[Law]:
+    """Yield the lines about a network run, the cheapest first.
 
     Raises:
         UserError: if accounts cannot be read as those of such a run, or cvxpy is missing.
@@ -54,15 +60,20 @@ def lines(evidence: Evidence) -> list[Law]:
         raise UserError(f"{evidence.directory}: those that have a result cannot play: {error}") from None
     try:
         shares, tables, gap = _ends(evidence, contracts)
-    except (KeyError, TypeError, ValueError, AttributeError) as error:
+        accounts = check_accounts(evidence.rules, contracts, evidence.results, tables)
+    except (LookupError, TypeError, ValueError, AttributeError) as error:
         raise UserError(f"{evidence.directory}: the accounts are not those of a network: {error!r}") from None
+    yield accounts
     optimum = solve(program(contracts), {i: c.valuation for i, c in contracts.items()})
-    return [
+    promised = _promised(evidence, laws._amount_scale(contracts, optimum.allocation))
+    prices = {i: float(result["price"]) for i, result in evidence.results.items()}
+    yield from [
         _efficiency(evidence, contracts, shares, optimum, gap),
-        _deviation(evidence, contracts, shares, tables),
+        _deviation(contracts, shares, tables, find_monopolists(contracts, optimum)),
         _feasibility(evidence, contracts, shares),
-        _taxes(evidence, _finals(evidence, shares)),
-        _rationality(evidence, contracts, _finals(evidence, shares)),
+        _taxes(evidence, _finals(evidence, shares), laws._unit_values(contracts, optimum, prices), promised),
+        _rationality(contracts, _finals(evidence, shares), promised),
+        *(inapplicable(name, reason) for name, reason in find_waivers(contracts, optimum).items()),
     ]
 
 
@@ -122,38 +133,37 @@ def _efficiency(
 ) -> Law:
     """The amounts reported against those of a convex program, and the welfare against the agents' proof."""
     valuations = {i: own["valuation"] for i, own in evidence.loaded.utilities.items()}
+    largest, best = laws._amount_scale(contracts, optimum.allocation), optimum.allocation
     try:
-        best = planner.network(contracts, valuations)
+        second = planner.network(contracts, valuations)
     except planner.NotSolved as error:
-        return unchecked(EFFICIENCY, f"there is no optimum to compare with: {error}")
-    largest = max(optimum.allocation.values())
-    apart = max(abs(best[i] - optimum.allocation[i]) for i in best) / largest
-    if apart > AGREEMENT:
-        return unchecked(
-            EFFICIENCY, f"cvxpy and the interior-point method of this project are {apart:.1e} apart"
-        )
+        opinion = f"not confirmed by cvxpy ({error})"
+    else:
+        apart = max(abs(second[i] - best[i]) for i in best) / largest
+        verb = "confirmed" if apart <= AGREEMENT else "reproduced only"
+        opinion = f"{verb} to {apart:.1e} by cvxpy and Clarabel"
     missed = max(abs(shares[i].allocation - best[i]) for i in best) / largest
     welfare = math.fsum(contracts[i].valuation.value(shares[i].allocation) for i in shares)
     missing = optimum.welfare - welfare
     # The guard against rounding takes 1e-12 of every share, by concavity at most that part of the welfare.
     proved = all(result.get("proved") for result in evidence.results.values())
     flaw = None
-    if proved and missing > gap + 2e-12 * abs(optimum.welfare):
+    if proved and missing > gap + 2e-12 * math.fsum(laws._worth(c, best[i]) for i, c in contracts.items()):
         flaw = f"agents proved that at most {gap:.2e} of welfare is missing; it is {missing:.2e}"
     promised = _promised(evidence, largest)
     return measured(
         EFFICIENCY,
         missed,
-        promised + apart,
-        f"largest |x - x*| relative to the largest x*, x* by cvxpy and Clarabel; {promised:.3g} is promised, "
-        f"{apart:.1e} the difference to a second solver; welfare {missing:.1e} short, "
+        promised,
+        f"largest |x - x*| relative to the largest x*; x* meets the KKT conditions to {optimum.residual:.1e} "
+        f"and is {opinion}; {promised:.3g} is promised; welfare {missing:.1e} short, "
         f"{'proved' if proved else 'claimed'} {gap:.1e}, and 1e-12 of shares is kept free",
         flaw,
     )
 
 
 def _deviation(
-    evidence: Evidence, contracts: Mapping[str, Contract], shares: Mapping[str, Share], tables: Tables
+    contracts: Mapping[str, Contract], shares: Mapping[str, Share], tables: Tables, exempt: list[str]
 ) -> Law:
     """What an agent has against the most that it could have, the others' last quotes being what they are.
 
@@ -162,7 +172,9 @@ def _deviation(
     the prices quoted and the amounts allocated (``incentives.explained``), and not taken from the accuracy
     promised.
     """
-    agents = sorted(contracts)
+    agents = sorted(set(contracts) - set(exempt))
+    if not agents:
+        return inapplicable(DEVIATION, "every agent fills a link alone (A4)")
     searched = {
         agents[k * len(agents) // min(len(agents), SEARCHED)] for k in range(min(len(agents), SEARCHED))
     }
@@ -183,7 +195,7 @@ def _deviation(
             flaw = (
                 f"agent {i} reports a payoff of {has:.9g}, {has - best:.1e} more than any message found gives"
             )
-    whom = "every agent" if len(searched) == len(agents) else f"{len(searched)} of {len(agents)} agents"
+    whom = "every agent" if len(searched) == len(contracts) else f"{len(searched)} of {len(contracts)} agents"
     return measured(
         DEVIATION,
         max(0.0, worst),
@@ -207,6 +219,7 @@ def _random(contract: Contract, own: Tables, rest: float, salt: int) -> float:
             return float(10.0 ** rng.uniform(-width, width))
 
         y = max(contract.lowest, next(iter(said.values()))[0] * factor())
+        y = min(y, best_response._ceiling(contract))
         tried = {name: (y, *(q * factor() for q in quote[1:])) for name, quote in said.items()}
         best = max(best, best_response.payoff(contract, own, rest, tried))
     return best
@@ -251,7 +264,9 @@ def _below(amounts: Mapping[str, float]) -> float:
     return max(0.0, -min(amounts.values()))
 
 
-def _taxes(evidence: Evidence, finals: list[dict[str, Share]]) -> Law:
+def _taxes(
+    evidence: Evidence, finals: list[dict[str, Share]], prices: Mapping[str, float], promised: float
+) -> Law:
     """As the mechanism claims: sum = 0 or, with weak balance, sum >= 0.
 
     Accounts are settled at the end, to rounding; before that guesses of the common factor are those of the
@@ -260,12 +275,11 @@ def _taxes(evidence: Evidence, finals: list[dict[str, Share]]) -> Law:
     weak, sums = evidence.rules["balance"] == "weak", [laws.balance(shares) for shares in finals]
     if weak and evidence.rules["mechanism"] == "linear" and _has_groups(evidence):
         return inapplicable(TAXES, "weak balance is claimed for linear constraints without groups only")
-    prices = {i: float(result["price"]) for i, result in evidence.results.items()}
     parts = [
         0.0 if weak and total >= 0.0 else laws.imbalance(shares, prices)
         for (total, _), shares in zip(sums, finals, strict=True)
     ]
-    flaw, before = None, max(laws.BALANCED, _promised(evidence, 1.0))
+    flaw, before = None, max(laws.BALANCED, promised)
     if parts[-1] > before:
         flaw = (
             f"in the last recorded step {sums[-1][0]:.2e}, {parts[-1]:.1e} of all; {before:.1e} may be left"
@@ -285,9 +299,7 @@ def _has_groups(evidence: Evidence) -> bool:
     return any(own.get("group") is not None for own in evidence.loaded.utilities.values())
 
 
-def _rationality(
-    evidence: Evidence, contracts: Mapping[str, Contract], finals: list[dict[str, Share]]
-) -> Law:
+def _rationality(contracts: Mapping[str, Contract], finals: list[dict[str, Share]], promised: float) -> Law:
     """Nobody has less than with nothing for nothing."""
     worst, gain, who = -math.inf, 0.0, ""
     for shares in finals:
@@ -295,10 +307,12 @@ def _rationality(
         for i, gained in laws.rationality(contracts, shares).items():
             if (loss := -gained / at_stake[i]) > worst:
                 worst, gain, who = loss, gained, i
+    if not who:
+        return inapplicable(RATIONALITY, "staying away is worth minus infinity")
     return measured(
         RATIONALITY,
         worst,
-        _promised(evidence, 1.0),
+        promised,
         f"largest loss against nothing for nothing, relative to what is at stake ({who} gains {gain:.4g}); "
         "none at the equilibrium, which is as near as promised",
     )

@@ -7,10 +7,12 @@ equilibrium at the planner's optimum, or loses by taking part in it.
 from __future__ import annotations
 
 import math
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from vicinal.mechanisms.network.judging.judge import contracts_of
 from vicinal.mechanisms.network.judging.largest_weights import excess
+from vicinal.mechanisms.network.judging.laws import _amount_scale
 from vicinal.mechanisms.network.judging.optimum import NotSolved, program, solve
 from vicinal.mechanisms.network.judging.provable import least
 from vicinal.topologies.errors import Problem
@@ -20,6 +22,7 @@ if TYPE_CHECKING:
 
     from vicinal.mechanisms.family import Game
     from vicinal.mechanisms.network.judging.largest_weights import Excess
+    from vicinal.mechanisms.network.judging.optimum import Optimum
 
 
 # The accuracy of a scenario that says nothing. One that asks for more than can be proved has asked for it.
@@ -37,20 +40,42 @@ def found(game: Game) -> Problem | None:
         optimum = solve(program(contracts), {i: c.valuation for i, c in contracts.items()})
     except NotSolved as error:
         return Problem("environment", str(error), "one whose optimum can be told, or no run can be judged")
+    largest = _amount_scale(contracts, optimum.allocation)
+    for i, c in contracts.items():
+        if (
+            c.corners
+            and c.lowest - optimum.allocation[i] > max(USUAL, game.rules["stopping"]["tolerance"]) * largest
+        ):
+            got = f"is {c.lowest:g}, above agent {i}'s optimal amount {optimum.allocation[i]:.6g}"
+            return Problem("environment.floor", got, "at most that, or no such key")
     seen = excess(contracts, optimum)
+    if seen is not None and "eta" in game.rules.get("relative", ()):
+        return _suggest_weights(game, optimum, seen)
     if seen is not None:
         return _problem(game.rules, seen)
     stopping = game.rules["stopping"]
     if stopping["rule"] != "proof" or "max_rounds" in stopping or not stopping["tolerance"] < USUAL:
         return None  # with max_rounds an accuracy that is never proved asks for that many rounds
     finest, agent = least(contracts, optimum)
-    scale = stopping.get("scale") or max(optimum.allocation.values())
-    finest *= max(optimum.allocation.values()) / scale
+    scale = stopping.get("scale") or largest
+    finest *= largest / scale
     if not stopping["tolerance"] < finest:
         return None
     expected = f'at least {math.ceil(finest * 1e8) / 1e8:.3g}, or stopping.rule = "observed"'
     value = f"is {stopping['tolerance']}, which rounding keeps from being proved of agent {agent}'s share"
     return Problem("stopping.tolerance", value, expected)
+
+
+def _suggest_weights(game: Game, optimum: Optimum, seen: Excess) -> Problem:
+    """Name absolute weights that work for a problem on which the derived ones are too large."""
+    absolute = excess(contracts_of(replace(game, rules={**game.rules, "relative": []})), optimum)
+    weights = {**game.rules, **(absolute.largest if absolute else {})}
+    names = ("eta", "xi") if game.rules["mechanism"] == "multicast" else ("eta",)
+    return Problem(
+        "mechanism.eta",
+        f"is not set, and with the derived weight agent {seen.agent} would leave the equilibrium",
+        " and ".join(f"mechanism.{name} = {weights[name]}" for name in names),
+    )
 
 
 def _problem(rules: Mapping[str, Any], seen: Excess) -> Problem:

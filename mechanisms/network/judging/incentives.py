@@ -36,6 +36,7 @@ from vicinal.mechanisms.network.contracts.multicast import Q1, Q2, Multicast, ri
 from vicinal.mechanisms.network.contracts.unicast import Unicast
 from vicinal.mechanisms.network.contracts.valuations import demand
 from vicinal.mechanisms.network.judging import best_response
+from vicinal.mechanisms.network.judging.laws import _worth
 
 if TYPE_CHECKING:
     from collections.abc import Container, Iterable, Mapping
@@ -110,9 +111,7 @@ def standings(
 
 def stakes(contracts: Mapping[AgentId, Contract], shares: Mapping[AgentId, Share]) -> dict[AgentId, float]:
     """What gains and losses of each agent are held against: > 0, see ``Standing``."""
-    found = {
-        i: max(abs(c.valuation.value(shares[i].allocation)), abs(shares[i].tax)) for i, c in contracts.items()
-    }
+    found = {i: max(_worth(c, shares[i].allocation), abs(shares[i].tax)) for i, c in contracts.items()}
     least = max(SMALL * max(found.values()), sys.float_info.min)
     return {i: max(stake, least) for i, stake in found.items()}
 
@@ -131,7 +130,7 @@ def explained(contract: Contract, tables: Tables, rest: float, amount: float) ->
     taking = max(0.0, v.value(ideal) - price * ideal - v.value(amount) + price * amount)
     if isinstance(contract, Linear):
         share = contract.share(tables, best_response.factor_of(contract, tables, rest))
-        on = [name for name, row in contract.rows.items() if contract.me in row.coefficients]
+        on = [name for name, row in contract.rows.items() if row.charges(contract.me)]
         weak = contract.balance == "weak"
         returned = 0.0 if weak else math.fsum(contract.back(name, tables[name]) for name in on)
         return taking + max(0.0, share.tax + returned - price * share.allocation)
@@ -147,9 +146,12 @@ def unit_price(contract: Contract, tables: Tables) -> float:
     match contract:
         case Unicast():
             for name, link in contract.links.items():
-                terms.append(link.coefficients[me] * _mean(tables, name, link.members, me))
+                if link.contested:
+                    terms.append(link.coefficients[me] * _mean(tables, name, link.members, me))
         case Multicast():
             for name, link in contract.links.items():
+                if not link.contested:
+                    continue
                 before, _ = ring(contract.groups[name], link, me)
                 if before != me:
                     price = tables[name][before][Q2]
@@ -159,7 +161,7 @@ def unit_price(contract: Contract, tables: Tables) -> float:
                 terms.append(link.coefficients[me] * price)
         case Linear():
             for name, row in contract.rows.items():
-                if me in row.coefficients:
+                if row.charges(me):
                     terms.append(row.coefficients[me] * _mean(tables, name, row.coefficients, me))
             if contract.group is not None:
                 table = tables[contract.group.name]

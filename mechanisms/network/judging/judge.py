@@ -6,9 +6,11 @@ import math
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
+from vicinal.mechanisms._comparison import relative
 from vicinal.mechanisms.network.contracts.contract import Share
 from vicinal.mechanisms.network.contracts.linear import Linear
 from vicinal.mechanisms.network.judging import laws
+from vicinal.mechanisms.network.judging._assumptions import ZERO, find_monopolists, find_waivers
 from vicinal.mechanisms.network.judging.in_one_place import gather
 from vicinal.mechanisms.network.judging.incentives import Standing, standings
 from vicinal.mechanisms.network.judging.optimum import program, solve
@@ -37,11 +39,17 @@ def contracts_of(game: Game, agents: Collection[str] | None = None) -> dict[str,
         ValueError: if these cannot play without the others.
     """
     there = frozenset(game.own if agents is None else agents)
-    return {
+    contracts = {
         i: contract_of(i, game.rules, among(i, game.rules, own, there))
         for i, own in game.own.items()
         if i in there
     }
+    if game.rules.get("corners"):
+        proposals = [c.propose_scales() for c in contracts.values()]
+        agreed = [max(column) for column in zip(*proposals, strict=True)]
+        for c in contracts.values():
+            c.adopt_scales(agreed, game.rules["relative"])
+    return dict(contracts)
 
 
 def judge(run: Played) -> dict[str, Any]:
@@ -55,15 +63,16 @@ def judge(run: Played) -> dict[str, Any]:
         taxes: agent -> money.
         link_prices: link -> its multiplier at the optimum.
         used: link -> the part of its capacity in use at the end.
-        lonely: links that fewer than two agents (groups) demand at the end: there the optimum cannot be
-            reached.
+        lonely: links that fewer than two agents (groups) demand at the end.
+        waivers: guarantee -> why it does not apply to this problem.
         allocation_error: max |x - x*|, relative to max x*.
-        price_error: max |P_i - v_i'(x_i*)| over agents with x_i* > 0, relative to the largest.
+        price_error: max |P_i - v_i'(x_i*)| over agents with x_i* between its bounds, relative to the largest.
         tax_sum, tax_scale: sum of taxes, and of their sizes.
         imbalance: |sum of taxes| relative to their sizes (``checks.imbalance``); with weak balance a deficit.
-        welfare, optimal_welfare: sum of v_i(x_i).
+        welfare, optimal_welfare: sum of v_i(x_i); welfare_scale: the sum of their magnitudes.
         gap: what the agents proved to be the most welfare that is missing; the sum over parts.
         worst_payoff: the smallest v_i(x_i) - t_i - v_i(0); below 0 somebody had better stayed away.
+            None if every v_i(0) is minus infinity.
         regret: the most that an agent would gain by the best one-shot deviation found from the last message;
             regret_agents: of how many agents it was searched, ids ascending.
         temptation: of these the most that one would gain beyond what its distance to rest explains, as a part
@@ -97,6 +106,8 @@ def judge(run: Played) -> dict[str, Any]:
         "link_prices": {name: price for h in held for name, price in h.link_prices.items()},
         "used": {name: part for h in held for name, part in h.used.items()},
         "lonely": sorted({name for h in held for name in h.lonely}),
+        "waivers": {name: reason for h in held for name, reason in h.waivers.items()},
+        "welfare_scale": math.fsum(h.welfare_scale for h in held),
         "allocation_error": worst.allocation_error,
         "price_error": max(h.price_error for h in held),
         "tax_sum": math.fsum(taxes[i] for i in sorted(taxes)),
@@ -105,7 +116,7 @@ def judge(run: Played) -> dict[str, Any]:
         "welfare": math.fsum(h.welfare for h in held),
         "optimal_welfare": math.fsum(h.optimal_welfare for h in held),
         "gap": math.fsum(float(first["gap"]) for first in firsts),
-        "worst_payoff": min(h.worst_payoff for h in held),
+        "worst_payoff": min((h.worst_payoff for h in held if h.worst_payoff < math.inf), default=None),
         "regret": max(h.regret for h in held),
         "regret_agents": sum(h.searched for h in held),
         "temptation": max(h.temptation for h in held),
@@ -136,6 +147,8 @@ class _Held:
     link_prices: dict[str, float]
     used: dict[str, float]
     lonely: list[str]
+    waivers: dict[str, str]
+    welfare_scale: float
     allocation_error: float
     price_error: float
     imbalance: float
@@ -157,17 +170,26 @@ def _hold(game: Game, rules: Mapping[str, Any], part: Component, results: Mappin
     x = {i: float(results[i]["allocation"]) for i in part.heard}
     shares = {i: Share(x[i], float(results[i]["tax"])) for i in part.heard}
     prices = {i: float(results[i]["price"]) for i in part.heard}
-    largest = max(optimum.allocation.values())
-    slopes = {i: contracts[i].valuation.slope(t) for i, t in optimum.allocation.items() if t > 0.0}
+    largest = laws._amount_scale(contracts, optimum.allocation)
+    inside = {
+        i: t
+        for i, t in optimum.allocation.items()
+        if ZERO * largest < t < (1.0 - ZERO) * contracts[i].highest
+    }
+    slopes = {i: contracts[i].valuation.slope(t) for i, t in inside.items()}
+    # Slopes vanish where there is enough for all; their change over the optimal amount does not.
+    bends = [contracts[i].valuation.curvature(t) * t for i, t in inside.items()]
+    price_error = max((abs(prices[i] - slopes[i]) for i in part.heard if i in slopes), default=0.0)
+    exempt = find_monopolists(contracts, optimum)
     # What those have said and paid who were gone before they told is not known.
-    searched = part.heard[:SEARCHES] if not part.unheard else ()
+    searched = [i for i in part.heard if i not in exempt][:SEARCHES] if not part.unheard else []
     stand, lonely, imbalance = dict[str, Standing](), list[str](), 0.0
-    if searched:
+    if not part.unheard:
         tables = gather({i: {n: tuple(q) for n, q in results[i]["quotes"].items()} for i in part.heard})
         stand = standings(contracts, tables, shares, part.heard, frozenset(searched))
         lonely = laws.lonely(contracts, {i: float(results[i]["demand"]) for i in part.heard})
         if not _no_deficit(rules, contracts, laws.balance(shares)[0]):
-            imbalance = laws.imbalance(shares, prices)
+            imbalance = laws.imbalance(shares, laws._unit_values(contracts, optimum, prices))
     used = laws.used_by(contracts, x)
     return _Held(
         allocation={i: optimum.allocation[i] for i in part.heard},
@@ -175,8 +197,9 @@ def _hold(game: Game, rules: Mapping[str, Any], part: Component, results: Mappin
         used=used,
         lonely=lonely,
         allocation_error=max(abs(x[i] - optimum.allocation[i]) for i in part.heard) / largest,
-        price_error=max((abs(prices[i] - slopes[i]) for i in part.heard if i in slopes), default=0.0)
-        / max(slopes.values(), default=1.0),
+        price_error=relative(price_error, *slopes.values(), *bends),
+        waivers=find_waivers(contracts, optimum),
+        welfare_scale=math.fsum(laws._worth(c, optimum.allocation[i]) for i, c in sides.items()),
         imbalance=imbalance,
         welfare=math.fsum(c.valuation.value(x[i]) for i, c in sides.items()),
         optimal_welfare=math.fsum(c.valuation.value(optimum.allocation[i]) for i, c in sides.items())

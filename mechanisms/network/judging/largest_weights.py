@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.network.contracts.multicast import Multicast
 from vicinal.mechanisms.network.judging import best_response
+from vicinal.mechanisms.network.judging._assumptions import find_monopolists
 from vicinal.mechanisms.network.judging.in_one_place import gather
 from vicinal.mechanisms.network.judging.incentives import NEGLIGIBLE, REGAINED, claimed, standings
 
@@ -63,7 +64,7 @@ def excess(contracts: Mapping[AgentId, Contract], optimum: Optimum) -> Excess | 
     The search is one of best responses, a lower bound on what there is to gain. Somebody who gains whatever
     the weights are, as where (A4) fails, is not counted.
     """
-    found = _at(contracts, optimum, {}, contracts)
+    found = _at(contracts, optimum, {}, sorted(set(contracts) - set(find_monopolists(contracts, optimum))))
     suspects = sorted(i for i, standing in found.items() if not _good(standing))
     if not suspects:
         return None
@@ -109,7 +110,7 @@ def _at(
     """How agents stand at the claimed equilibrium, with other weights than theirs where given."""
     sides = {i: _weighted(c, weights) for i, c in contracts.items()} if weights else contracts
     tables = gather(claimed(sides, optimum))
-    least = min(best_response.limits(sides, tables).values())
+    least = min(best_response.limits(sides, tables).values(), default=1.0)
     shares = {i: c.share(tables, c.factor(least)) for i, c in sides.items()}
     return standings(sides, tables, shares, agents)
 

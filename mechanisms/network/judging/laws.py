@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from vicinal.mechanisms._comparison import relative
 from vicinal.mechanisms.network.contracts.linear import Linear
 from vicinal.mechanisms.network.contracts.links import Link
 from vicinal.mechanisms.network.contracts.multicast import Multicast, group_loads
@@ -82,7 +83,7 @@ def _load(channel: Link | Row, amounts: Mapping[AgentId, float]) -> float:
 
 def overshoot(contracts: Mapping[AgentId, Contract], amounts: Mapping[AgentId, float]) -> float:
     """The largest excess over a capacity, relative to it; 0 if all hold."""
-    return max(0.0, *(part - 1.0 for part in used(contracts, amounts).values()))
+    return max([0.0, *(part - 1.0 for part in used(contracts, amounts).values())])
 
 
 def unequal(contracts: Mapping[AgentId, Contract], amounts: Mapping[AgentId, float]) -> float:
@@ -110,8 +111,25 @@ def imbalance(shares: Mapping[AgentId, Share], prices: Mapping[AgentId, float]) 
     """
     total, size = balance(shares)
     paid = math.fsum(abs(prices[i]) * share.allocation for i, share in sorted(shares.items()))
-    scale = max(size, NOTHING * paid)
-    return abs(total) / scale if scale else abs(total)
+    return relative(total, size, NOTHING * paid)
+
+
+def _worth(contract: Contract, x: float) -> float:
+    """Return the scale of what an amount is worth. |v| alone would vanish for w log x at x = 1."""
+    return max(abs(contract.valuation.value(x)), x * contract.valuation.slope(x)) if x > 0.0 else 0.0
+
+
+def _unit_values(
+    contracts: Mapping[AgentId, Contract], optimum: Optimum, prices: Mapping[AgentId, float]
+) -> dict[AgentId, float]:
+    """Return the prices for ``imbalance``: at least the optimal slopes, as a full link may be free."""
+    return {i: max(abs(p), contracts[i].valuation.slope(optimum.allocation[i])) for i, p in prices.items()}
+
+
+def _amount_scale(contracts: Mapping[AgentId, Contract], optimal: Mapping[AgentId, float]) -> float:
+    """Return the largest optimal amount, or the least equal share if the optimum is 0 up to rounding."""
+    largest, share = max(optimal.values()), min(c.equal_share for c in contracts.values())
+    return largest if largest > 1e-14 * share else share
 
 
 def rationality(

@@ -105,9 +105,13 @@ def payoffs(game: Game, deviators: Mapping[str, Strategy]) -> dict[str, float]:
             said[i].valuation = ClaimedValuation(true[i].valuation, lie)
         else:
             reports[i] = strategy.size
-    rounds = itertools.pairwise(iterate(said, _step(said), reports=reports))
+    rounds = itertools.pairwise(
+        iterate(
+            said, _step(said), game.rules["dynamics"]["start"] if game.rules.get("corners") else 1.0, reports
+        )
+    )
     for (before, _), (prices, demands) in itertools.islice(rounds, LIMIT):
-        if all(abs(p - before[name]) <= STILL * max(1.0, p) for name, p in prices.items()):
+        if all(abs(p - before[name]) <= STILL * max(prices.values()) for name, p in prices.items()):
             return {i: payoff(c, prices, demands) for i, c in true.items()}
     raise RunFailed(f"the naive iteration does not come to a stand within {LIMIT} rounds")
 

@@ -18,6 +18,7 @@ import numpy as np
 from vicinal.mechanisms.network.contracts.linear import Linear
 from vicinal.mechanisms.network.contracts.multicast import Multicast
 from vicinal.mechanisms.network.contracts.unicast import Unicast
+from vicinal.mechanisms.network.judging._rescaling import rescale
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
@@ -154,7 +155,12 @@ def _linear(contracts: Mapping[AgentId, Linear]) -> Program:
     limits = [rows[name].capacity for name in sorted(rows)]
     matrix = np.vstack([_dense(entries, len(sharing)), np.eye(len(sharing))])
     names = (*sorted(rows), *("" for _ in sharing))
-    start = np.array([0.75 * contracts[members[0]].lowest for members in sharing])
+    start = np.array(
+        [
+            0.75 * (contracts[members[0]].lowest or min(contracts[i].equal_share for i in members))
+            for members in sharing
+        ]
+    )
     return Program(tuple(sharing), matrix, np.array([*limits, *ceilings]), names, start)
 
 
@@ -171,7 +177,8 @@ def solve(problem: Program, valuations: Mapping[AgentId, Valuation]) -> Optimum:
     Raises:
         NotSolved: if the KKT conditions are missed by more than 1e-7 of the size of their terms.
     """
-    planner = _Planner(problem, valuations)
+    scaled, utilities, amount, price_units = rescale(problem, valuations)
+    planner = _Planner(scaled, utilities)
     best, residual = planner.polished(planner.interior())
     if not residual <= EXACT:
         last = None
@@ -183,7 +190,7 @@ def solve(problem: Program, valuations: Mapping[AgentId, Valuation]) -> Optimum:
             last = point
     if not residual <= ENOUGH:
         raise NotSolved(f"the planner's KKT conditions are missed by {residual:.3g}")
-    x, prices, _ = best
+    x, prices = np.maximum(best[0], 0.0) * amount, best[1] * price_units
     allocation = {i: float(x[k]) for k, members in enumerate(problem.sharing) for i in members}
     receivers: dict[str, dict[AgentId, float]] = {}
     for row, (name, j) in problem.ties.items():
@@ -207,7 +214,7 @@ class _Planner:
         self.problem = problem
         self.rows, self.limits = problem.rows, problem.limits
         self._valuations = [[valuations[i] for i in members] for members in problem.sharing]
-        self._steepest = float(np.abs(self.slope(problem.start)).max())
+        self._steepest = float(np.abs(self.slope(problem.start)).max()) or 1.0
 
     def slope(self, x: Vector) -> Vector:
         return np.array(
@@ -226,7 +233,7 @@ class _Planner:
     def residual(self, x: Vector, prices: Vector, bounds: Vector) -> float:
         slope = self.slope(x)
         scale = self._scale(slope)
-        size = float(np.abs(x).max()) + 1e-300
+        size = max(float(np.abs(x).max()), 1e-9 * float(self.problem.start.min()))
         slack = self.limits - self.rows @ x
         free = np.abs(slope - self.rows.T @ prices + bounds).max() / scale
         over = max(0.0, float((-slack).max()), float((-x).max())) / size
@@ -325,6 +332,7 @@ class _Planner:
         worth = math.fsum(v.value(t) for vs, t in zip(self._valuations, x.tolist(), strict=True) for v in vs)
         return -worth - weight * float(np.log(slack).sum())
 
+    @np.errstate(over="ignore", invalid="ignore")
     def polished(self, found: Point, last: Point | None = None) -> tuple[Point, float]:
         """The point, or a better one that ``polish`` makes of it, and its residual."""
         residual, polished = self.residual(*found), self.polish(*found, last)
@@ -353,6 +361,8 @@ class _Planner:
         rows = self.rows[np.ix_(scarce, free)]
         for _ in range(8):
             slope = self.slope(x)
+            if not np.isfinite(slope).all():
+                return None  # an amount of 0 for a utility that is infinitely steep there
             errors = np.concatenate(
                 [slope[free] - rows.T @ prices[scarce], (self.limits - self.rows @ x)[scarce]]
             )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.laws import (
@@ -11,6 +12,7 @@ from vicinal.mechanisms.laws import (
     RATIONALITY,
     TAXES,
     Law,
+    inapplicable,
     measured,
     shown,
 )
@@ -33,7 +35,7 @@ def outcome(found: Result) -> Iterator[Law]:
     group = "outcome against the planner's optimum"
     off, missing = found.allocation_error, found.optimal_welfare - found.welfare
     text = f"relative to the largest; promised {found.tolerance:.1e}"
-    if found.lonely:
+    if found.lonely and off > found.tolerance and not found.numbers.get("waivers"):
         text += f"; fewer than two demand {', '.join(found.lonely)}: (A4) may fail"
     yield measured(EFFICIENCY, off, found.tolerance, text, value=f"{off:.1e} off", group=group)
     yield shown(
@@ -48,7 +50,8 @@ def outcome(found: Result) -> Iterator[Law]:
     # Welfare of all, and that of some is not known. The guard against rounding takes 1e-12 of every share, by
     # concavity at most that part of the welfare.
     known = not any(part.unheard for part in found.components)
-    most = found.gap + 2e-12 * abs(found.optimal_welfare)
+    scale = found.numbers.get("welfare_scale", abs(found.optimal_welfare))
+    most = found.gap + 2e-12 * scale
     text = "the agents' bound on that; 1e-12 of shares is kept free besides"
     if known:
         yield measured("proved gap", missing, most, text, value=f"{found.gap:.1e}", group=group)
@@ -57,7 +60,7 @@ def outcome(found: Result) -> Iterator[Law]:
     reached = _reach(found.errors, 1e-2) if found.errors else ""
     yield shown("steps", found.steps, reached, group=group)
     value, text = _accuracy(found), f"by the agents; prices {found.price_rule}"
-    rounding = ROUNDED * len(found.allocation) * abs(found.optimal_welfare)
+    rounding = ROUNDED * len(found.allocation) * scale
     if not found.proved and found.gap <= rounding:
         value, text = "not provable", f"{text}; the gap is down to rounding"
     yield shown("accuracy", None, text, value=value, group=group)
@@ -74,8 +77,12 @@ def promises(found: Result) -> Iterator[Law]:
     # With balance "everywhere" what is handed back depends on everybody's demand and price, so it is as near
     # to what it is at the equilibrium as these are.
     most = max(NEGLIGIBLE, found.tolerance if found.balance == "everywhere" else 0.0)
-    value, text = f"{found.worst_payoff:.3g}", "the worst payoff of an agent, over staying away"
-    if found.loss is None:
+    value, text = f"{found.worst_payoff or 0.0:.3g}", "the worst payoff of an agent, over staying away"
+    for name, reason in found.numbers.get("waivers", {}).items():
+        yield replace(inapplicable(name, reason), group=group)
+    if found.worst_payoff is None:
+        yield replace(inapplicable(RATIONALITY, "staying away is worth minus infinity"), group=group)
+    elif found.loss is None:
         yield shown(RATIONALITY, found.worst_payoff, text, value=value, group=group)
     else:
         yield measured(RATIONALITY, found.loss, most, text, value=value, group=group)
@@ -86,7 +93,7 @@ def promises(found: Result) -> Iterator[Law]:
     text = f"best one-shot deviation found, {searched}; {_kind(found)}"
     # Of play that did not come to rest the distance explains nearly every regret.
     steady = found.temptation is None or found.temptation <= NEGLIGIBLE
-    if found.temptation is None or (steady and found.stopped_unsatisfied):
+    if found.temptation is None or not found.regret_agents or (steady and found.stopped_unsatisfied):
         yield shown(DEVIATION, found.regret, text, value=value, group=group)
     else:
         yield measured(DEVIATION, found.temptation, NEGLIGIBLE, text, value=value, group=group)

@@ -30,7 +30,10 @@ def least(contracts: Mapping[AgentId, Contract], optimum: Optimum) -> tuple[floa
     shares, worth = optimum.allocation, {i: c.valuation for i, c in contracts.items()}
     largest = max(shares.values())
     prices = {i: worth[i].slope(x) for i, x in shares.items()}
-    claims = {i: Claim(worth[i], prices[i], x, contracts[i].highest, x) for i, x in shares.items()}
+    claims = {
+        i: Claim(worth[i], prices[i], x, contracts[i].highest, x, contracts[i].corners)
+        for i, x in shares.items()
+    }
     gap, found = len(shares) * max(claim.rounding for claim in claims.values()), (0.0, min(shares))
     for i, x in shares.items():
         high = contracts[i].highest

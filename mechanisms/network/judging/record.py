@@ -40,7 +40,7 @@ def with_record(run: Played, found: Mapping[str, Any]) -> dict[str, Any]:
     chosen = parts[0]
     unsatisfied = sum(not r["satisfied"] for r in run.results.values())
     optimal = {i: x[0] for i, x in found["optimal_allocation"].items() if i in chosen.heard}
-    largest = max(optimal.values())
+    largest = laws._amount_scale(sides[0], optimal)
     # Parts end after different numbers of steps, of which the result holds the largest.
     last = last_step(found["steps"], unsatisfied) if len(parts) == 1 else None
     rounds, allocations, agents = to_outcome(record, last).series("allocation", chosen.epoch)

@@ -63,9 +63,9 @@ def _unicast(c: Unicast, tables: Tables, rest: float) -> Callable[[Vector], Vect
     for name, link in c.links.items():
         table = {j: q for j, q in tables[name].items() if j != c.me}
         load = math.fsum(link.coefficients[j] * q[Y] for j, q in table.items())
-        mean = math.fsum(q[P] for q in table.values()) / len(table)
-        links.append((link.capacity, link.coefficients[c.me], load, mean, load > 0.0))
-        if c.strong:
+        mean = math.fsum(q[P] for q in table.values()) / len(table) if link.contested else 0.0
+        links.append((link.capacity, link.coefficients[c.me], load, mean, load > 0.0 or link.corners))
+        if c.strong and link.contested:
             back += math.fsum(q[2] for q in table.values()) * mean * load / len(table) ** 2
 
     def at(y: Vector) -> Vector:
@@ -77,8 +77,9 @@ def _unicast(c: Unicast, tables: Tables, rest: float) -> Callable[[Vector], Vect
         found = _values(c, x) + back
         for capacity, a, load, mean, _ in links:
             slack = capacity - r * (load + a * y)
-            off = np.maximum(0.0, mean * (1.0 - 0.5 * c.eta * slack)) - mean
-            found -= a * x * mean + off * off + c.eta * mean * off * slack
+            weight, eta = c.price_weight(capacity), c.eta * c.slack_unit(capacity)
+            off = np.maximum(0.0, mean * (1.0 - 0.5 * eta * slack)) - mean
+            found -= a * x * mean + weight * off * off + weight * eta * mean * off * slack
         return found
 
     return at
@@ -99,6 +100,9 @@ def _multicast(c: Multicast, tables: Tables, rest: float) -> Callable[[Vector], 
                 peers, q1 = largest, quoted
             else:
                 others, w = others + largest, w + quoted
+        if not link.contested:
+            links.append((link.capacity, link.coefficients[c.me], peers, 0.0, 0.0, 0.0, 0.0))
+            continue
         mean = w / (len(c.groups[name]) - 1)
         before, _ = ring(c.groups[name], link, c.me)
         price = table[before][Q2] if before != c.me else mean
@@ -112,17 +116,20 @@ def _multicast(c: Multicast, tables: Tables, rest: float) -> Callable[[Vector], 
     def at(y: Vector) -> Vector:
         r = np.full(y.shape, rest)
         for capacity, a, peers, others, *_ in links:
-            r = np.minimum(r, capacity / (np.maximum(peers, a * y) + (others if others > 0.0 else 1.0)))
+            r = np.minimum(
+                r, capacity / (np.maximum(peers, a * y) + (others if others > 0.0 or c.corners else 1.0))
+            )
         r *= GUARD
         x = r * y
         found = _values(c, x) + back
         for capacity, a, peers, others, q1, mean, price in links:
             top = np.maximum(peers, a * y)
             kept, slack = r * (top - a * y), capacity - r * (top + others)
-            own = np.maximum(0.0, mean - q1 - 0.5 * (c.eta * price * kept + c.xi * mean * slack))
+            weight, unit = c.price_weight(capacity), c.slack_unit(capacity)
+            own = np.maximum(0.0, mean - q1 - 0.5 * unit * (c.eta * price * kept + c.xi * mean * slack))
             off = q1 + own - mean
-            found -= a * x * price + off * off
-            found -= c.eta * price * (own - price) * kept + c.xi * mean * off * slack
+            found -= a * x * price + weight * off * off
+            found -= weight * unit * (c.eta * price * (own - price) * kept + c.xi * mean * off * slack)
         return found
 
     return at
@@ -136,7 +143,7 @@ def _linear(c: Linear, tables: Tables, rest: float) -> Callable[[Vector], Vector
         without = {j: quote[Y] for j, quote in table.items()} | {c.me: 0.0}
         # What a unit more of the own demand adds: the reduced coefficient, shared by the group's mean.
         share = next(a / len(on) for a, on in row.reduced if c.me in on)
-        own = row.coefficients.get(c.me, 0.0)
+        own = row.coefficients[c.me] if row.charges(c.me) else 0.0
         mean = 0.0
         if own:
             others = [j for j in row.coefficients if j != c.me]
@@ -166,8 +173,11 @@ def _linear(c: Linear, tables: Tables, rest: float) -> Callable[[Vector], Vector
             if not own:
                 continue
             slack = capacity - (base + alpha * (load - base))
-            price = np.maximum(0.0, mean * (1.0 - 0.5 * c.eta * slack * slack))
-            found -= own * x * mean + (price - mean) ** 2 + c.eta * mean * price * slack * slack
+            weight, eta = c.price_weight(capacity), c.eta * c.slack_unit(capacity**2)
+            price = np.maximum(0.0, mean * (1.0 - 0.5 * eta * slack * slack))
+            found -= (
+                own * x * mean + weight * (price - mean) ** 2 + weight * eta * mean * price * slack * slack
+            )
         return found
 
     return at

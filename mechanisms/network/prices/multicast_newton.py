@@ -90,12 +90,12 @@ class Report:
         return cls(capacity, {i: Receiver(*packed) for i, packed in rows})
 
     @staticmethod
-    def accepts(name: str, packed: Any) -> bool:
-        """Whether a value may be a packed report."""
+    def accepts(name: str, packed: Any, groups: int = 2) -> bool:
+        """Whether a value may be a packed report with at least so many groups."""
         return (
             _REPORT(packed)
             and all(receiver[4] in (0.0, 1.0) for _, receiver in packed[1])
-            and len({receiver[0] for _, receiver in packed[1]}) > 1
+            and len({receiver[0] for _, receiver in packed[1]}) >= groups
             and len(dict(packed[1])) == len(packed[1])
         )
 
@@ -204,7 +204,7 @@ class MulticastNewton(Taker):
 
     def accepts(self, name: str, packed: Any) -> bool:
         """Whether a value may be a packed report."""
-        return Report.accepts(name, packed)
+        return Report.accepts(name, packed, 1 if self.contract.corners else 2)
 
     def learn(self, summaries: Mapping[str, tuple[Any, ...]]) -> None:
         """Everybody's reports of this round; ``update`` then makes the move."""

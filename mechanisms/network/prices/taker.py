@@ -24,7 +24,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from vicinal.mechanisms.network.contracts.links import GUARD
-from vicinal.mechanisms.network.contracts.valuations import demand, held
+from vicinal.mechanisms.network.contracts.valuations import _gain, _Indifferent, demand, held
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -42,6 +42,8 @@ ROUNDINGS = 4.0 * sys.float_info.epsilon
 # Of the spread by which the proved rule holds demands back, so much: the proof wants a product of steps below
 # 1.
 HOLD = 0.99
+# The least curvature that scales a step, relative to the problem. A saturated utility's underflows to 0.
+_FLATTEST = 1e-150
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,6 +56,7 @@ class Claim:
         ideal: the amount in [0, highest] that maximises v - P amount.
         highest: no feasible amount is larger.
         allocation: x of that round, before the guard.
+        precise: whether differences of v are computed without cancellation.
     """
 
     valuation: Valuation
@@ -61,16 +64,21 @@ class Claim:
     ideal: float
     highest: float
     allocation: float
+    precise: bool = False
 
     def missed(self, x: float) -> float:
         """B(x) = max over amounts of v - P amount, minus v(x) - P x; >= 0, and convex in x."""
         v = self.valuation
+        if self.precise:
+            return _gain(v, x, self.ideal)[0] - self.price * (self.ideal - x)
         return (v.value(self.ideal) - v.value(x)) - self.price * (self.ideal - x)
 
     @property
     def rounding(self) -> float:
         """What rounding may add to ``missed``, in money."""
-        return ROUNDINGS * (abs(self.valuation.value(self.ideal)) + abs(self.price) * self.ideal)
+        v = self.valuation
+        size = _gain(v, self.allocation, self.ideal)[1] if self.precise else abs(v.value(self.ideal))
+        return ROUNDINGS * (size + abs(self.price) * self.ideal)
 
     def holds(self, gap: float, error: float) -> bool:
         """Whether a duality gap of the whole network proves |x - x*| <= error.
@@ -78,6 +86,8 @@ class Claim:
         The sum over agents of B_i(x_i*) is at most the gap, so B_i(x_i*) is; B_i is convex with its minimum
         at the ideal amount, so x_i* lies between the two points where B_i passes the gap.
         """
+        if self.precise and (gap == 0.0 or isinstance(self.valuation, _Indifferent)):
+            return abs(self.allocation - self.ideal) <= error
         # What is used is the guarded x, a hair below.
         error -= self.allocation * (1.0 - GUARD)
         low, high = self.allocation - error, self.allocation + error
@@ -172,14 +182,28 @@ class Taker(ABC):
         valuation, contract = self.contract.valuation, self.contract
         self.price = price
         self.ideal = demand(valuation, price, 0.0, contract.highest)
+        if contract.corners and not valuation.curvature(0.0):
+            # The demand of an indifferent agent never moves, but steps need a positive spread.
+            self.demand, self.spread = contract.lowest, contract.equal_share**2 / contract.money
+            return
         if self.dynamics.held:
-            high = contract.highest
-            self.spread = high / (valuation.slope(0.0) - valuation.slope(high))
+            # The slope at 0 may be infinite, or far above every price.
+            low, high = 0.5 * contract.equal_share if contract.corners else 0.0, contract.highest
+            self.spread = (high - low) / max(
+                valuation.slope(low) - valuation.slope(high), _FLATTEST * contract.money / high
+            )
             near = min(max(self.demand, contract.lowest), high)
             self.demand = held(valuation, price, near, HOLD * self.spread, contract.lowest, high)
             return
         self.demand = max(self.ideal, contract.lowest)
-        self.spread = 1.0 / valuation.curvature(self.demand)
+        curvature = valuation.curvature(self.demand)
+        if contract.corners:
+            curvature = max(curvature, _FLATTEST * contract.money / contract.highest**2)
+            if self.demand in (contract.lowest, contract.highest):
+                # A demand at a bound stays there until the price reaches the slope. Without this secant, an
+                # agent that is priced out by a wide margin would slow down every link on its route.
+                curvature = max(curvature, abs(price - valuation.slope(self.demand)) / contract.highest)
+        self.spread = 1.0 / curvature
 
     def claim(self, tables: Any, least: float) -> tuple[Claim, float]:
         """What a proof that this round's allocation is accurate needs of this agent, and its part of the gap.
@@ -195,5 +219,7 @@ class Taker(ABC):
         """
         factor = self.contract.exact(least)
         x = self.contract.allocation(tables, factor)
-        claim = Claim(self.contract.valuation, self.price, self.ideal, self.contract.highest, x)
+        claim = Claim(
+            self.contract.valuation, self.price, self.ideal, self.contract.highest, x, self.contract.corners
+        )
         return claim, max(0.0, claim.missed(x)) + self.idle_value(tables, factor) + claim.rounding

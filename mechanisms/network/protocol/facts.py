@@ -16,7 +16,7 @@ from vicinal.mechanisms.network.contracts.links import Link
 from vicinal.mechanisms.network.contracts.multicast import Multicast
 from vicinal.mechanisms.network.contracts.rows import Group, Row
 from vicinal.mechanisms.network.contracts.unicast import Unicast
-from vicinal.mechanisms.network.contracts.valuations import build
+from vicinal.mechanisms.network.contracts.valuations import _Indifferent, _Isoelastic, build
 from vicinal.mechanisms.network.prices.row_price import Dynamics
 from vicinal.mechanisms.network.protocol.restriction import among
 from vicinal.mechanisms.network.protocol.tables import GROUP_QUOTED, GROUP_WIDTH, QUOTED, Channel, width_of
@@ -56,7 +56,8 @@ def contract_of(agent: str, rules: Mapping[str, Any], own: Mapping[str, Any]) ->
     Args:
         agent: its id.
         rules: ``mechanism``; ``balance``: "weak", "strong" (chapters 1, 2), "equilibrium" or "everywhere"
-            (chapter 3); ``eta``; ``zeta`` (1, 2); ``xi`` (2).
+            (chapter 3); ``eta``; ``zeta`` (1, 2); ``xi`` (2); optionally ``corners`` and ``relative``, see
+            ``contracts._scales``.
         own: ``valuation``, a spec for ``valuations.build``; ``links``: name -> ``capacity``,
             ``coefficients``, for multicast ``groups``; for linear ``rows``: name -> ``capacity``,
             ``coefficients``, ``floors``, ``groups`` (name -> members), and ``group`` (``name``, ``members``)
@@ -67,6 +68,17 @@ def contract_of(agent: str, rules: Mapping[str, Any], own: Mapping[str, Any]) ->
     """
     mechanism, balance = rules["mechanism"], rules["balance"]
     valuation = build(own["valuation"])
+    corners = rules.get("corners", False)
+    if isinstance(valuation, _Indifferent | _Isoelastic) and not corners:
+        raise ValueError(
+            f"agent {agent}: w or s is 0; expected both > 0, or defaults = 2 with price-taking agents"
+        )
+    if isinstance(valuation, _Isoelastic) and rules["dynamics"]["rule"] == "newton":
+        raise ValueError(
+            f'agent {agent}: s = 0 with Newton\'s prices; expected s > 0, or mechanism.prices = "fast"'
+        )
+    if isinstance(valuation, _Indifferent) and own.get("group") is not None:
+        raise ValueError(f"agent {agent}: w = 0 in a group; expected w > 0, or a group without this agent")
     if mechanism not in MECHANISMS:
         raise ValueError(f"unknown mechanism {mechanism!r}; expected one of {', '.join(MECHANISMS)}")
     if mechanism == "linear":
@@ -77,6 +89,7 @@ def contract_of(agent: str, rules: Mapping[str, Any], own: Mapping[str, Any]) ->
                 facts["coefficients"],
                 facts["floors"],
                 tuple(Group(k, tuple(members)) for k, members in facts["groups"].items()),
+                corners,
             )
             for name, facts in own["rows"].items()
         ]
@@ -90,11 +103,12 @@ def contract_of(agent: str, rules: Mapping[str, Any], own: Mapping[str, Any]) ->
             ceiling=own["ceiling"],
             balance=balance,
             eta=rules["eta"],
+            corners=corners,
         )
     if balance not in ("weak", "strong"):
         raise ValueError(f"{mechanism}: unknown balance {balance!r}; expected 'weak' or 'strong'")
     links = [
-        Link(name, facts["capacity"], facts["coefficients"], facts.get("groups"))
+        Link(name, facts["capacity"], facts["coefficients"], facts.get("groups"), corners)
         for name, facts in own["links"].items()
     ]
     strong, eta, zeta = balance == "strong", rules["eta"], rules["zeta"]

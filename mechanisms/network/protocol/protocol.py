@@ -14,11 +14,13 @@ being those that were agreed on, allocations stay what they are, and taxes add u
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from vicinal.mechanisms.network.contracts.contract import FREE
+from vicinal.mechanisms.network.contracts.multicast import Q1, Multicast
 from vicinal.mechanisms.network.prices.fallback import Fallback
 from vicinal.mechanisms.network.prices.takers import taker
 from vicinal.mechanisms.network.protocol.agreement import agreement
@@ -26,7 +28,7 @@ from vicinal.mechanisms.network.protocol.exchange import Wires, exchange, onward
 from vicinal.mechanisms.network.protocol.facts import dynamics_of, own_of
 from vicinal.mechanisms.network.protocol.leaving import wired
 from vicinal.mechanisms.network.protocol.step import Played, judged, measured, packed_step, restored
-from vicinal.node.consensus.extremes import minimum
+from vicinal.node.consensus.extremes import maximum, minimum
 from vicinal.node.consensus.survey import survey
 from vicinal.node.protocol import Heard, Part, Routes, Say
 
@@ -43,6 +45,8 @@ Use = Callable[[int, float], None]  # (a number that grows, the amount)
 # below rounding, or (A4) fails and the optimum is out of reach. All know the gap alike, so all leave in the
 # same step. Moves of the fast rule do not count, for nothing is proved of them.
 STALLED, FALLEN = 600, 0.999
+# The fallback of the default rule must do better, or a run could creep on for millions of moves.
+_FALLEN_IN_FALLBACK = 0.9
 # Without a proof: price moves in a row at which no own link was off by more than this part of the tolerance.
 # The error may rise again after a small residual (spec, section 5b), so one is not enough.
 QUIET, QUIET_MOVES = 0.1, 5
@@ -75,6 +79,7 @@ class NetworkShare:
         satisfied: whether every agent said that the accuracy asked for is there, or that rounding is all that
             keeps it from being proved. With a limit to rounds the latter does not count.
         proved: whether it was proved; else it was concluded from small residuals in several successive steps.
+        stalled: why the agents gave up, or None if they did not.
     """
 
     allocation: float
@@ -91,6 +96,7 @@ class NetworkShare:
     gap: float
     satisfied: bool
     proved: bool
+    stalled: str | None = None
 
 
 def network(
@@ -128,14 +134,23 @@ def network(
     stopping = rules["stopping"]
     by_proof = stopping["rule"] == "proof"
     rule = dynamics_of(rules)
+    corners = rules.get("corners", False)
+    fallen = _FALLEN_IN_FALLBACK if corners and rule.fast else FALLEN
+    scales: tuple[float, ...] = ()
     if resume is None:
         own = own_of(part)
         use(-1, 0.0)  # what the computation before this one has given; the first one starts with nothing
         routes = yield from survey(part.agent)
         own, wires = yield from wired(part, own, routes, rules["exchange"])
+        if corners:
+            scales = yield from maximum(own.contract.propose_scales(), routes.diameter)
     else:
+        if corners:
+            scales, resume = resume[-1], resume[:-1]
         routes, wires = Routes.unpack(resume[0]), Wires.unpack(resume[1])
         own = own_of(part, routes.agents)
+    if corners:
+        own.contract.adopt_scales(scales, rules["relative"])
     me, fallback = taker(own.contract, rule, own.routes), Fallback()
     if behave is not None:
         me = behave(me)
@@ -172,7 +187,7 @@ def network(
         quotes = me.announce(guess)
         exchanging = exchange(part, own, me, wires, quotes, "tables", own.widths)
         say = next(exchanging)
-        say.snapshot = saved
+        say.snapshot = (*saved, scales) if corners else saved
         say.record = measured(last, in_use, residual, step, depth, agents, diameter)
         heard = yield say
         tables = yield from onwards(exchanging, heard)
@@ -180,31 +195,38 @@ def network(
         in_use = last.share.allocation if last is not None else 0.0
         use(2 * step, in_use)
 
-        values = (
-            min(own.contract.limits(tables).values()),
+        values: tuple[float, ...] = (
+            min(own.contract.limits(tables).values(), default=FREE),
             -(last.part if last is not None else FREE),
             -(last.share.allocation if last is not None else 0.0),
             before.proved if before is not None else 0.0,
         )
+        if corners:
+            values += (-(last.claim.rounding if last is not None else 0.0),)
         if rule.rule == "newton":
             numbers, summaries = yield from agreement(values, me.summaries(tables), diameter, me.accepts)
             me.learn(summaries)
         else:
             numbers = yield from minimum(values, diameter)
-        least, part_of_gap, size, all_satisfied = numbers
+        least, part_of_gap, size, all_satisfied = numbers[:4]
         factor = own.contract.factor(least)
-        gap = FREE
+        gap, rounded = FREE, False
         if last is not None:
             gap, largest, tolerance = -part_of_gap * agents, -size, stopping["tolerance"]
             # The largest optimal share is at least ``largest`` less the error, hence the 1 + tolerance.
             error = tolerance * (stopping.get("scale") or largest / (1.0 + tolerance))
             accurate = float(last.claim.holds(gap, error) if by_proof else settled)
-            bare = gap <= BARE * agents * last.claim.rounding
-            if not accurate and bare and by_proof and limit is None and since >= SETTLED:
+            if corners:
+                # Rounding at the richest agent can hide the error of a poorer one, so residuals decide then.
+                rounded = gap <= BARE * agents * -numbers[4]
+                exhausted = rounded and quiet >= SETTLED
+            else:
+                exhausted = gap <= BARE * agents * last.claim.rounding and since >= SETTLED
+            if not accurate and exhausted and by_proof and limit is None:
                 accurate = UNPROVABLE
             last = judged(last, gap, accurate if last.unsettled <= UNSETTLED else 0.0)
-            counted = moves if fallback.calm or not rule.fast else 0
-            least_gap, since = (gap, 0) if gap < FALLEN * least_gap else (least_gap, since + counted)
+            counted = moves if fallback.calm or rounded or not rule.fast else 0
+            least_gap, since = (gap, 0) if gap < fallen * least_gap else (least_gap, since + counted)
         share = own.contract.share(tables, factor)
         in_use = min(in_use, share.allocation)
         use(2 * step + 1, in_use)
@@ -219,10 +241,16 @@ def network(
             # The last allocation may be larger than what is in use: by speaking all show that there is room.
             tables = yield from exchange(part, own, me, wires, said, "settlement", own.quoted)
             use(2 * step + 1, x)
+            price, stalled = final.claim.price, None
+            if corners and isinstance(own.contract, Multicast):  # settled at newer prices than the step's
+                links = own.contract.links
+                price = math.fsum(links[name].coefficients[part.agent] * said[name][Q1] for name in links)
+            if not all_satisfied and since >= STALLED:
+                stalled = _describe_stall(gap, since, rounded)
             return NetworkShare(
                 allocation=x,
                 tax=own.contract.share(tables, last_factor).tax,
-                price=final.claim.price,
+                price=price,
                 demand=next(iter(said.values()))[0],
                 quotes=said,
                 factor=last_factor,
@@ -234,6 +262,7 @@ def network(
                 gap=final.gap,
                 satisfied=bool(all_satisfied),
                 proved=all_satisfied == 1.0 and by_proof,
+                stalled=stalled,
             )
         before, last = last, ended
         residual = me.update(tables)
@@ -245,10 +274,19 @@ def network(
             more = yield from exchange(part, own, me, wires, me.announce(guess), "prices", own.widths)
             residual = me.update(more)
             quiet = quiet + 1 if residual <= QUIET * stopping["tolerance"] else 0
-        if rule.fast and fallback.learn(gap, moves):
+        if rule.fast and not rounded and fallback.learn(gap, moves):
             me.follow(rule.calm if fallback.calm else rule)
             # The fast rule may have passed near the optimum by luck; proved steps go on from where it went.
             least_gap, since = FREE, 0
+
+
+def _describe_stall(gap: float, moves: int, rounded: bool) -> str:
+    advice = (
+        "only rounding is left, so raise stopping.tolerance"
+        if rounded
+        else "try another rule in mechanism.prices"
+    )
+    return f"the duality gap ({gap:.2g}) has hardly fallen in {moves} price moves; {advice}"
 
 
 def moves_for(depth: int, diameter: int) -> int:

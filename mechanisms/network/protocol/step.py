@@ -101,7 +101,7 @@ def restored(contract: Contract, resume: tuple[Any, ...]) -> tuple[Any, ...]:
         if values is None:
             return None
         share, demand, quotes, factor, (price, ideal, x), *rest = values
-        claim = Claim(contract.valuation, price, ideal, contract.highest, x)
+        claim = Claim(contract.valuation, price, ideal, contract.highest, x, contract.corners)
         return Played(Share(*share), demand, dict(quotes), factor, claim, *rest)
 
     return (*plain, step(last), step(before))

@@ -44,11 +44,13 @@ class Network:
     labels: dict[str, str] = field(default_factory=dict)
 
 
-def resolve(environment: NetworkEnvironment, mechanism: NetworkMechanism, folder: Path) -> Network:
+def resolve(
+    environment: NetworkEnvironment, mechanism: NetworkMechanism, folder: Path, corners: bool = False
+) -> Network:
     """Links and groups from what the file gives: by hand, or flows over a backbone.
 
     Edges that no flow uses are left out. So is a link with one agent, if its other links keep that agent
-    below the capacity at every allocation; otherwise it is refused.
+    below the capacity at every allocation; otherwise it is kept with ``corners``, and refused without.
 
     Raises:
         Invalid: naming link, agent or flow.
@@ -101,7 +103,7 @@ def resolve(environment: NetworkEnvironment, mechanism: NetworkMechanism, folder
         links.update(routed)
         for group, members in grouped.items():
             groups[group] = tuple(sorted({*groups.get(group, ()), *members}))
-    links = _without_idle(links, mechanism.name, {i for shared in groups.values() for i in shared})
+    links = _without_idle(links, mechanism.name, {i for shared in groups.values() for i in shared}, corners)
     if not links and not groups:
         raise invalid("environment.links", "missing", "links by hand, or a backbone with flows")
     users: set[str] = {i for link in links.values() for i in link["coefficients"]} | set(environment.flows)
@@ -162,7 +164,7 @@ def _once(key: str, agents: Sequence[str]) -> None:
 
 
 def _without_idle(
-    links: dict[str, dict[str, Any]], mechanism: str, grouped: Collection[str]
+    links: dict[str, dict[str, Any]], mechanism: str, grouped: Collection[str], corners: bool
 ) -> dict[str, dict[str, Any]]:
     """Links that can bind; one with a single user that cannot is dropped (spec, section 0).
 
@@ -170,6 +172,7 @@ def _without_idle(
         links: name -> ``capacity``, ``coefficients``.
         mechanism: by whose rules.
         grouped: agents that are in a group.
+        corners: whether a link with a single user that can bind is kept instead of refused.
     """
     if mechanism == "multicast":
         return links  # who is alone there depends on groups; the contract refuses what it must
@@ -179,6 +182,7 @@ def _without_idle(
         # Of a row with a member of a group, or a negative coefficient, the contract refuses what it must.
         lone = len(link["coefficients"]) == 1
         (single if lone and _plain(link, grouped) else kept)[name] = link
+    binding: dict[str, dict[str, Any]] = {}
     for name, link in single.items():
         ((agent, a),) = link["coefficients"].items()
         most = min(
@@ -189,13 +193,16 @@ def _without_idle(
             ),
             default=math.inf,
         )
-        if a * most > link["capacity"]:
+        if a * most <= link["capacity"]:
+            continue
+        binding[name] = link
+        if not corners:
             raise invalid(
                 f"environment.links.{name}",
                 f"link {name} (capacity {link['capacity']}) is used by {agent} alone",
                 "at least 2 agents on a link that can bind: nobody may set the price that it pays",
             )
-    return kept
+    return kept | binding
 
 
 def _plain(link: Mapping[str, Any], grouped: Collection[str]) -> bool:

@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.mechanisms.network.protocol.facts import contract_of
 from vicinal.mechanisms.network.scenario import building
-from vicinal.mechanisms.network.scenario.sections import NetworkMechanism
 from vicinal.mechanisms.network.scenario.valuations import draw_valuations
 from vicinal.topologies.errors import invalid, shown
 from vicinal.topologies.families import QuadraticFamily
@@ -18,6 +17,7 @@ if TYPE_CHECKING:
 
     import networkx as nx
 
+    from vicinal.mechanisms.network.scenario.sections import NetworkMechanism
     from vicinal.topologies.model import Scenario
 
 BALANCES = {
@@ -39,6 +39,28 @@ PRICES = {
 # Whether they are small enough in the file's unit of money only a search can tell:
 # ``vicinal.mechanisms.network.judging.largest_weights``.
 ETA = {"unicast": 0.02, "multicast": 0.02, "linear": 0.05}
+# The other absolute defaults, which go with the published form of the tax.
+_ABSOLUTE = {"xi": 0.02, "zeta": 1.0, "start": 1.0}
+# eta and xi relative to the scales that the agents agree on (``contracts._scales``).
+_RELATIVE_ETA = 1e-3
+
+
+def _derives_defaults(spec: Scenario) -> bool:
+    """Return whether defaults come from the problem. Best responses demonstrate the game as published."""
+    return spec.defaults > 1 and spec.mechanism.prices != "strategic"
+
+
+def _settings(spec: Scenario) -> dict[str, Any]:
+    """Return eta, xi, zeta and start, and the keys of the rules that say how to read them."""
+    defaults: dict[str, Any] = {"eta": ETA[spec.mechanism.name], **_ABSOLUTE}
+    given = {key: value for key in defaults if (value := getattr(spec.mechanism, key)) is not None}
+    if not _derives_defaults(spec):
+        return defaults | given
+    relative = [] if "zeta" in given else ["zeta"]
+    if not given.keys() & {"eta", "xi"}:
+        relative += ["eta", "xi"]
+        defaults |= {"eta": _RELATIVE_ETA, "xi": _RELATIVE_ETA}
+    return {**defaults, "start": 0.0, **given, "corners": True, "relative": relative}
 
 
 def graph_of(spec: Scenario, folder: Path) -> tuple[nx.DiGraph, bool]:
@@ -47,11 +69,11 @@ def graph_of(spec: Scenario, folder: Path) -> tuple[nx.DiGraph, bool]:
     Raises:
         Invalid: naming the key.
     """
-    network = building.resolve(spec.environment, spec.mechanism, folder)
+    network = building.resolve(spec.environment, spec.mechanism, folder, _derives_defaults(spec))
     if isinstance(spec.topology, FromLinks):
         graph, directed = building.communication(network, spec.mechanism.name, spec.topology.links), False
-        if len(graph) < 3:
-            raise invalid("environment", f"has {len(graph)} agents", "at least 3")
+        if len(graph) < 2:
+            raise invalid("environment", f"has {len(graph)} agents", "at least 2")
     else:
         graph, directed = build_graph(spec.topology, spec.seed, folder)
     if network.labels:
@@ -68,13 +90,15 @@ def told(spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, dict[str,
         Invalid: naming the key, and where it concerns one the agent and the link.
     """
     environment, mechanism = spec.environment, spec.mechanism
-    network = building.resolve(environment, mechanism, folder)
+    network = building.resolve(environment, mechanism, folder, _derives_defaults(spec))
     building.check_graph(network, mechanism.name, graph)
     if mechanism.prices == "newton" and (prices := _prices(mechanism.name, network)) > MOST_PRICES:
         got = f'got "newton" with {prices} prices: {PRICES[mechanism.name]}'
         expected = f"at most {MOST_PRICES}: every agent solves a system of all prices"
         raise invalid("mechanism.prices", got, expected)
     valuations = draw_valuations(environment, network.agents, spec.seed, network.demands)
+    if environment.floor is None and _derives_defaults(spec):
+        environment = environment.model_copy(update={"floor": 0.0})
     found = building.told(network, environment, mechanism, valuations)
     public = rules(spec)
     for agent, own in found.items():
@@ -160,7 +184,7 @@ def _check_unused(mechanism: NetworkMechanism) -> None:
         ("xi", mechanism.name == "multicast", "multicast"),
     ):
         got = getattr(mechanism, key)
-        if got != NetworkMechanism.model_fields[key].default and not used:
+        if got not in (None, _ABSOLUTE[key]) and not used:
             raise invalid(f"mechanism.{key}", f"got {got}", f"no such key: it is a weight of {where}")
 
 
@@ -185,18 +209,18 @@ def rules(spec: Scenario) -> dict[str, Any]:
     """The public rules of a network run."""
     mechanism, stopping = spec.mechanism, spec.stopping
     limit = {"max_rounds": stopping.max_rounds} if stopping.max_rounds is not None else {}
+    settings = _settings(spec)
+    start = settings.pop("start")
     return {
         "mechanism": mechanism.name,
         "balance": mechanism.balance or BALANCES[mechanism.name][0],
-        "eta": mechanism.eta if mechanism.eta is not None else ETA[mechanism.name],
-        "xi": mechanism.xi,
-        "zeta": mechanism.zeta,
+        **settings,
         "exchange": mechanism.exchange,
         "dynamics": {
             "rule": mechanism.prices,
             "kappa": mechanism.kappa,
             "gamma": mechanism.gamma,
-            "start": mechanism.start,
+            "start": start,
             "moves": 1 if mechanism.prices in STEPWISE else mechanism.moves,
         },
         "stopping": {"rule": rule(spec), "tolerance": stopping.tolerance, "scale": stopping.scale, **limit},

@@ -89,8 +89,8 @@ class ValuationSection(Section):
     family: Literal["log", "exponential", "square-root", "alpha-fair", "quadratic"] = Field(
         description="one of " + ", ".join(FAMILIES)
     )
-    w: Number | None = Field(default=None, description="a finite number > 0; not for quadratic")
-    s: Number | None = Field(default=None, description="a finite number > 0; not for quadratic")
+    w: Number | None = Field(default=None, description="a finite number >= 0; not for quadratic")
+    s: Number | None = Field(default=None, description="a finite number >= 0; not for quadratic")
     alpha: Number | None = Field(default=None, description="a finite number > 0, for alpha-fair")
     theta: Number | None = Field(default=None, description="a finite number < 0, for quadratic")
     sigma: Number | None = Field(default=None, description="a finite number, for quadratic")
@@ -103,9 +103,9 @@ class Valuations(Section):
         default=("log",), description="a list out of " + ", ".join(FAMILIES)
     )
     w: Drawn = Field(
-        default=Uniform(uniform=(1.0, 5.0)), description="{ uniform = [lo, hi] } or a number > 0"
+        default=Uniform(uniform=(1.0, 5.0)), description="{ uniform = [lo, hi] } or a number >= 0"
     )
-    s: Drawn = Field(default=1.0, description="{ uniform = [lo, hi] } or a number > 0")
+    s: Drawn = Field(default=1.0, description="{ uniform = [lo, hi] } or a number >= 0")
     alpha: Drawn = Field(default=2.0, description="{ uniform = [lo, hi] } or a number > 0")
     theta: Drawn = Field(default=-1.0, description="{ uniform = [lo, hi] } or a number < 0")
     sigma: Drawn = Field(default=4.0, description="{ uniform = [lo, hi] } or a finite number")
@@ -132,7 +132,7 @@ class NetworkEnvironment(Section):
         description="a table: group = its agents; multicast groups, or who shares a public good",
     )
     floor: Number | None = Field(
-        default=None, description="a finite number > 0: d of chapter 3, below every optimal amount"
+        default=None, description="a finite number >= 0: d of chapter 3, at most every optimal amount"
     )
     ceilings: dict[Id, Number] = Field(
         default_factory=dict, description="a table: agent id = its largest demand, a finite number > 0"
@@ -155,8 +155,8 @@ class NetworkMechanism(Section):
         description='"weak" or "strong"; for linear "weak", "equilibrium" or "everywhere"',
     )
     eta: float | None = Field(default=None, gt=0, description="a finite number > 0")
-    xi: float = Field(default=0.02, gt=0, description="a finite number > 0, for multicast")
-    zeta: float = Field(default=1.0, gt=0, description="a finite number > 0")
+    xi: float | None = Field(default=None, gt=0, description="a finite number > 0, for multicast")
+    zeta: float | None = Field(default=None, gt=0, description="a finite number > 0")
     prices: Literal["fast", "newton", "padr", "proved", "constant", "strategic"] = Field(
         default="fast", description='"fast", "newton", "padr", "proved", "constant" or "strategic"'
     )
@@ -164,7 +164,7 @@ class NetworkMechanism(Section):
     gamma: float | None = Field(
         default=None, gt=0, description='a finite number > 0, with prices = "constant"'
     )
-    start: float = Field(default=1.0, ge=0, description="a finite number >= 0")
+    start: float | None = Field(default=None, ge=0, description="a finite number >= 0")
     exchange: Literal["flood", "convergecast"] = Field(
         default="flood", description='"flood" or "convergecast"'
     )

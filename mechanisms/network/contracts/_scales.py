@@ -1,0 +1,64 @@
+"""Scales of money that the agents agree on, so that the default tax weights carry no unit.
+
+The published taxes add squared prices to money. With relative weights a price p on a link of capacity c
+counts as p c / M and slack as a fraction of c, and each penalty is multiplied by M to make it money again.
+"""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING
+
+from vicinal.mechanisms.network.contracts.contract import FREE
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Sequence
+
+    from vicinal.mechanisms.network.contracts.valuations import Valuation
+
+
+class ScaledContract:
+    """The part of a contract that converts tax weights to the units of the problem.
+
+    Attributes:
+        corners: whether optima outside the published assumptions are supported, such as a link with one user.
+        equal_share: the agent's amount if each of its links were split equally.
+        reach: the amount that would fill its largest link.
+        money: M, an upper estimate of price times capacity on any link.
+        concavity: B, the least that an agent loses to concavity when its equal share changes by its own size.
+    """
+
+    valuation: Valuation
+    equal_share: float
+    reach: float
+    corners = False
+    money = concavity = 1.0
+    _relative: Collection[str] = ()
+
+    def propose_scales(self) -> tuple[float, float]:
+        """Return this agent's M and 1/B. The network uses the maximum of each."""
+        x = self.equal_share
+        bend = self.valuation.curvature(x) * x
+        money = (abs(self.valuation.slope(x)) + bend) * self.reach
+        return money, 1.0 / (bend * x) if bend * x > 1.0 / FREE else 0.0
+
+    def adopt_scales(self, agreed: Sequence[float], relative: Collection[str]) -> None:
+        """Apply the agreed maxima to the weights named in ``relative``."""
+        if all(agreed):  # otherwise no agent values anything, and all prices stay 0
+            self.money, self.concavity, self._relative = agreed[0], 1.0 / agreed[1], relative
+
+    def price_weight(self, capacity: float) -> float:
+        """Return the weight of a squared difference of prices."""
+        return capacity * capacity / self.money if "eta" in self._relative else 1.0
+
+    def slack_unit(self, size: float) -> float:
+        """Return the factor of eta and xi, given the largest value of the slack (or its square) in the term.
+
+        A slack term rewards a deviation with about eta^2 M, and concavity charges about B for it.
+        """
+        return math.sqrt(self.concavity / self.money) / size if "eta" in self._relative else 1.0
+
+    @property
+    def guess_unit(self) -> float:
+        """The factor of zeta."""
+        return self.concavity if "zeta" in self._relative else 1.0

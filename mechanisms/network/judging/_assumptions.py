@@ -1,0 +1,68 @@
+"""Which assumptions of the published mechanisms fail at the optimum, and which guarantees go with them."""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING
+
+from vicinal.mechanisms.network.contracts.linear import Linear
+from vicinal.mechanisms.network.judging import laws
+from vicinal.topologies.errors import listed
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.mechanisms.network.contracts.contract import Contract
+    from vicinal.mechanisms.network.judging.optimum import Optimum
+
+# An amount below this fraction of the largest one counts as 0.
+ZERO = 1e-9
+# An agent that leaves less than this fraction of a link to others counts as its only user.
+REMAINDER = 1e-3
+
+
+def find_monopolists(contracts: Mapping[str, Contract], optimum: Optimum) -> list[str]:
+    """Return the agents of unicast or multicast that fill one link alone and use a second one.
+
+    Such an agent can inflate its demand without changing its own share. That shrinks the other shares on the
+    second link, and the slack term rewards it, however small eta is.
+    """
+    return [
+        i
+        for i, c in sorted(contracts.items())
+        if c.corners
+        and not isinstance(c, Linear)
+        and len(c.channels) > 1
+        and optimum.allocation[i] >= (1.0 - REMAINDER) * c.highest
+    ]
+
+
+def find_waivers(contracts: Mapping[str, Contract], optimum: Optimum) -> dict[str, str]:
+    """Return the guarantees that do not apply to this problem, each with a one-line reason."""
+    if not all(c.corners for c in contracts.values()):
+        return {}
+    x, reasons, waivers = optimum.allocation, [], {}
+    zero = ZERO * laws._amount_scale(contracts, x)
+    linear = {i: c for i, c in contracts.items() if isinstance(c, Linear)}
+    single = {
+        name
+        for c in linear.values()
+        for name, row in c.rows.items()
+        if sum(a > 0.0 for a, _ in row.reduced) < 2
+    }
+    if lonely := sorted({*single, *laws.lonely(contracts, x, zero)}):
+        reasons.append(f"fewer than two users share {listed(lonely)} (A4)")
+    if idle := [i for i in linear if x[i] <= zero]:
+        reasons.append(f"the optimal share of {listed(idle)} is 0 (A2)")
+    if steep := [i for i, c in contracts.items() if math.isinf(c.valuation.slope(0.0))]:
+        reasons.append(f"the utility of {listed(steep)} has an infinite slope at 0")
+    if flat := [i for i, c in contracts.items() if not c.valuation.curvature(0.0)]:
+        reasons.append(f"the utility of {listed(flat)} is constant")
+    if reasons:
+        waivers["full-implementation"] = f"other equilibria may be inefficient: {'; '.join(reasons)}"
+    if monopolists := find_monopolists(contracts, optimum):
+        waivers["lone-user-deviation"] = (
+            f"best-deviation leaves out {listed(monopolists)}: an agent that fills a link alone may gain by "
+            "inflating its demand (A4)"
+        )
+    return waivers
