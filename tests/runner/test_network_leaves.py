@@ -74,7 +74,9 @@ def test_parts_that_share_a_link_have_no_result_and_those_that_share_none_have_o
     with pytest.raises(RunFailed, match="agent c: link across: b cannot be heard"):
         played(tmp_path, path, leaves(("h", 0.3)))
     path.write_text(PARTS.replace('"b", "h", "c"', '"h", "c"').replace("capacity = 9.0", "capacity = 1.0"))
-    apart = run(path, overrides=[leaves(("h", 0.3))], out=tmp_path / "apart", plot=False, virtual=True)
+    apart = run(
+        path, overrides=[leaves(("h", 0.3)), "defaults=1"], out=tmp_path / "apart", plot=False, virtual=True
+    )
     # c is alone on the link across, which could bind: its part cannot play, the other one can.
     assert [(part.agents, part.stranded is None) for part in apart.components] == [
         (("c", "d", "e", "f"), False),

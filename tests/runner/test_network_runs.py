@@ -93,7 +93,7 @@ def test_a_run_that_is_cut_short_breaks_its_promise(tmp_path):
 
 
 def test_an_observed_end_comes_sooner_and_says_that_nothing_is_proved(tmp_path):
-    overrides = ("record.every=0", "stopping.tolerance=1e-3")
+    overrides = ("record.every=0", "stopping.tolerance=1e-5")
     sooner = run(
         "network-wireless-8",
         overrides=(*overrides, "stopping.rule=observed"),

@@ -132,7 +132,7 @@ MISTAKES = {
         LINEAR,
         "[environment.links.row]",
         "[environment.links.odd]\ncapacity = 1.0\ncoefficients = { a = -1.0 }\n[environment.links.row]",
-        "row odd: concerns a alone",
+        "row odd, agent a: reduced coefficient -1.0",
     ),
     "a capacity that is not finite": (
         SMALL,
@@ -196,7 +196,8 @@ MISTAKES = {
         'families = ["quadratic"]',
         "agent a: utility Quadratic is not strictly increasing",
     ),
-    "infinite slope at 0": (SMALL, "w = 3.0", "s = 0.0", "agent a: expected s > 0"),
+    "infinite slope at 0": (SMALL, "w = 3.0", "s = 0.0", "agent a: w or s is 0"),
+    "a negative shift": (SMALL, "w = 3.0", "s = -1.0", "agent a: expected s > 0"),
     "not concave": (
         LINEAR,
         'families = ["log", "quadratic"]',
@@ -472,7 +473,8 @@ def test_a_link_by_hand_with_one_user_that_cannot_bind_is_left_out(tmp_path, tex
         )
     )
     with pytest.raises(ScenarioError, match=r"link wide .* is used by a alone"):
-        load_scenario(path)
+        load_scenario(path, "defaults=1")
+    assert "wide" in load_scenario(path).resolved()["environment"]["links"]
 
 
 def test_a_column_of_an_edge_list_that_is_no_capacity_is_named(tmp_path):
@@ -492,6 +494,16 @@ def test_the_two_mistakes_that_are_none():
     }
 
 
+# These are mistakes only with defaults = 1.
+CORNERS = {
+    "a link with one user",
+    "a link with one user whose other links let it bind",
+    "infinite slope at 0",
+    "a link alone that can bind",
+    "one amount in a row",
+}
+
+
 @pytest.mark.parametrize("mistake", MISTAKES)
 def test_a_mistake_is_named_with_what_it_concerns(tmp_path, mistake):
     text, old, new, said = MISTAKES[mistake]
@@ -501,8 +513,10 @@ def test_a_mistake_is_named_with_what_it_concerns(tmp_path, mistake):
     if said is None:
         assert load_scenario(path).agents
         return
+    if mistake in CORNERS:
+        assert load_scenario(path).agents
     with pytest.raises(ScenarioError, match=re.escape(said)) as caught:
-        load_scenario(path)
+        load_scenario(path, ["defaults=1"] if mistake in CORNERS else [])
     assert str(caught.value).startswith(str(path))
 
 
@@ -531,14 +545,14 @@ def test_more_of_newtons_prices_than_an_agent_can_solve_for_are_refused(tmp_path
     assert load_scenario(path).agents == ("a", "b", "c")
 
 
-def test_one_group_on_a_link_is_refused(tmp_path):
+def test_one_group_on_a_link_is_refused_under_the_first_defaults(tmp_path):
     path = tmp_path / "net.toml"
     text = SMALL.replace('name = "unicast"', 'name = "multicast"')
     path.write_text(
         text.replace("[environment.links.one]", 'groups = { g = ["b", "c"] }\n[environment.links.one]')
     )
     with pytest.raises(ScenarioError, match="link two: used by group g alone; expected at least 2 groups"):
-        load_scenario(path)
+        load_scenario(path, "defaults=1")
 
 
 def test_four_agents_a_row_cannot_balance_everywhere(tmp_path):

@@ -90,7 +90,7 @@ def _valuation(cp: Any, spec: Mapping[str, Any], x: Any, unit: float) -> tuple[f
         case "log":
             return w, cp.log(shifted)
         case "exponential":
-            return w * math.exp(-unit / s), -cp.exp(unit / s * (1.0 - x))
+            return w, -cp.exp(-unit / s * x)
         case "square-root":
             return w * math.sqrt(s + unit), cp.sqrt(shifted)
         case "alpha-fair":

@@ -13,6 +13,8 @@ from vicinal.mechanisms.network.contracts.valuations import Quadratic, _Indiffer
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+    from numpy.typing import NDArray
+
     from vicinal.mechanisms.network.contracts.valuations import Valuation
     from vicinal.mechanisms.network.judging.optimum import Program
     from vicinal.node.protocol.numbers import Vector
@@ -68,6 +70,40 @@ def rescale(
         for i, v in valuations.items()
     }
     return scaled, utilities, amount, price / sizes
+
+
+def restrict_to_saturated(
+    problem: Program, x: Vector, saturated: NDArray[np.bool_]
+) -> tuple[Program, NDArray[np.intp], NDArray[np.intp]] | None:
+    """Return the problem of the saturated amounts with all others fixed, and its rows and columns.
+
+    Returns None if no amount is saturated, or if the others leave no room.
+    """
+    if not saturated.any():
+        return None
+    matrix, free = problem.rows, saturated.copy()
+    start = np.where(saturated, 0.99 * x, x)
+    # The rate of a multicast stream stays variable on every link that has room for it.
+    streams = np.array([not members for members in problem.sharing])
+    loads = matrix[:, ~streams] @ start[~streams] - problem.limits
+    for row, capacity in zip(matrix, problem.limits, strict=True):
+        on = np.flatnonzero(streams & (row > 0.0))
+        rates = np.array([loads[matrix[:, k] < 0.0].max() for k in on])
+        if on.size and (room := capacity - rates.sum()) > 1e-9 * capacity:
+            start[on], free[on] = rates + 0.5 * room / on.size, True
+    rows, columns = np.flatnonzero(matrix[:, free].any(axis=1)), np.flatnonzero(free)
+    if not (matrix @ start < problem.limits)[rows].all():
+        return None
+    smaller = replace(
+        problem,
+        sharing=tuple(problem.sharing[k] for k in columns),
+        rows=matrix[np.ix_(rows, columns)],
+        limits=(problem.limits - matrix[:, ~free] @ x[~free])[rows],
+        names=tuple(problem.names[k] for k in rows),
+        start=start[columns],
+        ties={},
+    )
+    return smaller, rows, columns
 
 
 def _power_of_two(size: float) -> float:

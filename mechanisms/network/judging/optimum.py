@@ -18,7 +18,7 @@ import numpy as np
 from vicinal.mechanisms.network.contracts.linear import Linear
 from vicinal.mechanisms.network.contracts.multicast import Multicast
 from vicinal.mechanisms.network.contracts.unicast import Unicast
-from vicinal.mechanisms.network.judging._rescaling import rescale
+from vicinal.mechanisms.network.judging._rescaling import rescale, restrict_to_saturated
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
@@ -29,6 +29,8 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentId
 
 ITERATIONS = 200
+# How often the problem is solved again for saturated agents; each level resolves at least seven more digits.
+_LEVELS = 40
 # The largest part of the size of its terms by which a KKT condition may be missed; and by which it is missed
 # if only rounding is left. Where a utility saturates, amounts are determined by prices as small as the first.
 ENOUGH, EXACT = 1e-7, 1e-13
@@ -177,6 +179,24 @@ def solve(problem: Program, valuations: Mapping[AgentId, Valuation]) -> Optimum:
     Raises:
         NotSolved: if the KKT conditions are missed by more than 1e-7 of the size of their terms.
     """
+    x, prices, residual = _solve_by_levels(problem, valuations, _LEVELS)
+    allocation = {i: float(x[k]) for k, members in enumerate(problem.sharing) for i in members}
+    receivers: dict[str, dict[AgentId, float]] = {}
+    for row, (name, j) in problem.ties.items():
+        receivers.setdefault(name, {})[j] = float(prices[row])
+    return Optimum(
+        {i: allocation[i] for i in sorted(allocation)},
+        {name: float(p) for name, p in zip(problem.names, prices, strict=True) if name},
+        math.fsum(valuations[i].value(x_i) for i, x_i in allocation.items()),
+        residual,
+        receivers,
+    )
+
+
+def _solve_by_levels(
+    problem: Program, valuations: Mapping[AgentId, Valuation], levels: int
+) -> tuple[Vector, Vector, float]:
+    """Return amounts, prices and residual. Agents whose slopes vanish beside the others' are solved again."""
     scaled, utilities, amount, price_units = rescale(problem, valuations)
     planner = _Planner(scaled, utilities)
     best, residual = planner.polished(planner.interior())
@@ -191,17 +211,15 @@ def solve(problem: Program, valuations: Mapping[AgentId, Valuation]) -> Optimum:
     if not residual <= ENOUGH:
         raise NotSolved(f"the planner's KKT conditions are missed by {residual:.3g}")
     x, prices = np.maximum(best[0], 0.0) * amount, best[1] * price_units
-    allocation = {i: float(x[k]) for k, members in enumerate(problem.sharing) for i in members}
-    receivers: dict[str, dict[AgentId, float]] = {}
-    for row, (name, j) in problem.ties.items():
-        receivers.setdefault(name, {})[j] = float(prices[row])
-    return Optimum(
-        {i: allocation[i] for i in sorted(allocation)},
-        {name: float(p) for name, p in zip(problem.names, prices, strict=True) if name},
-        math.fsum(valuations[i].value(x_i) for i, x_i in allocation.items()),
-        residual,
-        receivers,
-    )
+    negligible = ENOUGH * planner._scale(planner.slope(best[0]))
+    saturated = np.array([bool(vs) and all(v.increasing for v in vs) for vs in planner._valuations])
+    saturated &= (planner.slope(best[0]) < negligible) & (x > 0.0)
+    if levels and (rest := restrict_to_saturated(problem, x, saturated)) is not None:
+        smaller, rows, columns = rest
+        x[columns], finer, off = _solve_by_levels(smaller, valuations, levels - 1)
+        prices[rows] = np.where(best[1][rows] < negligible, finer, prices[rows])
+        residual = max(residual, off)
+    return x, prices, residual
 
 
 Point = tuple["Vector", "Vector", "Vector"]

@@ -107,7 +107,9 @@ class OffsetPrices:
         residual = max(abs(demands[i] - mean) for i in self._members)
         if fast:
             turned = math.fsum((new[i] - w[i]) * (new[i] - self._offsets[i]) / g[i] for i in self._members)
-            stuck = self._guard.watch(residual, NOISE * max(map(abs, demands.values())))
+            stuck = self._dynamics.safeguard and self._guard.watch(
+                residual, NOISE * max(map(abs, demands.values()))
+            )
             if turned < 0.0 or stuck:
                 self._counter = 1.0
         self._before, self._offsets = self._offsets, new

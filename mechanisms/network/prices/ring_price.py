@@ -172,7 +172,7 @@ class RingPrices:
             turned = math.fsum((new[i] - z[i]) * (new[i] - self.prices[i]) / scales[i] for i in self._members)
             if turned < 0.0:
                 self._counter = 1.0
-            if excess > 0.0 or any(z.values()):
+            if self._dynamics.safeguard and (excess > 0.0 or any(z.values())):
                 stuck = self._guard.watch(residual, NOISE * self._capacity)
                 self._counter = 1.0 if stuck else self._counter
         self.busy = excess > 0.0

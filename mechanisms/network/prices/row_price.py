@@ -34,6 +34,7 @@ class Dynamics:
         kappa: multiplies the scaled step; 1 is the default, 2 the limit of stability.
         gamma: the constant step, money per unit of excess; with ``constant`` only.
         start: the price of every link before the first round, >= 0.
+        safeguard: whether a link without progress halves its step, in addition to the fallback.
     Raises:
         ValueError: for an unknown rule or a number out of range.
     """
@@ -42,6 +43,7 @@ class Dynamics:
     kappa: float = 1.0
     gamma: float | None = None
     start: float = 1.0
+    safeguard: bool = True
 
     def __post_init__(self) -> None:
         if self.rule not in RULES:
@@ -161,7 +163,7 @@ class RowPrice:
         if self._dynamics.fast:
             if (new - z) * (new - self.price) < 0.0:
                 self._counter = 1.0
-            if excess > 0.0 or z > 0.0:
+            if self._dynamics.safeguard and (excess > 0.0 or z > 0.0):
                 stuck = self._guard.watch(residual, NOISE * max(self._capacity, abs(load)))
                 self._counter = 1.0 if stuck else self._counter
         self.busy = excess > 0.0

@@ -199,7 +199,7 @@ class Taker(ABC):
         curvature = valuation.curvature(self.demand)
         if contract.corners:
             curvature = max(curvature, _FLATTEST * contract.money / contract.highest**2)
-            if self.demand in (contract.lowest, contract.highest):
+            if self.dynamics.rule != "newton" and self.demand in (contract.lowest, contract.highest):
                 # A demand at a bound stays there until the price reaches the slope. Without this secant, an
                 # agent that is priced out by a wide margin would slow down every link on its route.
                 curvature = max(curvature, abs(price - valuation.slope(self.demand)) / contract.highest)

@@ -47,6 +47,8 @@ Use = Callable[[int, float], None]  # (a number that grows, the amount)
 STALLED, FALLEN = 600, 0.999
 # The fallback of the default rule must do better, or a run could creep on for millions of moves.
 _FALLEN_IN_FALLBACK = 0.9
+# Moves before the fallback takes over. Near a corner the gap can stay level for hundreds of useful moves.
+_CORNER_PATIENCE = 1000
 # Without a proof: price moves in a row at which no own link was off by more than this part of the tolerance.
 # The error may rise again after a small residual (spec, section 5b), so one is not enough.
 QUIET, QUIET_MOVES = 0.1, 5
@@ -151,7 +153,10 @@ def network(
         own = own_of(part, routes.agents)
     if corners:
         own.contract.adopt_scales(scales, rules["relative"])
-    me, fallback = taker(own.contract, rule, own.routes), Fallback()
+    me, fallback = (
+        taker(own.contract, rule, own.routes),
+        Fallback(_CORNER_PATIENCE) if corners else Fallback(),
+    )
     if behave is not None:
         me = behave(me)
     if resume is None:

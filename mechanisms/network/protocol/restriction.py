@@ -38,11 +38,11 @@ def among(agent: str, rules: Mapping[str, Any], own: Mapping[str, Any], present:
             group = {**_routes(group, there), "members": _those(group["members"], there)}
         kept["group"] = group if group is not None and len(group["members"]) > 1 else None
         grouped = kept["group"] is not None
-        kept["rows"] = rows if grouped else _without_idle(agent, rules, rows, own["ceiling"])
+        kept["rows"] = rows if grouped else _without_idle(agent, rules, rows, own["ceiling"], own["rows"])
         channels: Collection[str] = {*kept["rows"], *([kept["group"]["name"]] if grouped else [])}
     else:
         links = {name: _link(facts, there) for name, facts in own["links"].items()}
-        kept["links"] = _without_idle(agent, rules, links, None)
+        kept["links"] = _without_idle(agent, rules, links, None, own["links"])
         channels = kept["links"]
     kept["relays"] = {
         name: _those(relays, there) for name, relays in own["relays"].items() if name in channels
@@ -119,12 +119,16 @@ def _carriers(
 
 
 def _without_idle(
-    agent: str, rules: Mapping[str, Any], links: Mapping[str, Facts], ceiling: float | None
+    agent: str,
+    rules: Mapping[str, Any],
+    links: Mapping[str, Facts],
+    ceiling: float | None,
+    before: Mapping[str, Facts],
 ) -> dict[str, Facts]:
     """Without the links that the agent alone is left on and that cannot bind.
 
     With Newton's prices others know of them by the agent's routes, and multicast counts groups: there they
-    stay, and the contract refuses them.
+    stay. So does a link that had a single user ``before`` anybody left.
     """
     if rules["dynamics"]["rule"] == "newton" or rules["mechanism"] == "multicast":
         return dict(links)
@@ -141,5 +145,7 @@ def _without_idle(
     return {
         name: facts
         for name, facts in links.items()
-        if name not in alone or facts["coefficients"][agent] * most > facts["capacity"]
+        if name not in alone
+        or len(before[name]["coefficients"]) == 1
+        or facts["coefficients"][agent] * most > facts["capacity"]
     }

@@ -88,7 +88,7 @@ def test_a_step_that_never_settles_is_brought_home_by_the_fallback(monkeypatch, 
 
 
 def test_agents_change_the_rule_together_and_as_in_sequential_play(monkeypatch):
-    monkeypatch.setattr(protocol, "Fallback", lambda: Fallback(patience=1))
+    monkeypatch.setattr(protocol, "Fallback", lambda *_: Fallback(patience=1))
     scenario = load_scenario("network-microgrid-7", ["stopping.max_rounds=20", "mechanism.moves=1"])
     turned = []
     follow = protocol.taker

@@ -146,7 +146,14 @@ def test_it_is_the_same_with_sums_on_trees(name, gone):
     ],
 )
 def test_what_cannot_be_played_ends_for_all_in_one_round_with_agent_and_link_named(name, gone, said):
-    assert said in reason(without(loaded(name).parts("test"), gone))
+    assert said in reason(without(loaded(name, "defaults=1").parts("test"), gone))
+
+
+def test_the_last_user_of_a_link_gets_all_of_it_for_free():
+    scenario = loaded("network-corn-5")
+    result = in_lockstep(without(scenario.parts("test"), ("a1", "a2", "a3", "a4"))).results["a5"]
+    assert result.allocation == pytest.approx(scenario.utilities["a5"]["links"]["corn"]["capacity"])
+    assert (result.tax, result.satisfied) == (0.0, True)
 
 
 PATH = """
@@ -275,7 +282,7 @@ def test_an_agent_that_keeps_what_an_older_computation_gave_is_seen():
 
 
 def test_whoever_is_stranded_uses_nothing_any_more():
-    scenario = loaded("network-corn-5")
+    scenario = loaded("network-corn-5", "defaults=1")
     parts, made = scenario.parts("test"), []
     contracts = {i: contract_of(i, scenario.contract(), own) for i, own in scenario.utilities.items()}
     ledger = CapacityInUse(contracts, lambda: made[0].agents if made else {})

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from tests.node.network import instances
 from tests.node.network.test_protocol import STORM
-from vicinal.mechanisms.network.judging import laws
+from vicinal.mechanisms.network.judging import judge, laws
 from vicinal.mechanisms.network.judging.capacity_in_use import CapacityInUse
 from vicinal.mechanisms.network.judging.in_one_place import play, settle
 from vicinal.mechanisms.network.judging.optimum import program, solve
@@ -140,10 +140,10 @@ def test_the_dual_of_the_kept_points_falls_to_the_welfare_and_every_gap_bounds_w
 
 
 def test_agents_do_what_sequential_play_does_bit_for_bit_and_prove_the_end():
-    scenario = load_scenario("network-multicast-9", [NEWTON])
+    scenario = load_scenario("network-multicast-9", [NEWTON, "mechanism.start=1.0"])
     parts = scenario.parts("test")
     ended = lockstep.run({i: network(p) for i, p in parts.items()}, {i: p.hears for i, p in parts.items()})
-    contracts = {i: own_of(p).contract for i, p in parts.items()}
+    contracts = judge.contracts_of(scenario.game())
     first = next(iter(ended.results.values()))
     assert first.satisfied
     assert first.steps <= 12

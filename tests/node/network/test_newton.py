@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from tests.node.network import instances
 from tests.node.network.test_protocol import STORM
-from vicinal.mechanisms.network.judging import laws
+from vicinal.mechanisms.network.judging import judge, laws
 from vicinal.mechanisms.network.judging.capacity_in_use import CapacityInUse
 from vicinal.mechanisms.network.judging.in_one_place import play, settle
 from vicinal.mechanisms.network.judging.optimum import program
@@ -143,11 +143,11 @@ def test_the_dual_of_the_kept_points_falls_and_bounds_the_welfare(kind):
     "name", ["network-corn-5", "network-abilene-18", "network-wireless-8", "network-microgrid-7"]
 )
 def test_agents_do_what_sequential_play_does_bit_for_bit_and_prove_the_end(name):
-    scenario = load_scenario(name, [NEWTON])
+    scenario = load_scenario(name, [NEWTON, "mechanism.start=1.0"])
     parts = scenario.parts("test")
     ended = lockstep.run({i: network(p) for i, p in parts.items()}, {i: p.hears for i, p in parts.items()})
     first = next(iter(ended.results.values()))
-    contracts = {i: own_of(p).contract for i, p in parts.items()}
+    contracts = judge.contracts_of(scenario.game())
     assert first.satisfied
     assert first.moves == 1
     takers = instances.newton_takers(contracts)

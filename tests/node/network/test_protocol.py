@@ -9,12 +9,12 @@ from functools import cache
 
 import pytest
 
-from vicinal.mechanisms.network.judging import laws
+from vicinal.mechanisms.network.judging import judge, laws
 from vicinal.mechanisms.network.judging.capacity_in_use import CapacityInUse
 from vicinal.mechanisms.network.judging.in_one_place import play, settle
 from vicinal.mechanisms.network.prices.takers import taker
 from vicinal.mechanisms.network.protocol.exchange import Contradiction, Unreachable, Withheld
-from vicinal.mechanisms.network.protocol.facts import contract_of, dynamics_of
+from vicinal.mechanisms.network.protocol.facts import dynamics_of
 from vicinal.mechanisms.network.protocol.protocol import network
 from vicinal.mechanisms.network.protocol.tables import Channel, flood
 from vicinal.node.protocol import lockstep
@@ -31,8 +31,7 @@ def loaded(name, *overrides):
 
 
 def contracts_of(scenario):
-    rules = scenario.contract()
-    return {i: contract_of(i, rules, own) for i, own in scenario.utilities.items()}
+    return judge.contracts_of(scenario.game())
 
 
 def in_lockstep(parts, observe=None):
@@ -75,7 +74,7 @@ def test_agents_stop_when_the_accuracy_is_proved_and_it_is_there(name):
     off = max(abs(r.allocation - optimum.allocation[i]) for i, r in ended.results.items())
     assert off <= scenario.contract()["stopping"]["tolerance"] * max(optimum.allocation.values())
     welfare = math.fsum(contracts[i].valuation.value(r.allocation) for i, r in ended.results.items())
-    assert optimum.welfare - welfare <= next(iter(ended.results.values())).gap + 1e-11
+    assert optimum.welfare - welfare <= next(iter(ended.results.values())).gap + 1e-12 * welfare  # the guard
 
 
 # An accuracy that is never proved, so that all steps are played.

@@ -11,11 +11,10 @@ import pytest
 
 from tests.node.network import instances
 from vicinal.mechanisms.network.contracts.contract import Share
-from vicinal.mechanisms.network.judging import best_response, laws
+from vicinal.mechanisms.network.judging import best_response, judge, laws
 from vicinal.mechanisms.network.judging.in_one_place import gather, play, settle
 from vicinal.mechanisms.network.prices.row_price import Dynamics
 from vicinal.mechanisms.network.prices.takers import taker
-from vicinal.mechanisms.network.protocol.facts import contract_of
 from vicinal.mechanisms.network.protocol.protocol import UNSETTLED, network
 from vicinal.node.protocol import lockstep
 from vicinal.runner.testing import Network
@@ -42,7 +41,7 @@ def played(name, *overrides):
         {i: p.hears for i, p in parts.items()},
         lambda round_, says: kinds.append(says[min(says)].kind),
     )
-    contracts = {i: contract_of(i, rules, own) for i, own in scenario.utilities.items()}
+    contracts = judge.contracts_of(scenario.game())
     return contracts, ended.results, kinds
 
 
@@ -109,8 +108,8 @@ def test_a_settled_guess_is_the_best_answer_to_all_others(balance):
 
 
 def test_who_says_another_guess_in_the_settlement_pays_for_it_itself():
-    scenario = loaded("network-corn-5")
-    honest = played("network-corn-5")[1]
+    scenario = loaded("network-corn-5", "mechanism.zeta=1.0")
+    honest = played("network-corn-5", "mechanism.zeta=1.0")[1]
 
     def lying(made):
         made.settle = lambda quotes: {name: (9.0 * y, p, rho + 0.5) for name, (y, p, rho) in quotes.items()}
@@ -145,7 +144,9 @@ def test_under_linear_constraints_the_settled_demand_is_feasible_and_changes_nob
 
 def test_agents_go_on_until_nothing_of_what_they_pay_would_get_lost():
     # At this accuracy the last allocation alone would leave a slack that is charged for and given to nobody.
-    contracts, results, _ = played("network-microgrid-7", "stopping.tolerance=0.1")
+    contracts, results, _ = played(
+        "network-microgrid-7", "stopping.tolerance=0.1", "mechanism.eta=0.05", "mechanism.start=1.0"
+    )
     takers = {i: taker(c, Dynamics("fast")) for i, c in contracts.items()}
     first = next(iter(results.values()))
     steps = list(itertools.islice(play(takers, first.moves), first.steps - 1))
