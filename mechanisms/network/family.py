@@ -105,7 +105,7 @@ class Unicast(Family):
     section: ClassVar[type[Section]] = NetworkMechanism
     lives: ClassVar[Mapping[str, str]] = {"rounds": ""}  # ``mechanisms.registry`` has it by name
     agreed = ("factor", "depth", "moves", "steps", "gap", "satisfied")
-    diagnostics = frozenset({"depth", "moves", "steps", "gap"})
+    diagnostics = frozenset({"depth", "moves", "steps", "gap", "proved"})
     # Whoever is silent may still use its share.
     leaving = frozenset({"leave"})
     lies = Quoting()

@@ -30,11 +30,11 @@ def play(out, mechanism, links, utilities, overrides=None):
         "mechanism": {"name": mechanism},
         "record": {"every": 0},
     }
-    return vicinal.run(scenario, lockstep=True, plot=False, out=out, overrides=overrides or {})
+    return vicinal.run(scenario, lockstep=True, plot=False, out=out / "run", overrides=overrides or {})
 
 
 def verdicts(out):
-    evidence = gather(out)
+    evidence = gather(out / "run")
     return {line.name: line.verdict for line in evidence.loaded.family.checked(evidence)}
 
 
@@ -128,7 +128,7 @@ def test_a_stall_is_reported_and_fails_efficiency_without_a_second_solver(tmp_pa
 
     tiny_steps = {"mechanism.prices": "constant", "mechanism.gamma": 1e-12}
     assert not play(tmp_path, "unicast", {"ab": 10}, logs(1, 2), tiny_steps).kept_promise
-    (reason,) = {result["stalled"] for result in gather(tmp_path).results.values()}
+    (reason,) = {result["stalled"] for result in gather(tmp_path / "run").results.values()}
     assert "hardly fallen in 600 price moves" in reason
     monkeypatch.setattr(planner, "network", give_up)
     assert verdicts(tmp_path)["efficiency"] == "fail"
@@ -137,4 +137,4 @@ def test_a_stall_is_reported_and_fails_efficiency_without_a_second_solver(tmp_pa
 @pytest.mark.parametrize("mechanism", MECHANISMS)
 def test_every_altered_field_fails_the_check(tmp_path, mechanism):
     play(tmp_path, mechanism, *CORNERS["access link"][:2])
-    assert [str(alteration) for alteration in undetected_alterations(tmp_path)] == []
+    assert [str(alteration) for alteration in undetected_alterations(tmp_path / "run")] == []

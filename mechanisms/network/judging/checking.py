@@ -148,7 +148,7 @@ def _efficiency(
     # The guard against rounding takes 1e-12 of every share, by concavity at most that part of the welfare.
     proved = all(result.get("proved") for result in evidence.results.values())
     flaw = None
-    if proved and missing > gap + 2e-12 * math.fsum(laws._worth(c, best[i]) for i, c in contracts.items()):
+    if missing > gap + 2e-12 * math.fsum(laws._worth(c, best[i]) for i, c in contracts.items()):
         flaw = f"agents proved that at most {gap:.2e} of welfare is missing; it is {missing:.2e}"
     promised = _promised(evidence, largest)
     return measured(

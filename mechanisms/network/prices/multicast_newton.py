@@ -104,6 +104,7 @@ class RingPath(Path[Report, ReceiverPrices]):
     """The points of a multicast network."""
 
     unpack = staticmethod(Report.unpack)
+    rescale = False
 
     def value(self, found: Mapping[str, Report]) -> float:
         """D at a point."""
@@ -129,7 +130,7 @@ class RingPath(Path[Report, ReceiverPrices]):
             i: Bend(math.fsum(now[i]), r.demand, times * r.spread * (part if r.clipped else 1.0))
             for i, r in sorted(told.items())
         }
-        prices = minimise(bends, links)
+        prices = (_minimise_rescaled if self.rescale else minimise)(bends, links)
         gained: list[float] = []
         then: dict[AgentId, list[float]] = {i: [] for i in bends}
         for name, report in kept.items():
@@ -143,6 +144,17 @@ class RingPath(Path[Report, ReceiverPrices]):
             d = math.fsum((*then[i], -bend.price))
             gained.append(d * (bend.demand - 0.5 * bend.spread * d))
         return prices, math.fsum(gained)
+
+
+def _minimise_rescaled(bends: Mapping[AgentId, Bend], links: Mapping[str, Capacity]) -> ReceiverPrices:
+    """Minimise the model in units in which amounts and prices are near 1, as its solver assumes."""
+    amount = max(link.amount for link in links.values())
+    price = max(b.price for b in bends.values()) or min(amount / b.spread for b in bends.values())
+    prices = minimise(
+        {i: Bend(b.price / price, b.demand / amount, b.spread * price / amount) for i, b in bends.items()},
+        {name: Capacity(link.amount / amount, link.groups) for name, link in links.items()},
+    )
+    return {name: {i: mu * price for i, mu in on.items()} for name, on in prices.items()}
 
 
 def _largest_sum(report: Report, prices: Mapping[AgentId, float]) -> float:
@@ -172,6 +184,7 @@ class MulticastNewton(Taker):
             self._prices[name] = dict(sorted(start.items()))
         self._following = self._prices
         self._path = RingPath()
+        self._path.rescale = contract.corners
 
     def announce(self, guess: float) -> dict[str, Quote]:
         """(y, q1 = mu, q2 = mu of the successor, rho) and whether y is clipped, 1/|v''|, v(y) - P y."""

@@ -35,7 +35,7 @@ def loaded(name, *overrides):
 def played(name, *overrides):
     """(contracts, results, kinds of all rounds)."""
     scenario = loaded(name, *overrides)
-    parts, rules, kinds = scenario.parts("test"), scenario.contract(), []
+    parts, kinds = scenario.parts("test"), []
     ended = lockstep.run(
         {i: network(p) for i, p in parts.items()},
         {i: p.hears for i, p in parts.items()},
