@@ -61,8 +61,9 @@ def test_multicast_refuses_weights_that_are_too_large_and_names_those_to_blame(o
     assert f"network-multicast-9.toml: {named}, with which agent {agent} gains " in said
 
 
-def test_a_default_eta_is_refused_in_a_smaller_unit_of_money_and_the_one_named_is_good():
-    said = refused(ABILENE, valued(1e3))
+def test_an_absolute_eta_is_refused_in_a_smaller_unit_of_money_and_the_one_named_is_good():
+    assert equilibrium.found(load_scenario(ABILENE, [valued(1e3)])) is None
+    said = refused(ABILENE, valued(1e3), "mechanism.eta=0.02")
     assert re.search(r"mechanism.eta: is 0.02, with which agent f\d\d gains 1.36e\+04 by leaving", said)
     largest = float(re.search(r"expected at most ([0-9.e-]+), by a search", said)[1])
     assert equilibrium.found(load_scenario(ABILENE, [valued(1e3), f"mechanism.eta={largest}"])) is None

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from vicinal.mechanisms._comparison import relative
 from vicinal.mechanisms.goods.checking import planner
 from vicinal.mechanisms.laws import (
     DEVIATION,
@@ -280,7 +281,9 @@ def _taxes(
         for (total, _), shares in zip(sums, finals, strict=True)
     ]
     flaw, before = None, max(laws.BALANCED, promised)
-    if parts[-1] > before:
+    # A stale guess of the factor misses a fraction of the payments, even where net taxes cancel.
+    paid = math.fsum(prices[i] * share.allocation for i, share in finals[-1].items())
+    if min(parts[-1], relative(sums[-1][0], paid)) > before:
         flaw = (
             f"in the last recorded step {sums[-1][0]:.2e}, {parts[-1]:.1e} of all; {before:.1e} may be left"
         )
