@@ -103,8 +103,7 @@ class Proportional(Family):
 
     def upgraded(self, found: Mapping[str, Any]) -> dict[str, Any]:
         """Add the keys that results of version 0.1 lack, with the scales that it used."""
-        paid = sum(map(abs, found.get("taxes", {}).values()))
-        return {"amount_scale": 1.0, "tax_scale": paid, "unproved": "none is proved for these costs", **found}
+        return {"unproved": "none is proved for these costs", **upgrade_result(found)}
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
         """What is got or supplied, the price, taxes, and how far players are from rest."""
@@ -161,6 +160,17 @@ class Gossip(Proportional):
         return {**Family.rules(self, spec), **safeguards(spec)}
 
     workloads = later("vicinal.mechanisms.proportional.simulated:AMONG_PLAYERS")
+
+
+def upgrade_result(found: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a market's stored result with the judged numbers that version 0.1 did not write."""
+    return {
+        "amount_scale": 1.0,
+        "tax_scale": sum(map(abs, found.get("taxes", {}).values())),
+        "gain": max(found.get("regrets", {}).values(), default=0.0),
+        "loss": max(0.0, -min(found.get("payoffs", {}).values(), default=0.0)),
+        **found,
+    }
 
 
 def safeguards(spec: Scenario) -> Rules:

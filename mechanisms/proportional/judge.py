@@ -44,9 +44,10 @@ def judge(run: Played) -> dict[str, Any]:
             players take prices as given, at the optimum. optimal_allocation: the planner's.
         price, target_price: of each part of the network.
         taxes: player -> what it pays; tax_sum: of all.
-        regrets: player -> what its best bid would pay it more, relative to the worth of the smallest capacity
-            at the price, or at the player's marginal value or cost if that is higher.
-        payoffs: player -> what is left to it, less what it had without a trade, likewise.
+        regrets: player -> what its best bid would pay it more, in units of the price.
+        payoffs: player -> what is left to it, in units of the price, less what it had without a trade.
+        gain, loss: the largest regret and the largest loss, relative to the worth of the smallest capacity at
+            the price, or at the player's marginal value or cost if that is higher.
         allocation_error: the largest |x - target|, in units of the good. price_error: relative.
         amount_scale: the smallest capacity. tax_scale: the worth of all capacity at the price.
         imbalance: |consumed - supplied|, relative to K; None where somebody is gone whose bid is not known.
@@ -62,7 +63,7 @@ def judge(run: Played) -> dict[str, Any]:
     whole: dict[str, Any] = {}
     for key in ("allocation", "target", "optimal_allocation", "taxes", "regrets", "payoffs"):
         whole[key] = {i: x for one in held for i, x in one[key].items()}
-    for key in ("allocation_error", "price_error"):
+    for key in ("allocation_error", "price_error", "gain", "loss"):
         whole[key] = max(one[key] for one in held)
     for key in ("price", "target_price"):
         whole[key] = [one[key] for one in held]
@@ -108,6 +109,10 @@ def _hold(
     signed = (x if isinstance(players.sides[i], Consumer) else -x for i, x in amounts.items())
     whole = len(there) == len(players.sides)
     welfare, most = (math.fsum(players.sides[i].value(x[i]) for i in there) for x in (amounts, best.amounts))
+    regrets = {i: regret(players.sides[i], b, total - b) for i, b in bids.items()}
+    payoffs = {
+        i: payoff(players.sides[i], b, total - b) - players.sides[i].value(0.0) for i, b in bids.items()
+    }
     unproved = unfit(game, players)
     return {
         "amount_scale": smallest,
@@ -117,11 +122,10 @@ def _hold(
         "target": {i: [due[i]] for i in there},
         "optimal_allocation": {i: [best.amounts[i]] for i in there},
         "taxes": {i: players.sides[i].tax(x, price) for i, x in amounts.items()},
-        "regrets": {i: relative(regret(players.sides[i], b, total - b), unit[i]) for i, b in bids.items()},
-        "payoffs": {
-            i: signed_relative(payoff(players.sides[i], b, total - b) - players.sides[i].value(0.0), unit[i])
-            for i, b in bids.items()
-        },
+        "regrets": {i: x / (price or 1.0) for i, x in regrets.items()},
+        "payoffs": {i: x / (price or 1.0) for i, x in payoffs.items()},
+        "gain": max((relative(x, unit[i]) for i, x in regrets.items()), default=0.0),
+        "loss": max((relative(min(x, 0.0), unit[i]) for i, x in payoffs.items()), default=0.0),
         "allocation_error": max(abs(amounts[i] - due[i]) for i in there),
         "price_error": relative(price - target.price, money / smallest),
         "imbalance": abs(math.fsum(signed)) / players.market.supply if whole else None,
@@ -134,11 +138,6 @@ def _hold(
         "buyers": [i for i, x in amounts.items() if x < -rules["stopping"]["tolerance"] * smallest],
         "suppliers": players.market.suppliers,
     }
-
-
-def signed_relative(value: float, scale: float) -> float:
-    """Return ``relative`` with the sign of the value."""
-    return math.copysign(relative(value, scale), value)
 
 
 def _nearest_optimal(side: Side, price: float, amount: float) -> float:
@@ -167,8 +166,8 @@ def laws(found: Result) -> Iterator[Law]:
         value=f"{found.price_error:.1e} off",
         group=group,
     )
-    most = max(found.regrets.values())
-    text = "most that another bid would pay a player more, by the price"
+    most = found.gain
+    text = "most that another bid would pay a player more, relative to what the smallest capacity is worth"
     if found.price_taking:
         yield Law(DEVIATION, "does not apply", most, None, f"{text}; not promised for price takers")
     else:
@@ -181,9 +180,8 @@ def laws(found: Result) -> Iterator[Law]:
         yield measured(FEASIBILITY, found.imbalance, most, text, flaw, group=group)
         text = "sum of taxes, relative to the worth of all capacity"
         yield measured(TAXES, relative(found.tax_sum, found.tax_scale), most, text, group=group)
-    least = min(found.payoffs.values())
-    text = "most that a player loses by taking part, by the price"
-    yield measured(RATIONALITY, max(0.0, -least), tolerance, text, group=group)
+    text = "most that a player loses by taking part, relative to what the smallest capacity is worth"
+    yield measured(RATIONALITY, found.loss, tolerance, text, group=group)
 
 
 def _welfare(found: Result, group: str) -> Iterator[Law]:

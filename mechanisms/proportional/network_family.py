@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from vicinal.mechanisms.family import Family, Quantity, later
-from vicinal.mechanisms.proportional.family import refuse_capacities, safeguards
+from vicinal.mechanisms.proportional.family import refuse_capacities, safeguards, upgrade_result
 from vicinal.mechanisms.proportional.network_lies import Claims
 from vicinal.mechanisms.proportional.sections import NetworkMechanismSection
 from vicinal.topologies.errors import Invalid, Problem
@@ -57,8 +57,7 @@ class Network(Family):
 
     def upgraded(self, found: Mapping[str, Any]) -> dict[str, Any]:
         """Add the keys that results of version 0.1 lack, with the scales that it used."""
-        paid = sum(map(abs, found.get("taxes", {}).values()))
-        return {"amount_scale": 1.0, "tax_scale": paid, **found}
+        return upgrade_result(found)
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
         """Flows and supplies, the prices of edges, payments, and how far players are from rest."""

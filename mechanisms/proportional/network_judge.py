@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal.mechanisms._comparison import relative
 from vicinal.mechanisms.laws import DEVIATION, FEASIBILITY, NASH, RATIONALITY, TAXES, Law, measured, shown
 from vicinal.mechanisms.proportional.guarantee import bends, worst_ratio
-from vicinal.mechanisms.proportional.judge import _NEGLIGIBLE, signed_relative
+from vicinal.mechanisms.proportional.judge import _NEGLIGIBLE
 from vicinal.mechanisms.proportional.network import Buyer, Seller
 from vicinal.mechanisms.proportional.planner import (
     equilibrium,
@@ -40,14 +40,16 @@ def judge(run: Played) -> dict[str, Any]:
         allocation_error: the largest distance from it.
         prices: edge -> money a unit; 0 where it is closed. closed: these edges.
         taxes: player -> what it pays; tax_sum: of all.
-        regrets: player -> what its best bids would pay it more, relative to the worth of the smallest
-            capacity at its marginal value, its largest marginal cost, or its price if that is higher.
-        amount_scale: the smallest capacity. tax_scale: the worth of all capacity at the prices.
+        regrets: player -> what its best bids would pay it more, by the most that a unit is worth to it or
+            costs it, or by its price if that is higher.
         payoffs: player -> what is left to it, less what it had without a trade, likewise.
+        gain, loss: the largest regret and the largest loss, relative to the worth of the smallest capacity at
+            the player's marginal value, its largest marginal cost, or its price if that is higher.
         imbalance: the largest |bought - supplied| of an edge, by its units; None where somebody is gone whose
             bids are not known.
         welfare, optimal_welfare, ratio: the first by the second.
         least_ratio: of a single market with as few suppliers; None if nothing is claimed for these costs.
+        amount_scale: the smallest capacity. tax_scale: the worth of all capacity at the prices.
         tolerance: as the rules have it.
     """
     held = [_hold(run.game.among(part.agents), part, run.results) for part in run.parts]
@@ -69,7 +71,7 @@ def judge(run: Played) -> dict[str, Any]:
     return {
         **whole,
         "amount_scale": smallest_capacity(run.game),
-        "allocation_error": max(one["allocation_error"] for one in held),
+        **{key: max(one[key] for one in held) for key in ("allocation_error", "gain", "loss")},
         "closed": [e for e, price in whole["prices"].items() if not price],
         "tax_sum": math.fsum(whole["taxes"].values()),
         "imbalance": max((x for one in held if (x := one["imbalance"]) is not None), default=None),
@@ -106,6 +108,9 @@ def _hold(game: Game, part: Component, results: Results) -> dict[str, Any]:
     gains = most - nothing > _NEGLIGIBLE * max(
         (unit[i] for i, s in sides.items() if isinstance(s, Buyer)), default=0.0
     )
+    steepest = {i: max([side.steepest, *(prices[e] for e in bids[i])]) for i, side in sides.items()}
+    regrets = {i: side.regret(bids[i], others[i]) for i, side in sides.items()}
+    payoffs = {i: welfare(game, {i: x}) - welfare(game, {i: 0.0}) - taxes[i] for i, x in allocation.items()}
     sellers = [s.side for s in every.values() if isinstance(s, Seller)]
     curved = all(s.capacity == smallest and bends(s.curve, s.capacity) is None for s in sellers)
     return {
@@ -116,11 +121,10 @@ def _hold(game: Game, part: Component, results: Results) -> dict[str, Any]:
         "allocation_error": max((abs(x - nash[i]) for i, x in allocation.items()), default=0.0),
         "prices": prices,
         "taxes": taxes,
-        "regrets": {i: relative(side.regret(bids[i], others[i]), unit[i]) for i, side in sides.items()},
-        "payoffs": {
-            i: signed_relative(welfare(game, {i: x}) - welfare(game, {i: 0.0}) - taxes[i], unit[i])
-            for i, x in allocation.items()
-        },
+        "regrets": {i: x / (steepest[i] or 1.0) for i, x in regrets.items()},
+        "payoffs": {i: x / (steepest[i] or 1.0) for i, x in payoffs.items()},
+        "gain": max((relative(x, unit[i]) for i, x in regrets.items()), default=0.0),
+        "loss": max((relative(min(x, 0.0), unit[i]) for i, x in payoffs.items()), default=0.0),
         "imbalance": max((abs(_imbalance(e, amounts, sides)) / r for e, r in supplies.items()), default=0.0)
         if complete
         else None,
@@ -151,7 +155,7 @@ def laws(found: Result) -> Iterator[Law]:
         value=f"{error:.1e} off",
         group=group,
     )
-    yield measured(DEVIATION, max(found.regrets.values(), default=0.0), tolerance, text, group=group)
+    yield measured(DEVIATION, found.gain, tolerance, text, group=group)
     text = f"the planner's is {found.optimal_welfare:.9g}"
     yield shown("welfare", found.welfare, text, group=group)
     if found.ratio is not None:
@@ -164,6 +168,4 @@ def laws(found: Result) -> Iterator[Law]:
         text = "sum of taxes, relative to the worth of all capacity"
         yield measured(TAXES, relative(found.tax_sum, found.tax_scale), ROUNDING, text, group=group)
     text = "most that a player loses by taking part, likewise"
-    yield measured(
-        RATIONALITY, max(0.0, -min(found.payoffs.values(), default=0.0)), tolerance, text, group=group
-    )
+    yield measured(RATIONALITY, found.loss, tolerance, text, group=group)
