@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal.mechanisms.goods._scales import bounds_of
 from vicinal.mechanisms.goods._search.protocol import Conduct
 from vicinal.mechanisms.goods.proxies import Proxies
 from vicinal.mechanisms.goods.public_goods import PublicGoods
@@ -55,7 +56,9 @@ class _Deviation(Conduct):
         seen = Seen(self.agent, round_, price, true, seat.public)
         extra = checked(self.strategy.ask(finite.copy(), seen), finite, "ask") - finite
         # An agent that asks for more of a public good reports the marginal value of a lower level.
-        return np.asarray(claimed.gradient(candidate - extra) if seat.public else wanted + extra)
+        return np.asarray(
+            claimed.gradient(candidate - extra) if seat.public else np.clip(wanted + extra, *bounds_of(true))
+        )
 
     def announce(self, seat: Seat, round_: int, found: Outcome, message: Matrix) -> Matrix:
         seen = Seen(self.agent, round_, found.price, seat.contract.utility, seat.public)
@@ -124,6 +127,7 @@ def message(
     seen = Seen(agent, round_, outcome.price, contract.utility, is_public(contract))
     asked = checked(strategy.ask(outcome.allocation.copy(), seen), outcome.allocation, "ask")
     if not np.array_equal(asked, outcome.allocation):
+        asked = np.clip(asked, *bounds_of(contract.utility))  # a share beyond its bounds has no value
         demand = reply[0] + (asked - outcome.allocation) / side.slope
         reply = _with_demand(side, reply, demand, view)
     owed = reply[side.repeated]

@@ -9,7 +9,10 @@ import pytest
 
 from tests.mechanisms.goods_problems import column, play, random_problem, scenario
 from vicinal.mechanisms.goods.judge import environment_of
+from vicinal.mechanisms.strategies import STRATEGIES
+from vicinal.mechanisms.strategies.answers import allocating
 from vicinal.mechanisms.testing import undetected_alterations
+from vicinal.node.protocol import lockstep
 from vicinal.node.utilities import Custom
 from vicinal.runner.commands.check.evidence import gather
 from vicinal.runner.commands.check.judging import judge
@@ -163,3 +166,17 @@ def test_the_search_stalls_if_the_remaining_agents_cannot_use_the_capacity(summa
     result = play(problem, tmp_path / "run", how="virtual")
     assert not result.kept_promise
     assert "no price makes the demands for good 0 add up to 7" in result.stalled
+
+
+def test_a_misreport_moves_the_search_but_does_not_pay_against_fixed_messages(tmp_path):
+    honest = play(scenario(*KNOWN["merit order"][0], **KNOWN["merit order"][1]), tmp_path / "run")
+    assert honest.allocation["a2"] == [0.0]
+    evidence = gather(tmp_path / "run")
+    game, shift = evidence.loaded.game(), STRATEGIES["shift"]
+    parts = game.parts("run")
+    agents = {i: allocating(part, None, shift(-15.0 if i == "a0" else 0.0)) for i, part in parts.items()}
+    liar = lockstep.run(agents, {i: part.hears for i, part in parts.items()}).results["a0"]
+    assert (*liar.allocation, *liar.price) == pytest.approx((50.0, -35.0))
+    payoff = evidence.loaded.family.lies.held(game, evidence.results, ["a0"])["a0"]
+    assert payoff(shift(0.0), 1) - payoff(shift(-15.0), 1) == pytest.approx(1000.0)
+    assert payoff(STRATEGIES["exaggerate"](1.25), 1) == pytest.approx(payoff(shift(0.0), 1))  # at its ceiling

@@ -254,8 +254,8 @@ def test_environment_with_a_utility_of_other_goods_is_refused():
         )
 
 
-@pytest.mark.parametrize("theta", [0.0, 1.5, math.nan, -math.inf, math.inf])
-def test_theta_that_is_not_finite_and_negative_is_refused(theta):
+@pytest.mark.parametrize("theta", [1.5, math.nan, -math.inf, math.inf])
+def test_theta_that_is_positive_or_not_finite_is_refused(theta):
     with pytest.raises(ValueError, match=rf"(?<![\d-]){theta:g}"):
         build({"family": "quadratic", "theta": [-1.0, theta], "sigma": [10.0, 10.0]})
 

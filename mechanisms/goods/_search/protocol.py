@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
 from vicinal.mechanisms.game.contract import Outcome
 from vicinal.mechanisms.game.outcome import Allocated, goods_of, rows_of
 from vicinal.mechanisms.game.play import measurements
-from vicinal.mechanisms.goods._scales import may_search
+from vicinal.mechanisms.goods._scales import bounds_of, may_search
 from vicinal.mechanisms.goods._search.bracket import CANDIDATES, ROWS, RootSearch, reply
 from vicinal.mechanisms.goods._search.seats import NORM
 from vicinal.node.protocol import Say
@@ -69,11 +69,19 @@ class _Searcher:
         for _ in range(seat.diameter + 1):
             self.message = following
             heard = yield Say(self.message, kind="play", accepts=contract.accepts)
-            view = contract.view(heard.said)
+            view: Any = contract.view(heard.said)
             following = self.conduct.announce(seat, self.rounds, found, seat.message(demand, view))
-        self.outcome = contract.outcome(self.message, view)
+        self.outcome = _snap_to_bounds(seat, contract.outcome(self.message, view))
         self.residual = contract.residual(following, self.message, view)
         return None
+
+
+def _snap_to_bounds(seat: Seat, outcome: Outcome) -> Outcome:
+    """Report a share that differs from a bound only by rounding as that bound: 0 and not -2e-14."""
+    share = outcome.allocation
+    for bound in bounds_of(seat.contract.utility):
+        share = np.where(np.abs(share - bound) <= 1e-13 * seat.scales.amount, bound, share)
+    return Outcome(share, outcome.price, outcome.tax)
 
 
 def search_price(seat: Seat, answering: Answering | None = None) -> Generator[Say, Heard, Allocated]:
