@@ -46,7 +46,9 @@ def test_json_has_a_line_for_every_law_and_the_exit_code_says_whether_all_hold(c
     assert cli.main(["check", str(copy), "--json"]) == 0
     found = json.loads(capsys.readouterr().out)
     assert found["verdict"] == "pass"
-    assert [line["name"] for line in found["lines"]] == [name for name in NAMES if name != "probe"]
+    expected = [name for name in NAMES if name != "probe"]
+    expected.insert(expected.index("stop-round"), "outcome")
+    assert [line["name"] for line in found["lines"]] == expected
     assert all(line["reason"] for line in found["lines"])
     tampering.accounts(copy, lambda accounts: accounts["a05"].update(rounds=3))
     assert cli.main(["check", str(copy)]) == 1
