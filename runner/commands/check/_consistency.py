@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 import networkx as nx
 
 from vicinal.mechanisms.laws import Law, measured, unchecked
+from vicinal.node.protocol.errors import AgentError
 from vicinal.runner.errors import RunFailed
 from vicinal.runner.judge.components import Roll
 from vicinal.runner.judge.facts import Ended
@@ -24,7 +25,7 @@ if TYPE_CHECKING:
 ACCOUNTS = "accounts"
 STORED_RESULT = "stored-result"
 # What a judge raises on a result that is incomplete, contradictory or of the wrong type.
-MALFORMED = (RunFailed, LookupError, TypeError, ValueError, ArithmeticError, AttributeError, AssertionError)
+MALFORMED = (RunFailed, AgentError, LookupError, TypeError, ValueError, ArithmeticError, AttributeError, AssertionError)
 # Sums such as the welfare may round differently on another machine.
 _ROUNDING = 1e-9
 _COUNTS = ("agents", "diameter", "rounds", "play_rounds", "stopped_unsatisfied")
