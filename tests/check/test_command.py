@@ -158,7 +158,7 @@ def no_tax(copy):
         (of_another_run, "telemetry.parquet: of run"),
         (no_message, "agent a03: no last message"),
         (another_shape, "agent a03: its last message has shape (1, 1)"),
-        (no_tax, "the accounts are not those of an allocation: 'tax'"),
+        (no_tax, "the accounts are not those of an allocation: 'tax'; agent a03: tax is missing"),
     ],
     ids=lambda value: getattr(value, "__name__", ""),
 )

@@ -25,10 +25,19 @@ if TYPE_CHECKING:
 ACCOUNTS = "accounts"
 STORED_RESULT = "stored-result"
 # What a judge raises on a result that is incomplete, contradictory or of the wrong type.
-MALFORMED = (RunFailed, AgentError, LookupError, TypeError, ValueError, ArithmeticError, AttributeError, AssertionError)
+MALFORMED = (
+    RunFailed,
+    AgentError,
+    LookupError,
+    TypeError,
+    ValueError,
+    ArithmeticError,
+    AttributeError,
+    AssertionError,
+)
 # Sums such as the welfare may round differently on another machine.
 _ROUNDING = 1e-9
-_COUNTS = ("agents", "diameter", "rounds", "play_rounds", "stopped_unsatisfied")
+_COUNTS = ("agents", "diameter", "rounds", "play_rounds", "stopped_in_round", "stopped_unsatisfied")
 
 
 def check_accounts(evidence: Evidence, error: Exception | None = None) -> Law:
@@ -39,7 +48,7 @@ def check_accounts(evidence: Evidence, error: Exception | None = None) -> Law:
     """
     flaws = [*_wrong_types(evidence)] or [*_wrong_counts(evidence), *_disagreements(evidence)]
     if error is not None:
-        flaws = (flaws or [*_unusual_fields(evidence)])[:2]
+        flaws = (flaws or [*find_unusual_fields(evidence)])[:2]
         flaws.append(f"the mechanism's checks could not finish ({type(error).__name__}: {error})")
     reason = "reported fields that are malformed, or contradict the graph or the other agents"
     return measured(ACCOUNTS, float(len(flaws)), 0.0, reason, "; ".join(flaws[:3]) or None)
@@ -96,7 +105,7 @@ def _disagreements(evidence: Evidence) -> Iterator[str]:
                 yield f"agent {agent}: {name} = {value!r:.60}, but others report {usual!r:.60}"
 
 
-def _unusual_fields(evidence: Evidence) -> Iterator[str]:
+def find_unusual_fields(evidence: Evidence) -> Iterator[str]:
     """Name the fields whose type differs between agents, as the likely cause of an error in the judge."""
     results = evidence.results
     for name in sorted({name for result in results.values() for name in result}):
@@ -122,7 +131,7 @@ def check_stored_result(evidence: Evidence) -> Law:
     try:
         expected = json.loads(json.dumps(judge(evidence.whole, ended, evidence.record).as_dict()))
     except MALFORMED as error:
-        flaws = [*list(_unusual_fields(evidence))[:2], f"the accounts give no result ({error!r})"]
+        flaws = [*list(find_unusual_fields(evidence))[:2], f"the accounts give no result ({error!r})"]
         return measured(STORED_RESULT, math.inf, 0.0, reason, "; ".join(flaws))
     names = [name for name in (*_COUNTS, *sorted(family.outcome_keys)) if name in expected]
     if evidence.loaded.spec.defaults == 1:

@@ -28,8 +28,10 @@ from vicinal.runner.commands.check._consistency import (
     STORED_RESULT,
     check_accounts,
     check_stored_result,
+    find_unusual_fields,
 )
 from vicinal.runner.commands.check.evidence import gather
+from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -154,6 +156,8 @@ def _account_lines(evidence: Evidence) -> Iterator[Line]:
                 yield law
     except MALFORMED as error:
         accounts = check_accounts(evidence, error)
+    except UserError as error:
+        raise UserError("; ".join([str(error), *list(find_unusual_fields(evidence))[:2]])) from error
     yield accounts
     names = {law.name for law in laws if law.verdict != "shown"}
     for law in laws:

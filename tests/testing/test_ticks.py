@@ -1,0 +1,145 @@
+"""Every check that shows a tick, in the run's table or in ``vicinal check``, fails on some faulty run."""
+
+from __future__ import annotations
+
+import copy
+import pkgutil
+from dataclasses import replace
+from unittest import mock
+
+import pytest
+
+from vicinal.mechanisms import families
+from vicinal.mechanisms.testing import round_number_case
+from vicinal.runner import run
+from vicinal.runner.commands.check.evidence import gather
+from vicinal.runner.commands.check.judging import lines_of
+from vicinal.runner.errors import RunFailed, UserError
+from vicinal.runner.judge.facts import Ended
+from vicinal.runner.judge.result import judge
+from vicinal.topologies.from_python import load
+
+pytest.importorskip("cvxpy", reason="the convex program of `vicinal check`")
+
+# Shapes with two types of agents, and with bounds. The ticks that need other settings fail in
+# test_apex_fairness.py, test_partitions.py, test_probe.py and test_consistency.py.
+CASES = [(name, "zeros" if name == "fair" else "random") for name in families.names()]
+CASES += [("private-goods", "corner"), ("summary", "zeros")]
+
+
+def understate(certificate, *arguments):
+    return replace(certificate, bound=certificate.bound - 1)
+
+
+def overcharge(share, *arguments):
+    return replace(share, tax=share.tax + 100 * share.allocation)
+
+
+def swap_actions(prescription, *arguments):
+    return [1 - chances for chances in prescription]
+
+
+def reward_long_reports(amounts, game, reports):
+    return {i: x * len(reports[i][i]) ** 2 for i, x in amounts.items()}
+
+
+# Here `best-deviation` tests the mechanism's rule, so it takes a faulty rule to fail it.
+FAULTY_RULES = {
+    "apex-voting": ("apex.ballot.Menu.certificate", understate),
+    "apex-allocation": ("apex.place_menu.Menu.certificate", understate),
+    "apex-matching": ("apex.place_menu.Menu.certificate", understate),
+    "dynamic-game": ("dynamic.reach.split", swap_actions),
+    "maxmin": ("maxmin.judge.amounts", reward_long_reports),
+    "unicast": ("network.contracts.unicast.Unicast.share", overcharge),
+    "multicast": ("network.contracts.multicast.Multicast.share", overcharge),
+}
+
+
+def patch_rule(name, change):
+    target = f"vicinal.mechanisms.{name}"
+    original = pkgutil.resolve_name(target)
+    return mock.patch(target, lambda *arguments: change(original(*arguments), *arguments))
+
+
+def transform(value, change):
+    """Apply ``change`` to all floats in a nested value."""
+    if isinstance(value, dict):
+        return {key: transform(item, change) for key, item in value.items()}
+    if isinstance(value, list):
+        return [transform(item, change) for item in value]
+    return change(value) if isinstance(value, float) else value
+
+
+def with_results(evidence, changes):
+    accounts = copy.deepcopy(evidence.accounts)
+    for agent, fields in changes.items():
+        accounts[agent]["result"].update(fields)
+    return replace(evidence, accounts=accounts)
+
+
+def faulty_runs(evidence, other_problems):
+    """Yield copies of a run with one fault each."""
+    results, first = evidence.results, evidence.agents[0]
+    broken = with_results(evidence, {first: {"satisfied": False}})
+    broken.accounts[first]["heard_from"]["stranger"] = 1
+    yield broken
+    yield with_results(evidence, {first: {"diameter": 0}})
+    record = evidence.record
+    yield replace(evidence, record=replace(record, value=record.value + 1.1 ** record.round.clip(max=500)))
+    for name in ("mark", "table"):  # digests
+        if isinstance(results[first].get(name), str):
+            yield with_results(evidence, {first: {name: "00"}})
+            yield with_results(evidence, {i: {name: "00"} for i in results})
+    for loaded in other_problems:
+        yield replace(evidence, loaded=loaded, whole=loaded, rules=loaded.contract())
+    for change in (lambda x: 30 * abs(x) + 30, lambda x: x / 10, lambda x: -x):
+        for name in results[first]:
+            changed = {i: {name: transform(result[name], change)} for i, result in results.items()}
+            if any(changed[i][name] != results[i][name] for i in results):
+                yield with_results(evidence, changed)
+                yield with_results(evidence, {first: changed[first]})
+    for name, value in results[first].items():
+        for other in results.values():
+            if other[name] != value and not isinstance(value, dict):
+                yield with_results(evidence, {first: {name: other[name]}})
+                break
+
+
+def run_lines(evidence):
+    return judge(evidence.loaded, Ended("", "lockstep", evidence.accounts, 0.0), evidence.record).laws
+
+
+def ticks_that_never_fail(view, evidence, faults):
+    ticks = {line.name for line in view(evidence) if line.verdict == "pass"}
+    assert ticks
+    if rule := FAULTY_RULES.get(evidence.loaded.family.name):
+        with patch_rule(*rule):
+            out = evidence.directory.with_name(view.__name__)
+            run(evidence.loaded, lockstep=True, plot=False, out=out)
+            ticks -= {line.name for line in view(gather(out)) if line.verdict == "fail"}
+    for faulty in faults:
+        try:
+            ticks -= {line.name for line in view(faulty) if line.verdict == "fail"}
+        except (RunFailed, UserError, ValueError):
+            continue  # rejected as a whole, which does not count for any tick
+        if not ticks:
+            break
+    return ticks
+
+
+@pytest.mark.parametrize(("mechanism", "shape"), CASES)
+def test_every_tick_can_fail(mechanism, shape, tmp_path):
+    overrides = {"mechanism.rounds": 12} if mechanism.startswith("apex") else {}
+    if mechanism == "maxmin":  # an agent can report only the links that it reaches
+        nodes = ["a1", "a2", "a3", "a4", "l1", "l2"]
+        overrides = {"topology": {"nodes": nodes, "edges": [[i, j] for i in nodes[:4] for j in nodes[4:]]}}
+    problem, *others = (
+        load(round_number_case(mechanism, shape, seed).scenario(1.0, money), overrides=overrides)
+        for seed, money in ((0, 1.0), (1, 1.0), (0, 100.0))
+    )
+    run(problem, lockstep=True, plot=False, out=tmp_path / "run")
+    evidence = gather(tmp_path / "run")
+    remaining = [
+        ticks_that_never_fail(view, evidence, faulty_runs(evidence, others)) for view in (run_lines, lines_of)
+    ]
+    assert remaining == [set(), set()]
