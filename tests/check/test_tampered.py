@@ -222,7 +222,7 @@ def test_a_network_passes_every_line_that_applies(corn):
     assert found[NASH] == found[CONTRACTION] == "does not apply"
 
 
-def test_a_trade_on_a_link_fails_efficiency_alone(corn):
+def test_a_trade_on_a_link_fails_efficiency_and_outcome(corn):
     def trade(accounts):
         for agent, by in (("a1", -1e-4), ("a2", 1e-4)):
             result = accounts[agent]["result"]
@@ -230,16 +230,16 @@ def test_a_trade_on_a_link_fails_efficiency_alone(corn):
             result["tax"] += by * result["price"]
 
     tampering.accounts(corn, trade)
-    assert failed(corn) == (EFFICIENCY,)
+    assert failed(corn) == (EFFICIENCY, "outcome")
 
 
-def test_a_payoff_that_quotes_do_not_give_fails_the_best_deviation_alone(corn):
+def test_a_payoff_that_quotes_do_not_give_fails_the_best_deviation_and_outcome(corn):
     def redistribute(accounts):
         accounts["a1"]["result"]["tax"] += 1e-3
         accounts["a2"]["result"]["tax"] -= 1e-3
 
     tampering.accounts(corn, redistribute)
-    assert failed(corn) == (DEVIATION,)
+    assert failed(corn) == (DEVIATION, "outcome")
 
 
 def test_an_amount_in_use_beyond_a_capacity_fails_feasibility_alone(corn):
@@ -258,7 +258,7 @@ def test_a_tax_that_is_off_by_a_tenth_of_the_accuracy_fails_taxes_and_the_payoff
         accounts["a1"]["result"]["tax"] += 1e-7
 
     tampering.accounts(corn, overcharge)
-    assert set(failed(corn)) == {TAXES, DEVIATION}
+    assert set(failed(corn)) == {TAXES, DEVIATION, "outcome"}
 
 
 def test_a_flow_that_pays_for_another_fails_individual_rationality_alone(corn):

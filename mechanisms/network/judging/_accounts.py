@@ -44,7 +44,7 @@ def check_accounts(
         if result["proved"] and not (result["satisfied"] and rules["stopping"]["rule"] == "proof"):
             flaws.append(f"agent {i} reports proved, but was not satisfied by a proof")
     reason = "largest relative difference between a reported field and what the last quotes give"
-    return measured("accounts", worst, TOLERANCE, reason, "; ".join(flaws[:5]) or None)
+    return measured("outcome", worst, TOLERANCE, reason, "; ".join(flaws[:5]) or None)
 
 
 def _recompute(

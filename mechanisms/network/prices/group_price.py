@@ -107,7 +107,7 @@ class OffsetPrices:
         residual = max(abs(demands[i] - mean) for i in self._members)
         if fast:
             turned = math.fsum((new[i] - w[i]) * (new[i] - self._offsets[i]) / g[i] for i in self._members)
-            stuck = self._dynamics.safeguard and self._guard.watch(
+            stuck = not self._dynamics.corners and self._guard.watch(
                 residual, NOISE * max(map(abs, demands.values()))
             )
             if turned < 0.0 or stuck:

@@ -164,15 +164,16 @@ class RingPrices:
             scales = dict.fromkeys(self._members, gamma)
         points = {i: z[i] + scales[i] * loads[i] for i in self._members}
         new = project(points, scales, self._groups, self._capacity)
+        load = math.fsum(max(loads[i] for i in members) for members in self._groups.values())
+        excess = self._dynamics.excess(load, self._capacity)
+        if self._dynamics.corners and excess <= 0.0 and not any(z.values()):
+            new = dict(z)  # rounding in the projection must not put a price on a link that is exactly full
         residual = max(abs(new[i] - z[i]) / scales[i] for i in self._members)
-        excess = (
-            math.fsum(max(loads[i] for i in members) for members in self._groups.values()) - self._capacity
-        )
         if self._dynamics.fast:
             turned = math.fsum((new[i] - z[i]) * (new[i] - self.prices[i]) / scales[i] for i in self._members)
             if turned < 0.0:
                 self._counter = 1.0
-            if self._dynamics.safeguard and (excess > 0.0 or any(z.values())):
+            if not self._dynamics.corners and (excess > 0.0 or any(z.values())):
                 stuck = self._guard.watch(residual, NOISE * self._capacity)
                 self._counter = 1.0 if stuck else self._counter
         self.busy = excess > 0.0

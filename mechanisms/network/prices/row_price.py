@@ -14,6 +14,8 @@ from dataclasses import dataclass, replace
 PATIENCE = 50
 # Below this excess, relative to the capacity, rounding is all that is left to improve.
 NOISE = 1e-13
+# A load this close to the capacity, relative to it, equals it up to a few roundings.
+_TIE = 1e-15
 
 RULES = ("fast", "newton", "padr", "proved", "constant", "strategic")
 
@@ -34,7 +36,8 @@ class Dynamics:
         kappa: multiplies the scaled step; 1 is the default, 2 the limit of stability.
         gamma: the constant step, money per unit of excess; with ``constant`` only.
         start: the price of every link before the first round, >= 0.
-        safeguard: whether a link without progress halves its step, in addition to the fallback.
+        corners: whether the optimum may be at a corner. The excess can then stay constant while prices
+            travel, which the safeguard would take for a cycle, so only the fallback guards against cycles.
     Raises:
         ValueError: for an unknown rule or a number out of range.
     """
@@ -43,7 +46,7 @@ class Dynamics:
     kappa: float = 1.0
     gamma: float | None = None
     start: float = 1.0
-    safeguard: bool = True
+    corners: bool = False
 
     def __post_init__(self) -> None:
         if self.rule not in RULES:
@@ -61,6 +64,10 @@ class Dynamics:
     def fast(self) -> bool:
         """Whether prices have momentum and idle links are left out of the scale."""
         return self.rule == "fast"
+
+    def excess(self, load: float, capacity: float) -> float:
+        """Return load - capacity. With ``corners`` rounding counts as 0, so a tie is one in every unit."""
+        return 0.0 if self.corners and abs(load - capacity) <= _TIE * capacity else load - capacity
 
     @property
     def held(self) -> bool:
@@ -151,7 +158,7 @@ class RowPrice:
         """
         if self._dynamics.held:
             self._load, load = load, load if self._load is None else 2.0 * load - self._load
-        z, excess = self.announced, load - self._capacity
+        z, excess = self.announced, self._dynamics.excess(load, self._capacity)
         if self._dynamics.gamma is not None:
             step = self._dynamics.gamma
         elif self._dynamics.fast:
@@ -163,7 +170,7 @@ class RowPrice:
         if self._dynamics.fast:
             if (new - z) * (new - self.price) < 0.0:
                 self._counter = 1.0
-            if self._dynamics.safeguard and (excess > 0.0 or z > 0.0):
+            if not self._dynamics.corners and (excess > 0.0 or z > 0.0):
                 stuck = self._guard.watch(residual, NOISE * max(self._capacity, abs(load)))
                 self._counter = 1.0 if stuck else self._counter
         self.busy = excess > 0.0

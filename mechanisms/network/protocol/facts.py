@@ -120,9 +120,8 @@ def contract_of(agent: str, rules: Mapping[str, Any], own: Mapping[str, Any]) ->
 def dynamics_of(rules: Mapping[str, Any]) -> Dynamics:
     """The price dynamics of ``rules["dynamics"]``: rule, kappa, gamma, start; beside these it has moves."""
     chosen = rules["dynamics"]
-    # At a corner the excess stays constant while prices travel, which the safeguard would take for a cycle.
     return Dynamics(
-        chosen["rule"], chosen["kappa"], chosen["gamma"], chosen["start"], not rules.get("corners")
+        chosen["rule"], chosen["kappa"], chosen["gamma"], chosen["start"], rules.get("corners", False)
     )
 
 
