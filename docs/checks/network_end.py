@@ -6,7 +6,7 @@ For every bundled network: the sum of taxes over the sum of their sizes, of the 
 outcome as it was played, and settled; and the rounds of the run. Of network-microgrid-7 at an accuracy of 0.1
 the steps, and those without the rule that agents play on until next to nothing is given back to nobody. Then,
 for these networks and the twelve random ones of network_variants.py, the most price moves that FAST-PADR took
-to halve the proved gap, down to 1e-9 of the welfare; the fallback would be called after PATIENCE.
+to halve the proved gap, down to 1e-9 of the welfare; the fallback would be called after 1,000.
 """
 
 from __future__ import annotations
@@ -28,10 +28,10 @@ from vicinal.mechanisms.network.judging.in_one_place import play
 from vicinal.mechanisms.network.judging.judge import contracts_of
 from vicinal.mechanisms.network.judging.optimum import program, solve
 from vicinal.mechanisms.network.judging.record import last_step, to_outcome
-from vicinal.mechanisms.network.prices.fallback import PATIENCE
 from vicinal.mechanisms.network.prices.row_price import Dynamics
 from vicinal.mechanisms.network.prices.takers import taker
 from vicinal.mechanisms.network.protocol import protocol
+from vicinal.mechanisms.network.protocol.protocol import _CORNER_PATIENCE
 from vicinal.runner import run
 from vicinal.runner.record import parquet as record
 from vicinal.topologies import load_scenario
@@ -84,7 +84,7 @@ def main() -> None:
             steps.append(played.steps)
         protocol.UNSETTLED = allowed
     out(f"microgrid-7 at 0.1: {steps[0]} steps, {steps[1]} if it did not matter what is given to nobody\n")
-    out(f"moves to halve the gap; the fallback waits for {PATIENCE}\n")
+    out(f"moves to halve the gap; the fallback waits for {_CORNER_PATIENCE}\n")
     for name in SCENARIOS:
         out(f"  {name:14} {slowest(contracts_of(load_scenario(f'network-{name}')))}\n")
     found = [slowest(instances.random_unicast(seed)) for seed in SEEDS]

@@ -69,6 +69,9 @@ class Quoting(Lies):
         """Payoffs in the naive dual price iteration of the slides, which is one of links."""
         from vicinal.mechanisms.network.judging import naive_prices
 
+        modelled = tuple(STRATEGIES[name] for name in naive_prices.STRATEGIES)
+        if not all(isinstance(strategy, modelled) for strategy in liars.values()):
+            return {}
         return naive_prices.payoffs(game, liars) if naive_prices.applies(game) else {}
 
 

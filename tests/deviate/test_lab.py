@@ -215,3 +215,8 @@ def test_the_virtual_network_gives_the_same_bits():
     ]
     assert runs[0].payoffs == runs[1].payoffs
     assert runs[0].rounds == runs[1].rounds
+
+
+def test_the_naive_iteration_is_compared_only_for_lies_about_the_demand():
+    assert not tried("unicast", "free-ride", 0.1).naive
+    assert tried("unicast", "shift", 0.0).points[0].naive == {"a3": 0.0}

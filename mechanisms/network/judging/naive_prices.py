@@ -103,7 +103,7 @@ def payoffs(game: Game, deviators: Mapping[str, Strategy]) -> dict[str, float]:
         if not lie.truth:
             said[i] = copy.copy(true[i])
             said[i].valuation = ClaimedValuation(true[i].valuation, lie)
-        else:
+        elif strategy.size != strategy.honest:
             reports[i] = strategy.size
     rounds = itertools.pairwise(
         iterate(

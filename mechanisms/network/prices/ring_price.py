@@ -171,7 +171,10 @@ class RingPrices:
         residual = max(abs(new[i] - z[i]) / scales[i] for i in self._members)
         if self._dynamics.fast:
             turned = math.fsum((new[i] - z[i]) * (new[i] - self.prices[i]) / scales[i] for i in self._members)
-            if turned < 0.0:
+            # Where a range of prices clears the link, rounding must not decide how far momentum carries.
+            if turned < 0.0 or (
+                self._dynamics.corners and any(z.values()) and residual <= NOISE * self._capacity
+            ):
                 self._counter = 1.0
             if not self._dynamics.corners and (excess > 0.0 or any(z.values())):
                 stuck = self._guard.watch(residual, NOISE * self._capacity)

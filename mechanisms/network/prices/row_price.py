@@ -168,7 +168,7 @@ class RowPrice:
         new = max(0.0, z + step * excess)
         residual = abs(new - z) / step
         if self._dynamics.fast:
-            if (new - z) * (new - self.price) < 0.0:
+            if (new - z) * (new - self.price) < 0.0 or (self._dynamics.corners and z > 0.0 and not excess):
                 self._counter = 1.0
             if not self._dynamics.corners and (excess > 0.0 or z > 0.0):
                 stuck = self._guard.watch(residual, NOISE * max(self._capacity, abs(load)))

@@ -196,7 +196,7 @@ def experiment(
         bound=bound,
         optimal_welfare=_optimal_welfare(stage),
         honest=honest,
-        naive={i: naive[i] for i in wish.agents} if naive else {},
+        naive={i: naive[i] for i in wish.agents} if all(p.naive for p in points) else {},
         scale=scale,
         points=tuple(points),
     )
