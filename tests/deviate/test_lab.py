@@ -142,7 +142,8 @@ def test_withheld_prices_cost_their_square(part):
     contracts = contracts_of(stage("unicast").loaded.game())
     price = solve(program(contracts), {i: c.valuation for i, c in contracts.items()}).prices["corn"]
     (lie,) = tried("unicast", "free-ride", part).points
-    assert lie.held["a3"] == pytest.approx(-((part * price) ** 2), rel=1e-6)
+    weight = contracts["a3"].links["corn"].capacity ** 2 / contracts["a3"].money
+    assert lie.held["a3"] == pytest.approx(-weight * (part * price) ** 2, rel=1e-6)
     assert lie.gains["a3"] == pytest.approx(lie.held["a3"], rel=1e-6)
 
 

@@ -15,8 +15,8 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.contracts.contract import Contract
     from vicinal.mechanisms.network.judging.optimum import Optimum
 
-# An amount below this fraction of the largest one counts as 0.
-ZERO = 1e-9
+# An amount below this fraction of the largest one counts as 0. The planner is no finer at a tie.
+ZERO = 1e-6
 # An agent that leaves less than this fraction of a link to others counts as its only user.
 REMAINDER = 1e-3
 
