@@ -19,7 +19,7 @@ from vicinal.runner.launch.launch import Settings, run_processes
 from vicinal.topologies import load_scenario
 
 SCENARIO = "apex-voting-31"
-PLAYED = "vicinal.mechanisms.registry:protocol_of"
+PLAYED = "vicinal.interface.registry:protocol_of"
 EXCHANGED = "benchmarks.exchange:exchange"
 
 

@@ -111,7 +111,7 @@ async def lose(loss: float, both_ways: bool, k: int) -> dict[str, Any]:
     """PUBLISH packets dropped by the proxy, against a run through the proxy without."""
     still = await play(ignore, ignore, "faults.loss=1e-12", f"faults.seed={k}")
     counts: dict[str, int] = {}
-    real = faults.LinkWeather.__init__
+    real = faults.LinkFaultModel.__init__
 
     def upwards(self: Any, *how: Any) -> None:
         real(self, *how)
@@ -123,11 +123,11 @@ async def lose(loss: float, both_ways: bool, k: int) -> dict[str, Any]:
         counts.update(self.proxy.counts)
         await real_close(self)
 
-    faults.LinkWeather.__init__, faults.Chaos.close = upwards, close  # type: ignore[method-assign]
+    faults.LinkFaultModel.__init__, faults.Chaos.close = upwards, close  # type: ignore[method-assign]
     try:
         result = await play(ignore, ignore, f"faults.loss={loss}", f"faults.seed={k}")
     finally:
-        faults.LinkWeather.__init__, faults.Chaos.close = real, real_close  # type: ignore[method-assign]
+        faults.LinkFaultModel.__init__, faults.Chaos.close = real, real_close  # type: ignore[method-assign]
     return {
         "same": facts(still) == facts(result) == await reference(),
         "seconds": result.seconds,

@@ -8,13 +8,13 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal.node.protocol import Heard, Say
-from vicinal.node.protocol.block import Block, Says, Spoken
+from vicinal.node.protocol.block import Block, BlockMessages, MemberMessages
 from vicinal.node.protocol.segments import Edges
 
 if TYPE_CHECKING:
     from collections.abc import Generator, Mapping
 
-    from vicinal.node.protocol.part import Part
+    from vicinal.node.protocol.part import AgentConfig
 
 NUMBERS = 33
 
@@ -26,7 +26,7 @@ class Exchanged:
     mean: float
 
 
-def exchange(part: Part, resume: None = None) -> Generator[Say, Heard, Exchanged]:
+def exchange(part: AgentConfig, resume: None = None) -> Generator[Say, Heard, Exchanged]:
     """Average with the neighbours for ``part.contract["rounds"]`` rounds."""
     x = np.full(NUMBERS, float(len(part.agent)))
     for _ in range(part.contract["rounds"]):
@@ -35,12 +35,14 @@ def exchange(part: Part, resume: None = None) -> Generator[Say, Heard, Exchanged
     return Exchanged(float(x.mean()))
 
 
-def in_arrays(parts: Mapping[str, Part], protocol: object) -> Block:
+def in_arrays(parts: Mapping[str, AgentConfig], protocol: object) -> Block:
     """``exchange`` for all agents of a host, a row each; sums keep their order."""
     edges = Edges({i: part.hears for i, part in parts.items()})
     x = np.array([np.full(NUMBERS, float(len(i))) for i in parts])
     places, shares = np.arange(x.size).reshape(x.shape)[edges.owner].ravel(), 1.0 + edges.sizes[:, None]
-    spoken = Spoken("exchange", Says(edges.members, lambda k: Say(x[k], kind="exchange", accepts=_accepts)))
+    spoken = BlockMessages(
+        "exchange", MemberMessages(edges.members, lambda k: Say(x[k], kind="exchange", accepts=_accepts))
+    )
     for _ in range(next(iter(parts.values())).contract["rounds"]):
         outside = yield spoken
         said = np.concatenate([x, *[outside[j].body[None] for j in edges.outside]])

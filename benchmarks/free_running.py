@@ -44,7 +44,7 @@ def play(graph: str, seed: int) -> dict[str, float]:
         )
     return {
         "error": result.allocation_error,
-        "kept": float(result.kept_promise),
+        "kept": float(result.passed),
         "ticks": result.seconds / TICK,
         "stopped": result.stopped_in_round,
         "published": result.published,

@@ -13,7 +13,7 @@ import tempfile
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from vicinal.mechanisms.network.protocol.protocol import network
+from vicinal.mechanisms.network.agent.protocol import network
 from vicinal.node.protocol import lockstep
 from vicinal.runner import run
 from vicinal.topologies import load_scenario
@@ -80,7 +80,7 @@ def whole(mechanism: str, agents: int, exchange: str) -> tuple[int, int, int]:
         path = Path(folder) / "link.toml"
         path.write_text(scenario(mechanism, agents, "hub", exchange, 2, "tolerance = 1e-4", VALUATIONS))
         result = run(path, virtual=True, plot=False, out=Path(folder) / "run")
-    assert result.kept_promise, result.verdict
+    assert result.passed, result.verdict
     return result.rounds, result.messages, result.bytes
 
 

@@ -18,11 +18,11 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.network import simulated as networks
+from vicinal.mechanisms.network.agent.facts import contract_of
+from vicinal.mechanisms.network.agent.protocol import network
 from vicinal.mechanisms.network.judging.capacity_in_use import CapacityInUse
-from vicinal.mechanisms.network.protocol.facts import contract_of
-from vicinal.mechanisms.network.protocol.protocol import network
 from vicinal.node.protocol import lockstep
-from vicinal.node.protocol.part import Part
+from vicinal.node.protocol.part import AgentConfig
 from vicinal.runner.commands.simulate.instances import TOPOLOGIES
 from vicinal.runner.testing import Network
 from vicinal.topologies import load_scenario
@@ -71,7 +71,7 @@ class Row:
         self.fullest = max(self.fullest, ledger.fullest)
 
 
-def parts_of(name: str, seed: int) -> dict[str, Part]:
+def parts_of(name: str, seed: int) -> dict[str, AgentConfig]:
     """Everybody's part: of a bundled scenario, or drawn by the seed."""
     if name in BUNDLED:
         return load_scenario(name, CUT).parts("overshoot")
@@ -80,7 +80,7 @@ def parts_of(name: str, seed: int) -> dict[str, Part]:
     graph = TOPOLOGIES[topology](rng)
     rules, told = networks.draw(mechanism, graph, rng)
     return {
-        i: Part(
+        i: AgentConfig(
             agent=i,
             run="overshoot",
             hears=tuple(sorted(graph.successors(i))),
@@ -92,7 +92,7 @@ def parts_of(name: str, seed: int) -> dict[str, Part]:
     }
 
 
-def play(parts: Mapping[str, Part], seed: int, row: Row) -> None:
+def play(parts: Mapping[str, AgentConfig], seed: int, row: Row) -> None:
     """One run under a storm.
 
     Raises:

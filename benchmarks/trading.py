@@ -16,7 +16,7 @@ import resource
 import time
 from typing import TYPE_CHECKING, Any
 
-from vicinal.mechanisms.registry import block_of, protocol_of
+from vicinal.interface.registry import block_of, protocol_of
 from vicinal.node.protocol import lockstep
 from vicinal.topologies import load_scenario
 

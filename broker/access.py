@@ -34,8 +34,8 @@ AUTH_TIMEOUT = 60
 _PBKDF2_ROUNDS = 101
 
 
-class Seat(Protocol):
-    """An agent's place in the graph; ``vicinal.node.protocol.part.Part`` is one."""
+class GraphPosition(Protocol):
+    """An agent's place in the graph; ``vicinal.node.protocol.part.AgentConfig`` is one."""
 
     @property
     def agent(self) -> str:
@@ -98,7 +98,7 @@ def agent_grant(run: str, agent: str, hears: Sequence[str], heard_by: Sequence[s
     )
 
 
-def host_grant(run: str, name: str, seats: Iterable[Seat]) -> Grant:
+def host_grant(run: str, name: str, seats: Iterable[GraphPosition]) -> Grant:
     """What a host process may do whose agents share one connection: all that any of them may.
 
     The broker then separates hosts, not agents: within a host an agent could speak as its house-mates.
@@ -113,7 +113,7 @@ def host_grant(run: str, name: str, seats: Iterable[Seat]) -> Grant:
     )
 
 
-def party_grant(run: str, host: str, seat: Seat, agents: Iterable[str]) -> Grant:
+def party_grant(run: str, host: str, seat: GraphPosition, agents: Iterable[str]) -> Grant:
     """What a host may do that plays its agents as one: speak as itself and hear its neighbours, like an agent
     among hosts, and tell what its own agents measure."""
     own = agent_grant(run, seat.agent, seat.hears, seat.heard_by)

@@ -39,7 +39,7 @@ _CONSUMER = b"[WRN] Consumer create failed for ", b": error creating store for c
 _LONGEST = 100_000  # bytes of a line that is looked at
 
 
-class Log:
+class ServerLog:
     """What the server prints: into a file, and looked through for what the owner has to know.
 
     Attributes:
@@ -94,7 +94,7 @@ def main(directory: str, command: list[str]) -> None:
         signal.signal(number, _noted)
     pid = 0
     try:
-        log = Log(os.path.join(directory, "log"))
+        log = ServerLog(os.path.join(directory, "log"))
         _wait_for_turns()
         pid = _start(command, log.sink)
         os.close(log.sink)
@@ -146,7 +146,7 @@ def _start(command: list[str], output: int) -> int:
     )
 
 
-def _stop(pid: int, wake: int, log: Log) -> int:
+def _stop(pid: int, wake: int, log: ServerLog) -> int:
     os.kill(pid, signal.SIGTERM)
     end = time.monotonic() + GRACE
     while (code := _ended(pid)) is None:

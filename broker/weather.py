@@ -23,7 +23,7 @@ def unharmed(rng: random.Random, client: Client, up: bool, topic: str) -> Sequen
 
 
 @dataclass(frozen=True, slots=True)
-class Weather:
+class RandomDelivery:
     """Independent probabilities for every message.
 
     Attributes:

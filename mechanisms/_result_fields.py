@@ -7,13 +7,13 @@ import reprlib
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from vicinal.mechanisms._comparison import relative
-from vicinal.mechanisms.laws import Law, measured
+from vicinal.interface._comparison import relative
+from vicinal.interface.checks import Check, measured
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from vicinal.mechanisms.family import Results
+    from vicinal.interface.game import Results
 
 REPORTED = "reported-results"
 _ROUNDING = 1e-9
@@ -29,7 +29,7 @@ class ExpectedField(NamedTuple):
     source: str = ""  # the reported fields that the value was computed from, if any
 
 
-def compare_fields(results: Results, fields: Iterable[ExpectedField], flaw: str | None = None) -> Law:
+def compare_fields(results: Results, fields: Iterable[ExpectedField], flaw: str | None = None) -> Check:
     """Return a law that fails, naming agent and field, if a result differs from its recomputed value."""
     wrong = [
         one

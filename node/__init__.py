@@ -1,4 +1,4 @@
 if __name__ == "node":  # the name that it had before there was `vicinal`
-    from vicinal.former import stand_in
+    from vicinal._compat.unprefixed import stand_in
 
     stand_in(__name__)

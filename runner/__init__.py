@@ -12,7 +12,7 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from vicinal.mechanisms.former_results import RunResult as RunResult
+    from vicinal._compat.results import RunResult as RunResult
     from vicinal.runner.api import run as run
     from vicinal.runner.api import run_async as run_async
     from vicinal.runner.errors import RunFailed as RunFailed
@@ -20,13 +20,13 @@ if TYPE_CHECKING:
     from vicinal.runner.show.figures.python import plot as plot
 
 if __name__ == "runner":  # the name that it had before there was `vicinal`
-    from vicinal.former import stand_in
+    from vicinal._compat.unprefixed import stand_in
 
     stand_in(__name__)
 
 _HOME = {
     "RunFailed": "vicinal.runner.errors",
-    "RunResult": "vicinal.mechanisms.former_results",
+    "RunResult": "vicinal._compat.results",
     "UserError": "vicinal.runner.errors",
     "plot": "vicinal.runner.show.figures.python",
     "run": "vicinal.runner.api",

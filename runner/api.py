@@ -14,15 +14,15 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from vicinal.broker.transport import parse_url
+from vicinal.interface.nearest import did_you_mean
 from vicinal.node.utilities import UtilityError
 from vicinal.runner.errors import Interrupted, RunFailed, UserError
 from vicinal.runner.judge import guarantee
-from vicinal.runner.judge.components import Roll
-from vicinal.runner.judge.facts import Ended
+from vicinal.runner.judge.components import MembershipLog
+from vicinal.runner.judge.facts import RunReports
 from vicinal.runner.judge.result import Result, judge
 from vicinal.runner.record import accounts, directory, parquet
 from vicinal.topologies import LoadedScenario, from_python
-from vicinal.topologies.nearest import did_you_mean
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -192,7 +192,7 @@ async def _carry(
     chosen: Options,
     *,
     lockstep: bool,
-) -> Ended:
+) -> RunReports:
     """Play as asked; whatever ends it leaves its trace in the run's directory."""
     asked = {
         "virtual": chosen.virtual,
@@ -272,9 +272,9 @@ def _in_lockstep(loaded: LoadedScenario, chosen: Options) -> bool:
 
 async def _play_here(
     loaded: LoadedScenario, run_id: str, run_dir: Path, chosen: Options, *, lockstep: bool
-) -> Ended:
+) -> RunReports:
     """Play in a thread of this process, that signals are still answered."""
-    parts, stop, roll = loaded.parts(run_id), threading.Event(), Roll()
+    parts, stop, roll = loaded.parts(run_id), threading.Event(), MembershipLog()
     record_in = run_dir if loaded.spec.record.every else None
     play: Callable[[], tuple[dict[str, dict[str, Any]], float]]
     if lockstep:
@@ -308,25 +308,25 @@ async def _play_here(
         playing.exception()
         raise
     mode = "lockstep" if lockstep else "virtual"
-    return Ended(run_id, mode, reports, seconds, None, str(run_dir), roll)
+    return RunReports(run_id, mode, reports, seconds, None, str(run_dir), roll)
 
 
 async def _play(
     loaded: LoadedScenario, run_id: str, run_dir: Path, broker: Address | None, chosen: Options
-) -> Ended:
+) -> RunReports:
     """Play in processes, over a broker."""
     parts = loaded.parts(run_id)
     from vicinal.runner.launch.launch import Settings, run_processes
 
-    roll = Roll()
+    roll = MembershipLog()
     settings = Settings(
         chosen.hosts, broker, run_dir, chosen.watch, chosen.warn, import_path=loaded.import_path, roll=roll
     )
     reports, seconds, launched_at = await run_processes(loaded, parts, run_id, settings)
-    return Ended(run_id, "processes", reports, seconds, launched_at, str(run_dir), roll)
+    return RunReports(run_id, "processes", reports, seconds, launched_at, str(run_dir), roll)
 
 
-def finish(loaded: LoadedScenario, ended: Ended, foreseen: Mapping[str, Any], chosen: Options) -> Result:
+def finish(loaded: LoadedScenario, ended: RunReports, foreseen: Mapping[str, Any], chosen: Options) -> Result:
     """Judge what the agents report and what was recorded, put it on file, and draw it.
 
     The result stands whether or not there is a record, or a picture.

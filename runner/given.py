@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import sys
 from typing import TYPE_CHECKING
 
@@ -54,3 +55,15 @@ def load(source: str | Path, overrides: Sequence[str] = (), seed: int | None = N
         return load_scenario(source, overrides, seed)
     except ScenarioError as error:
         raise UserError(str(error)) from None
+
+
+def seeds_of(text: str) -> range:
+    """Read ``A-B`` or ``A``.
+
+    Raises:
+        UserError: naming what was seen.
+    """
+    match = re.fullmatch(r"(\d{1,18})(?:-(\d{1,18}))?", text)
+    if match is None or (match[2] is not None and int(match[2]) < int(match[1])):
+        raise UserError(f"--seeds {text}: expected A-B with 0 <= A <= B, or one seed")
+    return range(int(match[1]), int(match[2] or match[1]) + 1)

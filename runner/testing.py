@@ -18,11 +18,11 @@ from typing import TYPE_CHECKING, Any
 import networkx as nx
 
 from vicinal.broker import codec, topics
-from vicinal.mechanisms.family import Game
+from vicinal.interface.game import Game
 from vicinal.node.driver.agent import SNAPSHOT_EVERY
 from vicinal.node.driver.liveness import GRACE
 from vicinal.node.driver.store import MemoryStore
-from vicinal.node.protocol import AgentId, Part, lockstep
+from vicinal.node.protocol import AgentConfig, AgentId, lockstep
 from vicinal.runner.virtual.link_faults import fate_of, slowed
 from vicinal.runner.virtual.world import World
 from vicinal.topologies.faults import Faults, schedule
@@ -53,7 +53,7 @@ def parts_of(
     tick: float = TICK,
     on_down: str = "wait",
     grace: float = GRACE,
-) -> dict[AgentId, Part]:
+) -> dict[AgentId, AgentConfig]:
     """Everybody's part, for a graph.
 
     Args:
@@ -134,7 +134,7 @@ class Trace:
         """See ``vicinal.runner.virtual.simulated_agent.Watcher``."""
         self.faults.append((now, what))
 
-    def assert_only_along(self, parts: Mapping[AgentId, Part]) -> None:
+    def assert_only_along(self, parts: Mapping[AgentId, AgentConfig]) -> None:
         """No message crossed a pair of agents that are not neighbours.
 
         Raises:
@@ -177,7 +177,7 @@ class Network:
 
     def __init__(
         self,
-        parts: Mapping[AgentId, Part],
+        parts: Mapping[AgentId, AgentConfig],
         protocol: ProtocolOf,
         seed: int = 0,
         faults: Faults | Mapping[str, Any] | None = None,
@@ -263,7 +263,7 @@ class Network:
         """Let an agent stand still."""
         self.world.pause(agent, seconds)
 
-    def lockstep(self) -> lockstep.Lockstep:
+    def lockstep(self) -> lockstep.LockstepResult:
         """The sequential simulation of the same agents: what a run must equal, bit for bit."""
         return lockstep.run(
             {name: self.protocol(part, None) for name, part in self.parts.items()},
@@ -286,7 +286,11 @@ class Network:
 
 
 async def run_in_processes(
-    parts: Mapping[AgentId, Part], protocol: str, *, hosts: int | None = None, overrides: Sequence[str] = ()
+    parts: Mapping[AgentId, AgentConfig],
+    protocol: str,
+    *,
+    hosts: int | None = None,
+    overrides: Sequence[str] = (),
 ) -> dict[AgentId, dict[str, Any]]:
     """Run a protocol with one operating-system process per agent over an embedded broker.
 

@@ -10,22 +10,22 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
+    from vicinal.interface.errors import ScenarioError as ScenarioError
     from vicinal.topologies.catalog import bundled as bundled
     from vicinal.topologies.drawing import draw as draw
-    from vicinal.topologies.errors import ScenarioError as ScenarioError
     from vicinal.topologies.model import Scenario as Scenario
     from vicinal.topologies.scenario import LoadedScenario as LoadedScenario
     from vicinal.topologies.scenario import load_scenario as load_scenario
 
 if __name__ == "topologies":  # the name that it had before there was `vicinal`
-    from vicinal.former import stand_in
+    from vicinal._compat.unprefixed import stand_in
 
     stand_in(__name__)
 
 _HOME = {
     "LoadedScenario": "vicinal.topologies.scenario",
     "Scenario": "vicinal.topologies.model",
-    "ScenarioError": "vicinal.topologies.errors",
+    "ScenarioError": "vicinal.interface.errors",
     "bundled": "vicinal.topologies.catalog",
     "draw": "vicinal.topologies.drawing",
     "load_scenario": "vicinal.topologies.scenario",

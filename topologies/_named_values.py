@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from vicinal.topologies.errors import invalid, listed
-from vicinal.topologies.nearest import did_you_mean
+from vicinal.interface.errors import invalid, listed
+from vicinal.interface.nearest import did_you_mean
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence

@@ -5,7 +5,7 @@ from __future__ import annotations
 from numbers import Real
 from typing import TYPE_CHECKING, Any
 
-from vicinal.topologies.families import GIVEN, Family
+from vicinal.topologies.families import GIVEN, UtilityFamily
 from vicinal.topologies.given import _table_models
 from vicinal.topologies.reporting import keys_of
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     import networkx as nx
     from pydantic import BaseModel
 
-    from vicinal.mechanisms.family import Environment
+    from vicinal.interface.environment import Environment
 
 # Keys of an environment that say where the preferences come from.
 _SOURCES = frozenset({"file", "draw", "counts", "seed"})
@@ -23,9 +23,9 @@ _SOURCES = frozenset({"file", "draw", "counts", "seed"})
 
 def lacks_utilities(data: Mapping[str, Any], kind: Environment) -> bool:
     """Return whether the scenario neither gives the agents' preferences nor says how to draw them."""
-    if kind.wants is None:
+    if kind.agent_table is None:
         return False
-    section, *keys = kind.wants.split(".")
+    section, *keys = kind.agent_table.split(".")
     if section != "environment":
         return section not in data
     return not data[section].keys() & {*keys[:1], *_SOURCES}
@@ -37,11 +37,11 @@ def read_attributes(graph: nx.Graph, kind: Environment) -> tuple[dict[Hashable, 
     Graphs carry unrelated attributes such as ``width`` or ``family``, so parameters count only if some node
     has a complete set of them.
     """
-    assert kind.wants is not None
-    keys, nodes = kind.wants.split(".")[1:], dict(graph.nodes(data=True))
+    assert kind.agent_table is not None
+    keys, nodes = kind.agent_table.split(".")[1:], dict(graph.nodes(data=True))
     models: list[type[BaseModel]]
     if kind.takes_utilities:
-        models = [model for model in GIVEN.values() if not issubclass(model, Family)]
+        models = [model for model in GIVEN.values() if not issubclass(model, UtilityFamily)]
     else:
         models = _table_models(kind.section, keys)
     if not models:

@@ -9,11 +9,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from vicinal.topologies.errors import Invalid, Problem, shown
+from vicinal.interface.errors import Invalid, Problem, shown
+from vicinal.interface.nearest import did_you_mean
 from vicinal.topologies.files.amounts import amount, decimal_point
 from vicinal.topologies.files.cells import rows_of
 from vicinal.topologies.files.sheet import Unreadable
-from vicinal.topologies.nearest import did_you_mean
 from vicinal.topologies.overrides import plain
 from vicinal.topologies.text import NotText, decode
 
@@ -25,7 +25,7 @@ _NUMBER = re.compile(r"[-+]?[\d.,]*\d[\d.,]*([eE][-+]?\d+)?\Z")
 
 
 @dataclass(frozen=True, slots=True)
-class Row:
+class AgentRow:
     """One agent's.
 
     Attributes:
@@ -39,7 +39,7 @@ class Row:
     said: Any
 
 
-def read(table: Any, key: str) -> list[Row]:
+def read(table: Any, key: str) -> list[AgentRow]:
     """The rows of a table.
 
     Args:
@@ -50,7 +50,7 @@ def read(table: Any, key: str) -> list[Row]:
         Invalid: if it is none of these, or does not name the agents.
     """
     if isinstance(table, Mapping):
-        return [Row("", agent, _keep_labels(said)) for agent, said in table.items()]
+        return [AgentRow("", agent, _keep_labels(said)) for agent, said in table.items()]
     if isinstance(table, str | Path):
         return _named(_of_file(Path(table), key), key)
     if hasattr(table, "to_dicts"):  # polars
@@ -77,7 +77,7 @@ def read(table: Any, key: str) -> list[Row]:
         for k, record in enumerate(records)
     ]
     if index is not None and not any(str(name).casefold() == AGENT for name in table.columns):
-        return [Row(place, agent, said) for (place, said), agent in zip(rows, index, strict=True)]
+        return [AgentRow(place, agent, said) for (place, said), agent in zip(rows, index, strict=True)]
     return _named(rows, key)
 
 
@@ -103,7 +103,7 @@ def _missing(value: Any) -> bool:
     )
 
 
-def _named(rows: Iterable[tuple[str, dict[str, Any]]], key: str) -> list[Row]:
+def _named(rows: Iterable[tuple[str, dict[str, Any]]], key: str) -> list[AgentRow]:
     """With the agent out of its column."""
     found = []
     for place, said in rows:
@@ -117,7 +117,7 @@ def _named(rows: Iterable[tuple[str, dict[str, Any]]], key: str) -> list[Row]:
                     f"a column {AGENT!r} that names the agent of every row{did_you_mean(AGENT, said)}",
                 )
             )
-        found.append(Row(place, said.pop(named), said))
+        found.append(AgentRow(place, said.pop(named), said))
     return found
 
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import tomllib
 from pathlib import Path
 
-from vicinal.topologies.errors import ScenarioError
-from vicinal.topologies.nearest import nearest
+from vicinal.interface.errors import ScenarioError
+from vicinal.interface.nearest import nearest
 
 _FOLDER = Path(__file__).parent
 

@@ -7,10 +7,10 @@ import sys
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from vicinal.mechanisms import learning
+from vicinal.interface import learning
+from vicinal.interface.errors import Invalid, Problem, invalid, shown
 from vicinal.node.protocol.imports import extend_path, resolve
 from vicinal.node.utilities import Custom, UtilityError
-from vicinal.topologies.errors import Invalid, Problem, invalid, shown
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

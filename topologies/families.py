@@ -12,12 +12,12 @@ from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Literal
 from pydantic import BaseModel, Discriminator, Field, PlainValidator, Tag, model_validator
 from pydantic_core import PydanticCustomError
 
+from vicinal.interface.section import Section
 from vicinal.topologies.values import (
     ID_RULE,
     AgentId,
     Parameter,
     PerGood,
-    Section,
     Seed,
     Uniform,
     crossed,
@@ -88,7 +88,7 @@ class LogCosh(Section):
     width: PerGood = Field(default=1.0, description=_POSITIVE)
 
 
-class Family(Section):
+class UtilityFamily(Section):
     """What all families share: everybody's utility is drawn, or given agent by agent.
 
     ``family`` and ``agents`` are narrowed by each of them; what is drawn are its other keys.
@@ -98,7 +98,7 @@ class Family(Section):
     drawn: ClassVar[tuple[str, ...]] = ()
 
     @model_validator(mode="after")
-    def _one_way(self) -> Family:
+    def _one_way(self) -> UtilityFamily:
         for key in (*self.drawn, "seed"):
             if getattr(self, "agents", None) is not None and (value := getattr(self, key)) is not None:
                 value = value.model_dump() if isinstance(value, Uniform) else value
@@ -110,7 +110,7 @@ def _agents(parameters: str) -> str:
     return f"one table per agent with {parameters}, its name the agent's id ({ID_RULE})"
 
 
-class QuadraticFamily(Family):
+class QuadraticFamily(UtilityFamily):
     """Separable quadratics, those of the thesis' simulations."""
 
     drawn = ("theta", "sigma")
@@ -120,7 +120,7 @@ class QuadraticFamily(Family):
     agents: dict[AgentId, Quadratic] | None = Field(default=None, description=_agents("theta and sigma"))
 
 
-class QuadraticFormFamily(Family):
+class QuadraticFormFamily(UtilityFamily):
     """Quadratics whose goods depend on each other. ``curvature``: the eigenvalues of -H, K for each agent."""
 
     drawn = ("curvature", "sigma")
@@ -132,7 +132,7 @@ class QuadraticFormFamily(Family):
     )
 
 
-class LogCoshFamily(Family):
+class LogCoshFamily(UtilityFamily):
     """Utilities that are steep around a target and flatter away from it."""
 
     drawn = ("low", "high", "sigma", "centre", "width")
@@ -147,7 +147,7 @@ class LogCoshFamily(Family):
     )
 
 
-class CustomFamily(Family):
+class CustomFamily(UtilityFamily):
     """Utilities of the user's own: an importable class and its arguments."""
 
     drawn = ("parameters",)
@@ -166,7 +166,7 @@ class CustomFamily(Family):
     )
 
 
-class MixedFamily(Family):
+class MixedFamily(UtilityFamily):
     """Everybody has a utility of one of the other families."""
 
     family: Literal["mixed"] = Field(description='"mixed"')
@@ -181,7 +181,7 @@ def which_family(value: Any) -> Any:
     return getattr(value, "family", found)
 
 
-FAMILIES: dict[str, type[Family]] = {
+FAMILIES: dict[str, type[UtilityFamily]] = {
     "quadratic": QuadraticFamily,
     "quadratic-form": QuadraticFormFamily,
     "log-cosh": LogCoshFamily,

@@ -14,8 +14,9 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal
 from pydantic import AfterValidator, BeforeValidator, Field, field_validator, model_validator
 from pydantic_core import PydanticCustomError
 
-from vicinal.topologies.errors import Invalid, Problem, did_you_mean, listed, shown
-from vicinal.topologies.values import AgentId, Edge, Section, Seed
+from vicinal.interface.errors import Invalid, Problem, did_you_mean, listed, shown
+from vicinal.interface.section import Section
+from vicinal.topologies.values import AgentId, Edge, Seed
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator, Sequence

@@ -10,15 +10,15 @@ from typing import TYPE_CHECKING, Any
 
 import networkx as nx
 
-from vicinal.mechanisms import families
-from vicinal.mechanisms.family import Environment
+from vicinal.interface import plugins
+from vicinal.interface.environment import Environment
+from vicinal.interface.errors import Invalid, Problem, ScenarioError, listed, shown
 from vicinal.topologies._node_attributes import lacks_utilities, read_attributes
 from vicinal.topologies.agent_table import _keep_labels
 from vicinal.topologies.catalog import find
-from vicinal.topologies.errors import Invalid, Problem, ScenarioError, listed, shown
 from vicinal.topologies.files.naming import agent_ids, on_one_line
 from vicinal.topologies.files.sheet import counted
-from vicinal.topologies.given import Given, put
+from vicinal.topologies.given import ParsedAgents, put
 from vicinal.topologies.model import Scenario
 from vicinal.topologies.overrides import Overrides, apply, plain
 from vicinal.topologies.scenario import LoadedScenario, find_own, reporting, resolve
@@ -58,7 +58,7 @@ def load(
         data["mechanism"] = {"name": mechanism} if isinstance(mechanism, str) else plain(mechanism)
     if environment is not None and isinstance(data.setdefault("environment", {}), dict):
         data["environment"] |= plain(environment)
-    origin, table = apply(data, overrides), Given()
+    origin, table = apply(data, overrides), ParsedAgents()
     notes, drawn = list[str](), False
     with reporting(path, data, origin):
         find_own(data, path.parent)
@@ -199,8 +199,8 @@ def _kind(data: dict[str, Any], *, told: bool) -> Environment | None:
         return None
     try:
         if not told and "kind" not in environment and "name" in mechanism:
-            environment["kind"] = families.family(str(mechanism["name"])).environments[0]
-        return families.environment(str(environment.get("kind", families.USUAL)))
+            environment["kind"] = plugins.family(str(mechanism["name"])).environments[0]
+        return plugins.environment(str(environment.get("kind", plugins.USUAL)))
     except KeyError:
         return None
 

@@ -6,14 +6,14 @@ A generator numbers its agents 0..N-1; ``agent_ids`` names them so that string o
 
 from __future__ import annotations
 
-from types import UnionType
-from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Literal, Union, get_args, get_origin
+from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Literal
 
 import networkx as nx
 import numpy as np
-from pydantic import BaseModel, ConfigDict, Field, Tag
+from pydantic import Field
 
-from vicinal.topologies.errors import Invalid, invalid, shown
+from vicinal.interface.errors import Invalid, invalid, shown
+from vicinal.interface.section import Section
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -32,44 +32,7 @@ Seed = Annotated[int | None, Field(ge=0, description="a whole number >= 0; witho
 Probability = Annotated[float, Field(gt=0, le=1, description="a probability in (0, 1]")]
 
 
-class Section(BaseModel):
-    """A table of a scenario file: no unknown keys, no coercion, no NaN or infinity, frozen."""
-
-    model_config = ConfigDict(extra="forbid", strict=True, allow_inf_nan=False, frozen=True, defer_build=True)
-
-    @classmethod
-    def located(cls, rest: tuple[str | int, ...]) -> tuple[tuple[str | int, ...], type[BaseModel]]:
-        """Where a mistake in this section is: pydantic's location, which may hold the tags of unions, as keys
-        of the file, and the model of the innermost table that they lead into."""
-        if not rest or (info := cls.model_fields.get(str(rest[0]))) is None:
-            return rest, cls
-        keys, model = _within(info.annotation, rest[1:])
-        return (rest[0], *keys), model or cls
-
-
-def _within(kind: Any, rest: tuple[str | int, ...]) -> tuple[tuple[str | int, ...], type[BaseModel] | None]:
-    """The same within a value of some type; None if that leads into no table with keys of its own."""
-    if not rest:
-        return rest, None
-    if isinstance(kind, type) and issubclass(kind, Section):
-        return kind.located(rest)
-    members, origin = get_args(kind), get_origin(kind)
-    if origin is Annotated:
-        return _within(members[0], rest)
-    if origin in (Union, UnionType):
-        for member in members:
-            marks = getattr(member, "__metadata__", ())
-            if any(isinstance(mark, Tag) and mark.tag == rest[0] for mark in marks):
-                return _within(member, rest[1:])
-        found = (_within(member, rest) for member in members)
-        return next((each for each in found if each != (rest, None)), (rest, None))
-    if origin in (dict, list, tuple):  # a name of the user's, or a place in a list
-        keys, model = _within(members[origin is dict], rest[1:])
-        return (rest[0], *keys), model
-    return rest, None
-
-
-class Generated(Section):
+class GraphGenerator(Section):
     """What all generators share. ``draw`` gives a graph on 0..N-1, directed if ``is_directed``."""
 
     is_directed: ClassVar[bool] = False
@@ -83,13 +46,13 @@ class Generated(Section):
         raise NotImplementedError
 
 
-class Seedless(Generated):
+class DeterministicGenerator(GraphGenerator):
     """A generator without randomness."""
 
     seed: ClassVar[None] = None
 
 
-class BinaryTree(Seedless):
+class BinaryTree(DeterministicGenerator):
     """Full binary tree, filled level by level from the root."""
 
     generator: Literal["binary-tree"]
@@ -99,7 +62,7 @@ class BinaryTree(Seedless):
         return nx.full_rary_tree(2, self.agents)
 
 
-class Tree(Seedless):
+class Tree(DeterministicGenerator):
     """Full tree in which every inner agent has ``branching`` children, filled level by level."""
 
     generator: Literal["tree"]
@@ -110,7 +73,7 @@ class Tree(Seedless):
         return nx.full_rary_tree(self.branching, self.agents)
 
 
-class RandomTree(Generated):
+class RandomTree(GraphGenerator):
     """Tree drawn uniformly among all labelled trees (its Pruefer sequence is uniform)."""
 
     generator: Literal["random-tree"]
@@ -122,7 +85,7 @@ class RandomTree(Generated):
         return nx.from_prufer_sequence(sequence.tolist())
 
 
-class ErdosRenyi(Generated):
+class ErdosRenyi(GraphGenerator):
     """Every pair is an edge with probability ``p``; seeds are tried upwards until it is connected."""
 
     generator: Literal["erdos-renyi"]
@@ -139,7 +102,7 @@ class ErdosRenyi(Generated):
         return _connected(lambda s: nx.gnp_random_graph(self.agents, self.p, seed=s), seed, "p", self.p)
 
 
-class SmallWorld(Generated):
+class SmallWorld(GraphGenerator):
     """Watts-Strogatz: a ring of ``neighbours`` nearest agents, each edge rewired with probability ``p``."""
 
     generator: Literal["small-world"]
@@ -156,7 +119,7 @@ class SmallWorld(Generated):
         )
 
 
-class ScaleFree(Generated):
+class ScaleFree(GraphGenerator):
     """Barabasi-Albert: every new agent links to ``links`` earlier ones, popular ones more likely."""
 
     generator: Literal["scale-free"]
@@ -170,7 +133,7 @@ class ScaleFree(Generated):
         return nx.barabasi_albert_graph(self.agents, self.links, seed=seed)
 
 
-class RandomRegular(Generated):
+class RandomRegular(GraphGenerator):
     """Every agent has exactly ``degree`` neighbours, drawn at random; seeds are tried until connected."""
 
     generator: Literal["random-regular"]
@@ -190,7 +153,7 @@ class RandomRegular(Generated):
         )
 
 
-class Ring(Seedless):
+class Ring(DeterministicGenerator):
     """Cycle."""
 
     generator: Literal["ring"]
@@ -200,7 +163,7 @@ class Ring(Seedless):
         return nx.cycle_graph(self.agents)
 
 
-class Path(Seedless):
+class Path(DeterministicGenerator):
     """Line of agents: the largest diameter there is."""
 
     generator: Literal["path"]
@@ -210,7 +173,7 @@ class Path(Seedless):
         return nx.path_graph(self.agents)
 
 
-class Star(Seedless):
+class Star(DeterministicGenerator):
     """One agent in the middle, all others its neighbours."""
 
     generator: Literal["star"]
@@ -220,7 +183,7 @@ class Star(Seedless):
         return nx.star_graph(self.agents - 1)
 
 
-class Complete(Seedless):
+class Complete(DeterministicGenerator):
     """Everybody is everybody's neighbour."""
 
     generator: Literal["complete"]
@@ -230,7 +193,7 @@ class Complete(Seedless):
         return nx.complete_graph(self.agents)
 
 
-class Grid(Seedless):
+class Grid(DeterministicGenerator):
     """Rectangular grid, numbered row by row."""
 
     generator: Literal["grid"]
@@ -243,7 +206,7 @@ class Grid(Seedless):
         )
 
 
-class DirectedRing(Generated):
+class DirectedRing(GraphGenerator):
     """Cycle in which agent k listens to agent k+1 only, and ``chords`` further one-way edges at random."""
 
     is_directed: ClassVar[bool] = True

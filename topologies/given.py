@@ -8,23 +8,23 @@ from typing import TYPE_CHECKING, Any, get_args, get_origin
 
 from pydantic import BaseModel
 
+from vicinal.interface.errors import Invalid, Problem, key_path, listed, shown
+from vicinal.interface.nearest import did_you_mean
 from vicinal.topologies._named_values import NamedValues, match_goods
 from vicinal.topologies.agent_table import nested, read
-from vicinal.topologies.errors import Invalid, Problem, key_path, listed, shown
 from vicinal.topologies.families import FAMILIES, GIVEN, sections_of
-from vicinal.topologies.nearest import did_you_mean
 from vicinal.topologies.overrides import plain
 from vicinal.topologies.reporting import keys_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from vicinal.mechanisms.family import Environment
-    from vicinal.topologies.agent_table import Row
+    from vicinal.interface.environment import Environment
+    from vicinal.topologies.agent_table import AgentRow
 
 
 @dataclass(frozen=True, slots=True)
-class Given:
+class ParsedAgents:
     """What was understood of a table of agents.
 
     Attributes:
@@ -44,7 +44,7 @@ def put(
     utilities: Any,
     nodes: Mapping[str, Hashable] | None,
     goods: Sequence[str] | None = None,
-) -> Given:
+) -> ParsedAgents:
     """Write what a table says of the agents into the sections.
 
     Named values are matched by name; ``goods`` are the names of the capacities, if they have any.
@@ -52,13 +52,13 @@ def put(
     Raises:
         Invalid: naming row and agent.
     """
-    if kind.wants is None:
+    if kind.agent_table is None:
         expected = f"none: environment.kind = {shown(kind.kind)} names no table for it (`wants`)"
         raise Invalid(Problem("utilities", "given", expected))
-    keys = kind.wants.split(".")
+    keys = kind.agent_table.split(".")
     if kind.takes_utilities and _is_section(utilities, nodes):
         data["utilities"] = plain(utilities)
-        return Given()
+        return ParsedAgents()
     rows = _by_agent(read(utilities, "utilities"), nodes)
     tables = kind.takes_utilities or holds_tables(kind.section, keys[1:])
     where = {i: f"{row.place}, agent {i}" if row.place else f"agent {i}" for i, row in rows.items()}
@@ -83,15 +83,15 @@ def put(
     if kind.takes_utilities:
         match_goods(told, where, goods)
         data["utilities"] = _one_or_mixed(told)
-        return Given(frozenset(told), places)
+        return ParsedAgents(frozenset(told), places)
     inside = data
     for key in keys[:-1]:
         inside = inside.setdefault(key, {})
     inside[keys[-1]] = told
-    return Given(frozenset(told), places, tuple(notes))
+    return ParsedAgents(frozenset(told), places, tuple(notes))
 
 
-def _table_of(agent: str, row: Row) -> Any:
+def _table_of(agent: str, row: AgentRow) -> Any:
     """Return a row with its dotted columns nested."""
     try:
         return nested(row.said) if isinstance(row.said, dict) else row.said
@@ -100,7 +100,7 @@ def _table_of(agent: str, row: Row) -> Any:
         raise Invalid(Problem("utilities", got, "one of them")) from None
 
 
-def _entries(rows: Mapping[str, Row]) -> dict[str, Any]:
+def _entries(rows: Mapping[str, AgentRow]) -> dict[str, Any]:
     """Return each agent's entry: its row, or its cell if the only column holds lists or dicts."""
     entries = {agent: row.said for agent, row in rows.items()}
     named = {agent: entry for agent, entry in entries.items() if isinstance(entry, dict)}
@@ -137,7 +137,7 @@ def _family(said: Mapping[str, Any]) -> str:
     return "custom" if "class" in said else next(fitting, next(iter(GIVEN)))
 
 
-def _by_agent(rows: Sequence[Row], nodes: Mapping[str, Hashable] | None) -> dict[str, Row]:
+def _by_agent(rows: Sequence[AgentRow], nodes: Mapping[str, Hashable] | None) -> dict[str, AgentRow]:
     """Agent's id -> its row.
 
     Raises:
@@ -147,7 +147,7 @@ def _by_agent(rows: Sequence[Row], nodes: Mapping[str, Hashable] | None) -> dict
     for agent, node in (nodes or {}).items():
         ids |= {agent: agent, str(node): agent}
     ids |= {node: agent for agent, node in (nodes or {}).items()}
-    found: dict[str, Row] = {}
+    found: dict[str, AgentRow] = {}
     for row in rows:
         place = f"{row.place}: " if row.place else ""
         known = ids.get(row.agent) if isinstance(row.agent, Hashable) else None

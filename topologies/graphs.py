@@ -8,12 +8,12 @@ from typing import TYPE_CHECKING
 import networkx as nx
 
 from vicinal.broker.topics import LEVEL
-from vicinal.topologies.errors import Invalid, Problem, did_you_mean, invalid, listed, shown
+from vicinal.interface.errors import Invalid, Problem, did_you_mean, invalid, listed, shown
 from vicinal.topologies.files.naming import agent_ids as made_ids
 from vicinal.topologies.files.naming import joined, names_of, on_one_line
 from vicinal.topologies.files.reading import read
 from vicinal.topologies.files.sheet import counted
-from vicinal.topologies.generators import Generated, agent_ids
+from vicinal.topologies.generators import GraphGenerator, agent_ids
 from vicinal.topologies.model import Explicit, GraphFile
 from vicinal.topologies.values import ID_RULE
 
@@ -27,7 +27,7 @@ _BOTH_WAYS = {"topology.file": ", and topology.directed = false lets edges go bo
 
 
 def build_graph(
-    topology: Generated | Explicit | GraphFile, seed: int, folder: Path
+    topology: GraphGenerator | Explicit | GraphFile, seed: int, folder: Path
 ) -> tuple[nx.DiGraph, bool]:
     """Draw, read or take over the graph of a scenario and check it.
 

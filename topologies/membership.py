@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING
 
-from vicinal.topologies.errors import Invalid, Problem, shown
+from vicinal.interface.errors import Invalid, Problem, shown
 from vicinal.topologies.faults import Amnesia, Crash, Join, Leave
 
 if TYPE_CHECKING:
@@ -41,7 +41,7 @@ def check(
         spec: as validated.
         agents: all ids.
         directed: whether edges have one direction.
-        leaving: after what the others can go on, of this mechanism (``Family.leaving``).
+        leaving: after what the others can go on, of this mechanism (``Mechanism.leaving``).
     Raises:
         Invalid: with one problem for each mistake.
     """

@@ -21,11 +21,12 @@ from pydantic import (
 )
 from pydantic_core import PydanticCustomError
 
-from vicinal.mechanisms import families
+from vicinal.interface import plugins
+from vicinal.interface.section import Section
 from vicinal.topologies.families import AnyUtilities, QuadraticFamily
 from vicinal.topologies.faults import Faults  # noqa: TC001 - pydantic reads the annotation
 from vicinal.topologies.files.section import FromFile
-from vicinal.topologies.generators import AnyGenerator, Section
+from vicinal.topologies.generators import AnyGenerator
 from vicinal.topologies.values import ID_RULE, AgentId, Edge, crossed
 
 if TYPE_CHECKING:
@@ -93,10 +94,10 @@ def section_of(name: str, key: str, value: Any) -> type[Section]:
         value: the section as read.
     Raises:
         PydanticCustomError: if it names nothing that there is.
-        vicinal.mechanisms.families.BadFamily: if what it names cannot be used.
+        vicinal.interface.plugins.BadFamily: if what it names cannot be used.
     """
-    named = value.get(key, families.USUAL) if isinstance(value, dict) else None
-    find: Callable[[str], Any] = families.environment if name == "environment" else families.family
+    named = value.get(key, plugins.USUAL) if isinstance(value, dict) else None
+    find: Callable[[str], Any] = plugins.environment if name == "environment" else plugins.family
     try:
         if isinstance(named, str):
             return find(named).section  # type: ignore[no-any-return]
@@ -104,7 +105,7 @@ def section_of(name: str, key: str, value: Any) -> type[Section]:
         pass
     if not isinstance(value, dict):
         raise PydanticCustomError("no_table", "not a table")
-    known = families.kinds() if name == "environment" else families.names()
+    known = plugins.kinds() if name == "environment" else plugins.names()
     raise PydanticCustomError(
         "unknown_name", "no such name", {"key": key, "tag": named, "known": list(known)}
     )
@@ -113,9 +114,9 @@ def section_of(name: str, key: str, value: Any) -> type[Section]:
 def with_mechanism(data: Mapping[str, Any]) -> Mapping[str, Any]:
     """A scenario as read; without a name the mechanism is that of the environment."""
     environment, mechanism = data.get("environment"), data.get("mechanism", {})
-    kind = environment.get("kind", families.USUAL) if isinstance(environment, dict) else None
+    kind = environment.get("kind", plugins.USUAL) if isinstance(environment, dict) else None
     kind = getattr(environment, "kind", kind)
-    name = families.environment(kind).mechanism if kind in families.kinds() else families.USUAL
+    name = plugins.environment(kind).mechanism if kind in plugins.kinds() else plugins.USUAL
     if name is None and not mechanism:
         name = ""  # there is no usual one: "" is none, and the message lists them
     if name is not None and isinstance(mechanism, dict):

@@ -6,7 +6,7 @@ import tomllib
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from vicinal.topologies.errors import ScenarioError
+from vicinal.interface.errors import ScenarioError
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any, get_args
 from pydantic import BaseModel
 from pydantic_core import PydanticCustomError
 
-from vicinal.mechanisms import families
-from vicinal.topologies.errors import Problem, did_you_mean, key_path, shown
+from vicinal.interface import plugins
+from vicinal.interface.errors import Problem, did_you_mean, key_path, shown
 from vicinal.topologies.families import FAMILIES, GIVEN
 from vicinal.topologies.faults import EVENTS, Faults, LinkFaults, Storm
 from vicinal.topologies.generators import AnyGenerator
@@ -108,7 +108,7 @@ def locate(loc: Keys, data: Mapping[str, Any] = EMPTY) -> tuple[Keys, type[BaseM
         case ("environment" | "mechanism" as section, _, *rest):
             try:
                 inner, model = section_of(section, PICKED[section], data.get(section, {})).located(loc[1:])
-            except (PydanticCustomError, families.BadFamily):
+            except (PydanticCustomError, plugins.BadFamily):
                 return loc, None
             return (section, *inner), model
         case ("utilities", str() as tag, *rest) if tag in FAMILIES:
@@ -152,7 +152,7 @@ def dotted_keys() -> list[str]:
     them all that there are, of a table with names of the user's (agents, links) the table."""
     tables: dict[str, list[type[BaseModel]]] = {name: [model] for name, model in SECTIONS.items()}
     tables["utilities"] = list(FAMILIES.values())
-    tables |= {name: list(families.sections(name)) for name in PICKED}
+    tables |= {name: list(plugins.sections(name)) for name in PICKED}
     tables["topology"] = [*GENERATORS.values(), Explicit, GraphFile, FromLinks]
     found = {name for name in keys_of(Scenario) if name not in tables}
     for name, every in tables.items():

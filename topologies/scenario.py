@@ -13,13 +13,13 @@ from urllib.parse import urlsplit
 
 from pydantic import ValidationError
 
-from vicinal.mechanisms import families
-from vicinal.mechanisms._members_share import MEMBERS_SHARE
-from vicinal.mechanisms.families import BadFamily
-from vicinal.mechanisms.family import Environment, Family, Game
+from vicinal.interface import plugins
+from vicinal.interface._members_share import MEMBERS_SHARE
+from vicinal.interface.errors import Invalid, ScenarioError, did_you_mean, invalid, shown
+from vicinal.interface.game import Game
+from vicinal.interface.plugins import BadFamily
 from vicinal.topologies import custom, faults, membership
 from vicinal.topologies.catalog import find
-from vicinal.topologies.errors import Invalid, ScenarioError, did_you_mean, invalid, shown
 from vicinal.topologies.families import CustomFamily, MixedFamily, QuadraticFamily
 from vicinal.topologies.graphs import build_graph
 from vicinal.topologies.model import FromLinks, Learning, Record, Scenario
@@ -33,7 +33,9 @@ if TYPE_CHECKING:
 
     import networkx as nx
 
-    from vicinal.node.protocol.part import Part
+    from vicinal.interface.environment import Environment
+    from vicinal.interface.mechanism import Mechanism
+    from vicinal.node.protocol.part import AgentConfig
 
 # Optional keys that every resolved scenario contains. They distinguish it from a hand-written JSON file.
 _RESOLVED_KEYS = frozenset(
@@ -93,18 +95,18 @@ class LoadedScenario:
         named = [*own, spec.learning.dynamics, *_named(spec)]
         named += [name for part in (self.environment, self.family) for name in part.classes(spec).values()]
         if ":" in spec.mechanism.name:
-            named += self.family.lives.values()
+            named += self.family.protocols.values()
         return tuple(name for name in named if ":" in name)
 
     @property
     def environment(self) -> Environment:
         """What there is and who wants it."""
-        return families.environment(self.spec.environment.kind)
+        return plugins.environment(self.spec.environment.kind)
 
     @property
-    def family(self) -> Family:
+    def family(self) -> Mechanism:
         """How it is dealt out."""
-        return families.family(self.spec.mechanism.name)
+        return plugins.family(self.spec.mechanism.name)
 
     @property
     def rules(self) -> dict[str, Any]:
@@ -154,7 +156,7 @@ class LoadedScenario:
             return 'members are counted in rounds, and synchrony.mode = "free"'
         return reason
 
-    def parts(self, run: str) -> dict[str, Part]:
+    def parts(self, run: str) -> dict[str, AgentConfig]:
         """What each agent is told in run ``run``: its own utility, its own neighbours, the public rules."""
         recovery, recorded = self.spec.recovery, self.recorded
         parts = self.game().parts(
@@ -183,7 +185,7 @@ class LoadedScenario:
         A password in ``broker.url`` is left out.
         """
         spec = self.spec
-        spelt = self.environment.spelt(spec, self.utilities)
+        spelt = self.environment.resolve(spec, self.utilities)
         plain = spec.model_dump(
             mode="json", exclude_none=True, exclude={"topology", "utilities", *spelt} - {"mechanism"}
         )
@@ -260,8 +262,8 @@ def resolve(
             # These keys had fixed defaults in version 0.1, which are part of the scenario's hash.
             spec = Scenario.model_validate({**data, "mechanism": legacy | data.get("mechanism", {})})
         environment, family = (
-            families.environment(spec.environment.kind),
-            families.family(spec.mechanism.name),
+            plugins.environment(spec.environment.kind),
+            plugins.family(spec.mechanism.name),
         )
         _check(spec, environment, family)
         for key, name in {**environment.classes(spec), **family.classes(spec)}.items():
@@ -347,7 +349,7 @@ def find_own(data: Mapping[str, Any], folder: Path) -> None:
             custom.find_in(folder, f"{section}.{key}", str(named[key]))
 
 
-def _check(spec: Scenario, environment: Environment, family: Family) -> None:
+def _check(spec: Scenario, environment: Environment, family: Mechanism) -> None:
     """Whether the sections belong together.
 
     Raises:
@@ -355,7 +357,7 @@ def _check(spec: Scenario, environment: Environment, family: Family) -> None:
     """
     kind, name = _named(spec)
     if kind not in family.environments:
-        able = [n for n in families.names() if kind in families.family(n).environments]
+        able = [n for n in plugins.names() if kind in plugins.family(n).environments]
         expected = (
             f"{' or '.join(map(shown, able)) or 'another one'}, because environment.kind = {shown(kind)}"
         )
@@ -370,6 +372,6 @@ def _check(spec: Scenario, environment: Environment, family: Family) -> None:
             f"no such section, because mechanism.name = {shown(name)}",
         )
         raise invalid("learning.dynamics", got, expected)
-    if spec.synchrony.mode not in family.lives:
-        expected = f"{' or '.join(map(shown, family.lives))}, because mechanism.name = {shown(name)}"
+    if spec.synchrony.mode not in family.protocols:
+        expected = f"{' or '.join(map(shown, family.protocols))}, because mechanism.name = {shown(name)}"
         raise invalid("synchrony.mode", f"got {shown(spec.synchrony.mode)}", expected)

@@ -8,18 +8,10 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 import numpy as np
 
+from vicinal.interface.errors import Invalid, Problem, did_you_mean, invalid, key_path, not_everybody, shown
 from vicinal.node.utilities.quadratic import ROUNDED
 from vicinal.topologies import custom
 from vicinal.topologies.custom import inside, rule
-from vicinal.topologies.errors import (
-    Invalid,
-    Problem,
-    did_you_mean,
-    invalid,
-    key_path,
-    not_everybody,
-    shown,
-)
 from vicinal.topologies.families import (
     GIVEN,
     CustomFamily,
@@ -44,7 +36,7 @@ Specs = dict[str, dict[str, Any]]
 _THESIS_ETA = 25.0
 
 
-class Shared(Protocol):
+class UtilityEnvironment(Protocol):
     """The section of an environment whose agents have utilities.
 
     Attributes:
@@ -66,7 +58,7 @@ Rule = Uniform | float | tuple[float, ...]
 
 def draw_utilities(
     section: AnyFamily,
-    environment: Shared,
+    environment: UtilityEnvironment,
     agents: Sequence[str],
     seed: int,
     folder: Path = Path(),
@@ -125,7 +117,7 @@ class _Draw:
     def __init__(
         self,
         section: AnyFamily,
-        environment: Shared,
+        environment: UtilityEnvironment,
         agents: Sequence[str],
         rng: np.random.Generator,
     ) -> None:
@@ -204,7 +196,9 @@ class _Draw:
         }
 
 
-def _mixed(section: MixedFamily, environment: Shared, agents: Sequence[str], folder: Path) -> Specs:
+def _mixed(
+    section: MixedFamily, environment: UtilityEnvironment, agents: Sequence[str], folder: Path
+) -> Specs:
     """Each agent's as its own family has it.
 
     Raises:

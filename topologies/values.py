@@ -9,7 +9,7 @@ from pydantic import BeforeValidator, Discriminator, Field, PlainValidator, Tag,
 from pydantic_core import PydanticCustomError
 
 from vicinal.broker.topics import LEVEL
-from vicinal.topologies.generators import Section as Section
+from vicinal.interface.section import Section as Section
 
 ID_RULE = "1 to 64 of the characters A-Z a-z 0-9 _ -"
 

@@ -37,7 +37,7 @@ class Averaging(Agent):
         return self.work.done
 
     def outcome(self) -> Any:
-        """See ``Node.result``."""
+        """See ``BeliefNode.result``."""
         return self.work.result()
 
 

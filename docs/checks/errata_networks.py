@@ -13,11 +13,11 @@ import sys
 
 import numpy as np
 
-from vicinal.mechanisms.network.contracts.links import Link
-from vicinal.mechanisms.network.contracts.multicast import Multicast, ring
-from vicinal.mechanisms.network.contracts.unicast import Unicast, limit
+from vicinal.mechanisms.network.contracts.links import LinkConstraint
+from vicinal.mechanisms.network.contracts.multicast import MulticastContract, ring
+from vicinal.mechanisms.network.contracts.unicast import UnicastContract, limit
 from vicinal.mechanisms.network.contracts.valuations import AlphaFair, Exponential, Log, SquareRoot
-from vicinal.mechanisms.network.judging import best_response, laws
+from vicinal.mechanisms.network.judging import best_response, checks
 from vicinal.mechanisms.network.judging.in_one_place import gather, play
 from vicinal.mechanisms.network.judging.optimum import program, solve
 from vicinal.mechanisms.network.prices.row_price import Dynamics
@@ -29,28 +29,30 @@ VALUES = dict(
 )
 
 
-def tree(printed: bool) -> dict[str, Multicast]:
+def tree(printed: bool) -> dict[str, MulticastContract]:
     """Two links, three groups."""
     of = {"a1": "A", "a2": "A", "a3": "B", "a4": "B", "a5": "C"}
     links = [
-        Link("l1", 2.0, dict.fromkeys(NAMES, 1.0), of),
-        Link("l2", 1.0, {"a1": 1.0, "a2": 1.5, "a3": 1.0, "a4": 1.0}, {i: of[i] for i in NAMES[:4]}),
+        LinkConstraint("l1", 2.0, dict.fromkeys(NAMES, 1.0), of),
+        LinkConstraint(
+            "l2", 1.0, {"a1": 1.0, "a2": 1.5, "a3": 1.0, "a4": 1.0}, {i: of[i] for i in NAMES[:4]}
+        ),
     ]
     return {
-        i: Multicast(i, v, [link for link in links if i in link.coefficients], printed=printed)
+        i: MulticastContract(i, v, [link for link in links if i in link.coefficients], printed=printed)
         for i, v in VALUES.items()
     }
 
 
-def line(eta: float) -> dict[str, Unicast]:
+def line(eta: float) -> dict[str, UnicastContract]:
     """Three links in a row."""
     links = [
-        Link("l1", 3.0, {"a1": 1.0, "a2": 1.5, "a3": 1.0}),
-        Link("l2", 2.0, {"a1": 1.0, "a3": 0.8, "a4": 1.0, "a5": 1.0}),
-        Link("l3", 5.0, {"a1": 1.0, "a5": 2.0}),
+        LinkConstraint("l1", 3.0, {"a1": 1.0, "a2": 1.5, "a3": 1.0}),
+        LinkConstraint("l2", 2.0, {"a1": 1.0, "a3": 0.8, "a4": 1.0, "a5": 1.0}),
+        LinkConstraint("l3", 5.0, {"a1": 1.0, "a5": 2.0}),
     ]
     return {
-        i: Unicast(i, v, [link for link in links if i in link.coefficients], eta=eta, strong=False)
+        i: UnicastContract(i, v, [link for link in links if i in link.coefficients], eta=eta, strong=False)
         for i, v in VALUES.items()
     }
 
@@ -84,8 +86,8 @@ def e2() -> tuple[float, float]:
     for eta in (3.0, 0.02):
         contracts = line(eta)
         optimum = solve(program(contracts), {i: c.valuation for i, c in contracts.items()})
-        tables = gather(laws.equilibrium(contracts, optimum))
-        gains.append(max(laws.deviations(contracts, tables).values()))
+        tables = gather(checks.equilibrium(contracts, optimum))
+        gains.append(max(checks.deviations(contracts, tables).values()))
     return gains[0], gains[1]
 
 
@@ -102,7 +104,7 @@ def e3() -> tuple[float, float]:
 
 def e5() -> tuple[float, float]:
     """Jump of x_b as the demand of a second agent falls from 1e-12 to 0, and from 2e-12 to 1e-12."""
-    link = Link("l", 2.0, {"a": 1.0, "b": 1.0})
+    link = LinkConstraint("l", 2.0, {"a": 1.0, "b": 1.0})
     x = [limit(link, {"a": y, "b": 1.0}) for y in (0.0, 1e-12, 2e-12)]
     return abs(x[1] - x[0]), abs(x[2] - x[1])
 
@@ -132,15 +134,15 @@ def e4() -> tuple[float, float]:
         maxima += max(map(abs, slope)) < 1e-6 and bent < -1e-3
     contracts = line(0.02)
     optimum = solve(program(contracts), {i: c.valuation for i, c in contracts.items()})
-    contracts = line(laws.eta_bound(contracts, optimum))
-    tables = gather(laws.equilibrium(contracts, optimum))
-    return float(maxima - 1), max(laws.deviations(contracts, tables).values())
+    contracts = line(checks.eta_bound(contracts, optimum))
+    tables = gather(checks.equilibrium(contracts, optimum))
+    return float(maxima - 1), max(checks.deviations(contracts, tables).values())
 
 
 def e6() -> tuple[float, float]:
     """Tax of an agent that demands nothing where nobody does, with rho = 0: r = c/0 as printed, and r = 0."""
-    link, names = Link("l", 2.0, {"a": 1.0, "b": 1.0}), ("a", "b")
-    contracts = {i: Unicast(i, Log(1.0), [link]) for i in names}
+    link, names = LinkConstraint("l", 2.0, {"a": 1.0, "b": 1.0}), ("a", "b")
+    contracts = {i: UnicastContract(i, Log(1.0), [link]) for i in names}
     tables = {"l": dict.fromkeys(names, (0.0, 1.0, 0.0))}
     least = limit(link, dict.fromkeys(names, 0.0))
     c = contracts["a"]
@@ -167,16 +169,18 @@ def e9() -> tuple[float, float]:
 
 def e12() -> tuple[float, float]:
     """|sum of taxes| / sum of |taxes| with balance off the equilibrium: demands outside C and inside."""
-    from vicinal.mechanisms.network.contracts.linear import Linear
-    from vicinal.mechanisms.network.contracts.rows import Row
+    from vicinal.mechanisms.network.contracts.linear import LinearContract
+    from vicinal.mechanisms.network.contracts.rows import RowConstraint
 
-    row = Row("r", 4.0, dict.fromkeys(NAMES, 1.0), dict.fromkeys(NAMES, 0.02))
-    contracts = {i: Linear(i, v, [row], floor=0.02, balance="everywhere", eta=0.1) for i, v in VALUES.items()}
+    row = RowConstraint("r", 4.0, dict.fromkeys(NAMES, 1.0), dict.fromkeys(NAMES, 0.02))
+    contracts = {
+        i: LinearContract(i, v, [row], floor=0.02, balance="everywhere", eta=0.1) for i, v in VALUES.items()
+    }
     found = []
     for scale in (2.0, 1.0):
         table = {i: (0.2 * scale * (k + 1), k + 1.0) for k, i in enumerate(NAMES)}
         factor = contracts["a1"].factor(min(best_response.limits(contracts, {"r": table}).values()))
-        total, size = laws.balance({i: c.share({"r": table}, factor) for i, c in contracts.items()})
+        total, size = checks.balance({i: c.share({"r": table}, factor) for i, c in contracts.items()})
         found.append(abs(total) / size)
     return found[0], found[1]
 
@@ -205,7 +209,7 @@ def e11() -> tuple[float, float]:
 
 def e13() -> tuple[float, float]:
     """Distance from the optimum of a profile that nobody gains by leaving: a capped public good; refused."""
-    from vicinal.mechanisms.network.contracts.rows import Group, Row
+    from vicinal.mechanisms.network.contracts.rows import Group, RowConstraint
 
     # Two agents, v = x - x^2, so x* = 0.5 below the cap of 1; demands of 10 each, all prices 0, no taxes.
     gains = []
@@ -214,7 +218,7 @@ def e13() -> tuple[float, float]:
         gains.append((x - x * x) - 0.0)  # at x = 1 everybody has 0
     off = 0.5 if max(gains) <= 0.0 else 0.0
     try:
-        Row("cap", 1.0, {"a": 0.5, "b": 0.5}, {"a": 0.01, "b": 0.01}, (Group("g", ("a", "b")),))
+        RowConstraint("cap", 1.0, {"a": 0.5, "b": 0.5}, {"a": 0.01, "b": 0.01}, (Group("g", ("a", "b")),))
     except ValueError:
         return off, 0.0  # such a row is refused, so there is nothing to be off from
     return off, off

@@ -12,7 +12,7 @@ import sys
 from collections import Counter
 from pathlib import Path
 
-from vicinal.topologies.errors import Invalid
+from vicinal.interface.errors import Invalid
 from vicinal.topologies.files.reading import SUFFIXES
 from vicinal.topologies.graphs import build_graph
 from vicinal.topologies.model import GraphFile

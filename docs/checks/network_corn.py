@@ -21,9 +21,9 @@ from typing import TYPE_CHECKING
 
 sys.path.insert(0, str(Path(__file__).parents[2]))
 
-from tests.node.network import instances
-from vicinal.mechanisms.network.contracts.linear import Linear
-from vicinal.mechanisms.network.contracts.rows import Row
+from tests.mechanisms.network import instances
+from vicinal.mechanisms.network.contracts.linear import LinearContract
+from vicinal.mechanisms.network.contracts.rows import RowConstraint
 from vicinal.mechanisms.network.judging import naive_prices
 from vicinal.mechanisms.network.judging.in_one_place import play
 from vicinal.mechanisms.network.judging.optimum import program, solve
@@ -31,7 +31,7 @@ from vicinal.mechanisms.network.prices.row_price import Dynamics
 from vicinal.mechanisms.network.prices.takers import taker
 
 if TYPE_CHECKING:
-    from vicinal.mechanisms.network.contracts.unicast import Unicast
+    from vicinal.mechanisms.network.contracts.unicast import UnicastContract
 
 TOLERANCES = (1e-2, 1e-4, 1e-6)
 LIMIT = 700
@@ -60,10 +60,13 @@ def shown(errors: list[float]) -> str:
     return "/".join(str(n) for n in late) if late[0] < len(errors) else "never"
 
 
-def linear(contracts: dict[str, Unicast]) -> dict[str, Linear]:
+def linear(contracts: dict[str, UnicastContract]) -> dict[str, LinearContract]:
     """The same agents and capacity under the rules of chapter 3."""
-    row = Row("corn", 1.0, dict.fromkeys(contracts, 1.0), dict.fromkeys(contracts, FLOOR))
-    return {i: Linear(i, c.valuation, [row], floor=FLOOR, balance="everywhere") for i, c in contracts.items()}
+    row = RowConstraint("corn", 1.0, dict.fromkeys(contracts, 1.0), dict.fromkeys(contracts, FLOOR))
+    return {
+        i: LinearContract(i, c.valuation, [row], floor=FLOOR, balance="everywhere")
+        for i, c in contracts.items()
+    }
 
 
 def main() -> None:

@@ -21,17 +21,17 @@ sys.path.insert(0, str(Path(__file__).parents[2]))
 
 from network_variants import SEEDS
 
-from tests.node.network import instances
+from tests.mechanisms.network import instances
+from vicinal.mechanisms.network.agent import protocol
+from vicinal.mechanisms.network.agent.protocol import _CORNER_PATIENCE
 from vicinal.mechanisms.network.contracts.contract import Share
-from vicinal.mechanisms.network.judging import laws
+from vicinal.mechanisms.network.judging import checks
 from vicinal.mechanisms.network.judging.in_one_place import play
 from vicinal.mechanisms.network.judging.judge import contracts_of
 from vicinal.mechanisms.network.judging.optimum import program, solve
 from vicinal.mechanisms.network.judging.record import last_step, to_outcome
 from vicinal.mechanisms.network.prices.row_price import Dynamics
 from vicinal.mechanisms.network.prices.takers import taker
-from vicinal.mechanisms.network.protocol import protocol
-from vicinal.mechanisms.network.protocol.protocol import _CORNER_PATIENCE
 from vicinal.runner import run
 from vicinal.runner.record import parquet as record
 from vicinal.topologies import load_scenario
@@ -49,7 +49,7 @@ def settled(name: str, folder: Path) -> str:
     result = run(f"network-{name}", overrides=chosen, lockstep=True, out=folder / name, plot=False)
     ending = to_outcome(record.read(folder / name), last_step(result.steps, result.stopped_unsatisfied))
     amounts, taxes = ending.latest("allocation"), ending.latest("tax")
-    total, size = laws.balance({i: Share(amounts[i], taxes[i]) for i in amounts})
+    total, size = checks.balance({i: Share(amounts[i], taxes[i]) for i in amounts})
     after = abs(result.tax_sum) / result.tax_scale
     return f"not settled {abs(total) / size:.1e}, settled {after:.1e}, {result.rounds} rounds"
 

@@ -2,7 +2,7 @@
 
     python docs/checks/network_families.py [COUNT [FIRST]]
 
-COUNT networks a family (1,000), of all mechanisms, those of tests/node/network/instances.py. Printed is by
+COUNT networks a family (1,000), of all mechanisms, those of tests/mechanisms/network/instances.py. Printed is by
 how much the planner misses its optimality conditions at worst, how much of the welfare Clarabel finds more,
 and how much less. Clarabel stops some way before the end: what it misses is its own error. The exit code is 1
 if a network is not solved, or Clarabel finds more than 1e-8 of the welfare beyond the planner's.
@@ -15,7 +15,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parents[2]))
 
-from tests.node.network.instances import described, of_family
+from tests.mechanisms.network.instances import described, of_family
 from vicinal.mechanisms.goods.checking import planner
 from vicinal.mechanisms.network.contracts.valuations import FAMILIES
 from vicinal.mechanisms.network.judging.optimum import NotSolved, program, solve

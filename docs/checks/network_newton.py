@@ -2,7 +2,7 @@
 
     python docs/checks/network_newton.py
 
-Networks are those of tests/node/network/instances.py. The proof needs (A2), all optimal amounts between floor
+Networks are those of tests/mechanisms/network/instances.py. The proof needs (A2), all optimal amounts between floor
 and largest amount, of linear constraints, and (A4), two groups that get something on every link, of
 multicast. Where (A2) fails no rule finds more than floors allow; printed is what Newton misses beyond that.
 """
@@ -15,9 +15,9 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parents[2]))
 
-from tests.node.network import instances
-from vicinal.mechanisms.network.contracts.linear import Linear
-from vicinal.mechanisms.network.judging import laws
+from tests.mechanisms.network import instances
+from vicinal.mechanisms.network.contracts.linear import LinearContract
+from vicinal.mechanisms.network.judging import checks
 from vicinal.mechanisms.network.judging.in_one_place import play
 from vicinal.mechanisms.network.judging.optimum import NotSolved, program, solve
 from vicinal.mechanisms.network.prices.row_price import Dynamics
@@ -28,7 +28,7 @@ TOLERANCE, MOVES, LONG = 1e-6, 40, 300
 
 def errors(contracts: dict, best: dict[str, float], rule: str, moves: int) -> list[float]:
     """max |x - x*| / max x* of every move."""
-    if rule == "newton" and isinstance(next(iter(contracts.values())), Linear):
+    if rule == "newton" and isinstance(next(iter(contracts.values())), LinearContract):
         takers = instances.newton_takers(contracts)
     else:
         takers = {i: taker(c, Dynamics(rule)) for i, c in contracts.items()}
@@ -54,7 +54,7 @@ def main() -> None:
             if kind == "linear":
                 fits = all(c.lowest < best[i] < c.highest for i, c in contracts.items())
             else:
-                fits = not laws.lonely(contracts, best, 1e-7)
+                fits = not checks.lonely(contracts, best, 1e-7)
             if not fits and kind == "multicast":
                 other += 1
                 continue  # the optimum is out of reach, whatever the prices

@@ -24,8 +24,8 @@ sys.path.insert(0, str(Path(__file__).parents[2]))
 
 from network_variants import rounds
 
-from vicinal.mechanisms.network.contracts.links import Link
-from vicinal.mechanisms.network.contracts.unicast import Unicast
+from vicinal.mechanisms.network.contracts.links import LinkConstraint
+from vicinal.mechanisms.network.contracts.unicast import UnicastContract
 from vicinal.mechanisms.network.contracts.valuations import Exponential, Log, SquareRoot
 from vicinal.mechanisms.network.judging.optimum import NotSolved, program, solve
 
@@ -82,7 +82,7 @@ def network(rng: random.Random, model: Callable[[random.Random, int], list[list[
         return None
     names = [f"a{i:02}" for i in range(len(routes))]
     links = {
-        name: Link(name, rng.uniform(2.0, 10.0), {names[i]: rng.uniform(0.5, 2.0) for i in who})
+        name: LinkConstraint(name, rng.uniform(2.0, 10.0), {names[i]: rng.uniform(0.5, 2.0) for i in who})
         for name, who in users.items()
     }
     contracts = {}
@@ -92,7 +92,7 @@ def network(rng: random.Random, model: Callable[[random.Random, int], list[list[
             rng.uniform(2.0, 12.0),
             rng.uniform(0.5, 2.0),
         )
-        contracts[name] = Unicast(name, family(w, s), [links[link] for link in route])
+        contracts[name] = UnicastContract(name, family(w, s), [links[link] for link in route])
     try:
         best = solve(program(contracts), {i: c.valuation for i, c in contracts.items()}).allocation
     except NotSolved:  # dependent links: no optimum to compare with to the last digit

@@ -13,12 +13,12 @@ from __future__ import annotations
 import itertools
 import sys
 
-from vicinal.mechanisms.network.judging import best_response, laws, naive_prices
+from vicinal.mechanisms.network.agent.protocol import own_of
+from vicinal.mechanisms.network.judging import best_response, checks, naive_prices
 from vicinal.mechanisms.network.judging.in_one_place import Step, gather, play
-from vicinal.mechanisms.network.judging.optimum import Optimum, program, solve
+from vicinal.mechanisms.network.judging.optimum import NetworkOptimum, program, solve
 from vicinal.mechanisms.network.prices.row_price import Dynamics
 from vicinal.mechanisms.network.prices.takers import taker
-from vicinal.mechanisms.network.protocol.protocol import own_of
 from vicinal.topologies import load_scenario
 
 SCENARIOS = ("corn-5", "abilene-18", "nsfnet-24", "wireless-8", "microgrid-7", "multicast-9")
@@ -38,7 +38,7 @@ LIMIT = 3000
 TOLERANCES = (1e-2, 1e-4, 1e-6)
 
 
-def error(step: Step, optimum: Optimum) -> float:
+def error(step: Step, optimum: NetworkOptimum) -> float:
     """The largest distance from the optimum, relative to the largest share."""
     off = max(abs(step.shares[i].allocation - x) for i, x in optimum.allocation.items())
     return off / max(optimum.allocation.values())
@@ -86,7 +86,7 @@ def main() -> None:
             _naive(contracts, optimum)
 
 
-def _naive(contracts: dict, optimum: Optimum) -> None:
+def _naive(contracts: dict, optimum: NetworkOptimum) -> None:
     out = sys.stdout.write
     for gamma in (0.1, 0.3, 1.0, 5.0):
         late = [0, 0, 0]
@@ -95,7 +95,7 @@ def _naive(contracts: dict, optimum: Optimum) -> None:
             off /= max(optimum.allocation.values())
             late = [k + 1 if off >= t else n for n, t in zip(late, TOLERANCES, strict=True)]
         out(f"  naive gamma={gamma:<6} {'/'.join(str(n) if n < LIMIT else 'never' for n in late):>18}\n")
-    tables = gather(laws.equilibrium(contracts, optimum))
+    tables = gather(checks.equilibrium(contracts, optimum))
     for agent, contract in contracts.items():
         gains = []
         for report in (1.0, 0.7):

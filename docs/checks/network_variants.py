@@ -3,7 +3,7 @@
     python docs/checks/network_variants.py
 
 Price moves from price 1 until max |x - x*| / max x* stays below 1e-2, 1e-4, 1e-6; of the random networks of
-tests/node/network/instances.py the median and the worst to 1e-6. "-" is more than 400.
+tests/mechanisms/network/instances.py the median and the worst to 1e-6. "-" is more than 400.
 
     padr         row sums of H = A diag(1/|v''|) A^T over all links, no momentum
     fast         as it is played: row sums over links in use, a restart per link
@@ -33,10 +33,10 @@ import numpy as np
 
 sys.path.insert(0, str(Path(__file__).parents[2]))
 
-from tests.node.network import instances
+from tests.mechanisms.network import instances
+from vicinal.mechanisms.network.agent.facts import contract_of
 from vicinal.mechanisms.network.contracts.valuations import demand
 from vicinal.mechanisms.network.judging.optimum import program, solve
-from vicinal.mechanisms.network.protocol.facts import contract_of
 from vicinal.topologies import load_scenario
 
 if TYPE_CHECKING:

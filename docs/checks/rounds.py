@@ -13,8 +13,8 @@ import sys
 
 import numpy as np
 
+from vicinal.mechanisms.goods.agent import allocate
 from vicinal.mechanisms.goods.judge import environment_of
-from vicinal.mechanisms.goods.protocol import allocate
 from vicinal.node.protocol import lockstep
 from vicinal.topologies import load_scenario
 

@@ -20,9 +20,9 @@ import numpy as np
 sys.path.insert(0, str(Path(__file__).parents[2]))
 
 from vicinal.mechanisms.game.outcome import scale_of
+from vicinal.mechanisms.goods.agent import allocate
 from vicinal.mechanisms.goods.judge import environment_of, inside
-from vicinal.mechanisms.goods.protocol import allocate
-from vicinal.mechanisms.summary.protocol import scalable
+from vicinal.mechanisms.summary.agent import scalable
 from vicinal.node.protocol import lockstep
 from vicinal.topologies import load_scenario
 

@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from vicinal.interface.registry import protocol_of
 from vicinal.mechanisms.goods.judge import environment_of
-from vicinal.mechanisms.registry import protocol_of
 from vicinal.node.protocol import lockstep
 from vicinal.topologies import load_scenario
 

@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.mechanisms.goods.optimum import PrivateGoods
-from vicinal.mechanisms.summary.protocol import scalable
+from vicinal.mechanisms.goods.optimum import PrivateGoodsProblem
+from vicinal.mechanisms.summary.agent import scalable
 from vicinal.node.protocol import lockstep
 from vicinal.node.utilities import build
 from vicinal.topologies import load_scenario
@@ -65,7 +65,9 @@ def instance(topology: str, variant: str, share: float | None) -> dict[str, Any]
 def measure(parts: Mapping[str, Any]) -> tuple[int, int, int, int, float]:
     """N, diameter of the tree, rounds of messages and of allocations, largest weight."""
     rules = next(iter(parts.values())).contract
-    optimum = PrivateGoods(rules["capacities"], {i: build(p.utility) for i, p in parts.items()}).optimum()
+    optimum = PrivateGoodsProblem(
+        rules["capacities"], {i: build(p.utility) for i, p in parts.items()}
+    ).optimum()
     target = np.array([optimum.allocation[i][0] for i in parts])
     profiles: list[Any] = []
     gaps: list[float] = []

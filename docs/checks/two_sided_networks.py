@@ -15,7 +15,7 @@ from typing import Any
 
 import networkx as nx
 
-from vicinal.mechanisms.family import Game, Played
+from vicinal.interface.game import FinishedRun, Game
 from vicinal.mechanisms.proportional.network import sending
 from vicinal.mechanisms.proportional.network_environment import around, routes_of
 from vicinal.mechanisms.proportional.network_judge import judge
@@ -69,7 +69,7 @@ def main() -> None:
         ended = lockstep.run({i: sending(part) for i, part in parts.items()}, hears)
         results = {i: asdict(result) for i, result in ended.results.items()}
         whole = Component(tuple(parts), (), 0, None, ended.rounds, None)
-        found, first = judge(Played(game, (whole,), results)), next(iter(results.values()))
+        found, first = judge(FinishedRun(game, (whole,), results)), next(iter(results.values()))
         edges = sum(own["role"] == "resource" for own in game.own.values())
         satisfied = all(result["satisfied"] for result in results.values())
         say(

@@ -13,8 +13,8 @@ from pathlib import Path
 import numpy as np
 
 from vicinal.runner.commands.deviate import figure
-from vicinal.runner.commands.deviate.experiment import Report, Wish, experiment
-from vicinal.runner.commands.deviate.play import Stage
+from vicinal.runner.commands.deviate.experiment import DeviateOptions, DeviationReport, experiment
+from vicinal.runner.commands.deviate.play import ExperimentSetup
 from vicinal.topologies import load_scenario
 
 HERE = Path(__file__).resolve().parent
@@ -57,12 +57,12 @@ def main() -> None:
 
 def tried(
     source: str, overrides: tuple[str, ...], agent: str, strategy: str, sizes: tuple[float, ...] | None
-) -> Report:
+) -> DeviationReport:
     """One experiment."""
-    from vicinal.mechanisms.strategies import kind_of
+    from vicinal.interface.strategies import kind_of
 
-    wish = Wish((agent,), strategy, sizes if sizes is not None else kind_of(strategy).sizes)
-    return experiment(Stage.of(load_scenario(source, overrides)), wish)
+    wish = DeviateOptions((agent,), strategy, sizes if sizes is not None else kind_of(strategy).sizes)
+    return experiment(ExperimentSetup.of(load_scenario(source, overrides)), wish)
 
 
 def most(source: str, mechanism: str, agents: int) -> str:
@@ -81,7 +81,7 @@ def most(source: str, mechanism: str, agents: int) -> str:
     )
 
 
-def show(report: Report) -> None:
+def show(report: DeviationReport) -> None:
     """A table in Markdown."""
     naive = " no mechanism |" if report.naive else ""
     say(f"\n{report.scenario}, {report.strategy}; honest {report.honest.payoffs[report.agents[0]]:.6g}")

@@ -19,8 +19,8 @@ from meanings import meaning
 from pydantic.fields import FieldInfo
 from pydantic_core import PydanticUndefined
 
-from vicinal.mechanisms import families
-from vicinal.topologies.generators import Section
+from vicinal.interface import plugins
+from vicinal.interface.section import Section
 from vicinal.topologies.model import Scenario
 from vicinal.topologies.reporting import PICKED
 
@@ -59,7 +59,7 @@ def tables() -> list[Table]:
 def _below(model: type[Section], prefix: str) -> Iterator[Table]:
     for key, field in model.model_fields.items():
         if model is Scenario and key in PICKED:  # what it is made of says one of its keys
-            inside = families.sections(key)
+            inside = plugins.sections(key)
         else:
             inside = tuple(dict.fromkeys(_sections(_annotation(field))))
         if not inside or inside[0].__name__ == "Uniform":

@@ -2,13 +2,13 @@
 same number of tokens, and pays what its wishes cost the others."""
 
 FAMILIES = {
-    "apex-voting": "family:Voting",
-    "apex-allocation": "family:Allocation",
-    "apex-matching": "family:Matching",
+    "apex-voting": "mechanism:Voting",
+    "apex-allocation": "mechanism:ItemAllocation",
+    "apex-matching": "mechanism:Matching",
 }
 ENVIRONMENTS = {
-    "alternatives": "environments:Alternatives",
-    "items": "environments:Items",
-    "partners": "environments:Partners",
+    "alternatives": "environment:Alternatives",
+    "items": "environment:Items",
+    "partners": "environment:Partners",
 }
-REPRODUCTIONS = {"apex": "reproduced.reproduction:Apex"}
+REPRODUCTIONS = {"apex": "reproduction.reproduction:Apex"}

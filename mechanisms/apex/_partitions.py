@@ -6,14 +6,14 @@ import math
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from vicinal.mechanisms.family import Game, Results
+    from vicinal.interface.game import Game, Results
 
 INDIVISIBLE = "items cannot be divided among components"
 
 
 def capacity_use(game: Game, results: Results) -> dict[str, tuple[float, float]]:
     """Return item -> (the sum of these agents' chances of it, its number of places)."""
-    first = next(iter(game.own.values()))
+    first = next(iter(game.private.values()))
     names = first["names"]
     places = first.get("capacities", [1] * len(names))
     return {

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from vicinal.mechanisms._comparison import relative_difference
+from vicinal.interface._comparison import relative_difference
 from vicinal.mechanisms.apex.units import UNIT, chance
 from vicinal.node.consensus.spanning_tree import tree_sum
 from vicinal.node.protocol import lockstep
@@ -12,13 +12,13 @@ from vicinal.node.protocol import lockstep
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-    from vicinal.mechanisms.apex.bidding import Terms
-    from vicinal.mechanisms.apex.judge import Again
-    from vicinal.mechanisms.family import Results
-    from vicinal.runner.commands.check.evidence import Evidence
+    from vicinal.interface.game import Results
+    from vicinal.mechanisms.apex.bidding import BiddingRules
+    from vicinal.mechanisms.apex.judge import Replay
+    from vicinal.runner.judge.recorded_run import RecordedRun
 
 
-def invalid_bids(results: Results, terms: Terms) -> str | None:
+def invalid_bids(results: Results, terms: BiddingRules) -> str | None:
     """Describe the first list of bids that cannot be replayed; return None if all can."""
     most = terms.cap * UNIT
     for agent, result in results.items():
@@ -30,7 +30,7 @@ def invalid_bids(results: Results, terms: Terms) -> str | None:
 
 
 def differences(
-    replay: Again, results: Results, rules: Mapping[str, Any], thorough: bool
+    replay: Replay, results: Results, rules: Mapping[str, Any], thorough: bool
 ) -> Iterator[tuple[float, str]]:
     """Yield the relative error and a description of every field that differs from the replay.
 
@@ -68,7 +68,7 @@ def differences(
                 yield error, _describe(agent, field, result[field], value)
 
 
-def wrong_diameter(evidence: Evidence) -> str | None:
+def wrong_diameter(evidence: RecordedRun) -> str | None:
     """Rebuild the spanning tree and describe the first agent that reports another diameter."""
     accounts = evidence.accounts
     near = {

@@ -7,11 +7,11 @@ import unicodedata
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from vicinal.topologies.errors import Invalid, invalid, listed, shown
+from vicinal.interface.errors import Invalid, invalid, listed, shown
+from vicinal.interface.nearest import did_you_mean
 from vicinal.topologies.files.amounts import amount, decimal_point
 from vicinal.topologies.files.cells import rows_of
 from vicinal.topologies.files.sheet import Unreadable, counted
-from vicinal.topologies.nearest import did_you_mean
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

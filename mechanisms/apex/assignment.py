@@ -19,7 +19,7 @@ EXACT = 1 << 53
 
 
 @dataclass(frozen=True, slots=True)
-class Assigned:
+class Assignment:
     """An optimal assignment of a square matrix of weights.
 
     Attributes:
@@ -32,7 +32,7 @@ class Assigned:
     loss: Integers
 
 
-def assign(weights: Integers) -> Assigned:
+def assign(weights: Integers) -> Assignment:
     """The largest sum with one entry in every row and column.
 
     Raises:
@@ -62,7 +62,7 @@ def assign(weights: Integers) -> Assigned:
     free = moves[column] + paths[:, column].T == 0
     if int(free.sum()) > n:
         column = _first(column, free)
-    return Assigned(column, loss)
+    return Assignment(column, loss)
 
 
 def _first(column: Integers, free: NDArray[np.bool_]) -> Integers:

@@ -80,7 +80,7 @@ class Certificate:
     bid: float
 
 
-class Smooth:
+class SmoothVotingMenu:
     """What an agent could have had in every round, the others' bids as they were, where charges grow evenly.
 
     Class attributes:
@@ -135,7 +135,7 @@ class Smooth:
         return Certificate((best - had) / rounds, (dual - had) / rounds, allowed)
 
 
-class Menu(Smooth):
+class VotingMenu(SmoothVotingMenu):
     """What an agent could have had in every round of a run, the others' bids as they were.
 
     Args:

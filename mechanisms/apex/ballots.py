@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from vicinal.interface.errors import Invalid, Problem, listed, shown
+from vicinal.interface.nearest import did_you_mean
 from vicinal.mechanisms.apex._score_table import parse_table
-from vicinal.topologies.errors import Invalid, Problem, listed, shown
-from vicinal.topologies.nearest import did_you_mean
 from vicinal.topologies.text import NotText, decode
 
 if TYPE_CHECKING:

@@ -19,7 +19,7 @@ PATIENT, ONE_IN = 20, 50
 
 
 @dataclass(frozen=True, slots=True)
-class Seen:
+class BidContext:
     """What an agent knows when it thinks about its next bid.
 
     Attributes:
@@ -58,7 +58,7 @@ class Bidder:
     fading: ClassVar[tuple[float, float] | None] = None
     least: ClassVar[float] = 0.0
 
-    def next(self, seen: Seen) -> float:
+    def next(self, seen: BidContext) -> float:
         """The next bid; it is cut to what is allowed."""
         raise NotImplementedError
 
@@ -66,7 +66,7 @@ class Bidder:
 class Add(Bidder):
     """One step up for every token that was not spent: the map in the proof of Theorem 5."""
 
-    def next(self, seen: Seen) -> float:
+    def next(self, seen: BidContext) -> float:
         """lambda + step (b - C)"""
         return seen.bid + seen.step * (seen.budget - seen.charge)
 
@@ -76,7 +76,7 @@ class Multiply(Bidder):
 
     eta = 0.3
 
-    def next(self, seen: Seen) -> float:
+    def next(self, seen: BidContext) -> float:
         """lambda exp(step (1 - C/b))"""
         return seen.bid * _factor(seen, seen.budget)
 
@@ -86,7 +86,7 @@ class Remaining(Bidder):
 
     eta = 0.3
 
-    def next(self, seen: Seen) -> float:
+    def next(self, seen: BidContext) -> float:
         """As ``Multiply``, b being what is left a round, within reason."""
         return seen.bid * _factor(seen, min(max(seen.left, 0.2 * seen.budget), 3.0 * seen.budget))
 
@@ -94,7 +94,7 @@ class Remaining(Bidder):
 class Dual(Bidder):
     """Gradient steps on 1/lambda, the price of a token in utility."""
 
-    def next(self, seen: Seen) -> float:
+    def next(self, seen: BidContext) -> float:
         """1 / (1/lambda - step (b - C)); without bound if tokens have come to be worth nothing."""
         price = 1.0 / seen.bid - seen.step * (seen.budget - seen.charge)
         return 1.0 / price if price > 0.0 else math.inf
@@ -110,7 +110,7 @@ class Root(Bidder):
     eta = 0.3
     fading = (math.inf, 1.0)
 
-    def next(self, seen: Seen) -> float:
+    def next(self, seen: BidContext) -> float:
         """lambda (b/C)^(step/2), b being what is left a round, within reason"""
         aim = min(max(seen.left, 0.5 * seen.budget), 2.0 * seen.budget)
         factor = math.pow(aim / max(seen.charge, 1e-9 * aim), 0.5 * seen.step)
@@ -129,13 +129,13 @@ class Pace(Bidder):
     least = 0.003
     horizon: ClassVar[float] = 20.0
 
-    def next(self, seen: Seen) -> float:
+    def next(self, seen: BidContext) -> float:
         """lambda exp(step (b' - C)/b), b' being b and a twentieth of what was saved, within reason"""
         aim = min(max(1.0 + seen.saved / seen.budget / self.horizon, 0.5), 2.0)
         return seen.bid * math.exp(min(1.0, max(-1.0, seen.step * (aim - seen.charge / seen.budget))))
 
 
-def _factor(seen: Seen, aim: float) -> float:
+def _factor(seen: BidContext, aim: float) -> float:
     return math.exp(min(1.0, max(-1.0, seen.step * (1.0 - seen.charge / aim))))
 
 
@@ -168,7 +168,7 @@ def bidder(name: str) -> Bidder:
 
 
 @dataclass(frozen=True, slots=True)
-class Terms:
+class BiddingRules:
     """What all agents have alike.
 
     Attributes:
@@ -202,7 +202,7 @@ class Terms:
         return 1 if round_ <= self.patient else self.lag
 
 
-class Purse:
+class TokenBudget:
     """An agent's tokens, and what it makes of them round by round.
 
     Nobody can overdraw: a bid is cut until the most that it can cost, and that of all bids whose charges do
@@ -217,7 +217,7 @@ class Purse:
 
     def __init__(
         self,
-        terms: Terms,
+        terms: BiddingRules,
         rule: Bidder,
         ceiling: Callable[[float], float],
         highest: Callable[[float], float],
@@ -261,7 +261,7 @@ class Purse:
                 step = min(step, terms.budget / self._wanted)
             scale = self._scale
             wanted = self._rule.next(
-                Seen(
+                BidContext(
                     bid=scale * self._wanted,
                     charge=scale * charge,
                     utility=self.utilities[counting],

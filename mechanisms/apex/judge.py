@@ -8,11 +8,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 import numpy as np
 
-from vicinal.mechanisms.apex import places, voting
-from vicinal.mechanisms.apex._reports import differences, invalid_bids
-from vicinal.mechanisms.apex._scaling import is_revised
-from vicinal.mechanisms.apex.waves import ALTERED, FALSE
-from vicinal.mechanisms.laws import (
+from vicinal.interface.checks import (
     CONTRACTION,
     DEVIATION,
     EFFICIENCY,
@@ -20,26 +16,30 @@ from vicinal.mechanisms.laws import (
     NASH,
     RATIONALITY,
     TAXES,
-    Law,
+    Check,
     inapplicable,
     measured,
     shown,
     unchecked,
 )
-from vicinal.topologies.errors import listed
+from vicinal.interface.errors import listed
+from vicinal.mechanisms.apex import places, voting
+from vicinal.mechanisms.apex._reports import differences, invalid_bids
+from vicinal.mechanisms.apex._scaling import is_revised
+from vicinal.mechanisms.apex.waves import ALTERED, FALSE
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
 
+    from vicinal.interface.game import FinishedRun, Results
     from vicinal.mechanisms.apex.ballot import Certificate
-    from vicinal.mechanisms.apex.bidding import Terms
-    from vicinal.mechanisms.apex.lies import Bent
-    from vicinal.mechanisms.family import Played, Results
+    from vicinal.mechanisms.apex.bidding import BiddingRules
+    from vicinal.mechanisms.apex.strategies import ApexStrategy
     from vicinal.node.protocol.numbers import Vector
     from vicinal.runner.judge.result import Result
 
     # (rules, everybody's own, agent -> bids) -> the same decisions
-    Play = Callable[[Mapping[str, Any], Mapping[str, Any], Mapping[str, Sequence[int]]], "Again"]
+    Play = Callable[[Mapping[str, Any], Mapping[str, Any], Mapping[str, Sequence[int]]], "Replay"]
 
 AGREEMENT, BUDGET, REPORTS = "agreement", "budget", "reports"
 # Reports and what is played again differ by the rounding of exponentials, and of sums over thousands of
@@ -59,11 +59,11 @@ _GAIN_FACTOR = 2.5
 _WEAKEST_LIMIT, _FEWEST_ROUNDS = 0.25, 100
 
 
-class Again(Protocol):
+class Replay(Protocol):
     """The same decisions, played again by somebody who knows all bids and all utilities."""
 
     agents: list[str]
-    terms: Terms
+    terms: BiddingRules
     beta: float
     certified: int
 
@@ -91,14 +91,14 @@ class Again(Protocol):
     def misreported(self, agent: str, tries: int, seed: int) -> float:
         """The largest gain a round that so many false reports find."""
 
-    def payoff(self, agent: str, strategy: Bent) -> float:
+    def payoff(self, agent: str, strategy: ApexStrategy) -> float:
         """Utility a round of what a liar would have had."""
 
     def best(self) -> float:
         """The largest sum of utilities that there is."""
 
 
-def judge(run: Played, again: Play) -> dict[str, Any]:
+def judge(run: FinishedRun, again: Play) -> dict[str, Any]:
     """Hold reports against what is played again.
 
     Args:
@@ -127,7 +127,7 @@ def judge(run: Played, again: Play) -> dict[str, Any]:
             above the certificate of its agent. None unless it was looked for.
     """
     results, rules = run.results, run.game.rules
-    terms = _terms(run, run.parts[0].size)
+    terms = _terms(run, run.finished_components[0].size)
     budget = rules["budget"] * terms.rounds
     utilities = {i: float(r["utility"]) for i, r in results.items()}
     lotteries = {i: list(r["allocation"]) for i, r in results.items()}
@@ -153,18 +153,18 @@ def judge(run: Played, again: Play) -> dict[str, Any]:
         "max_gain": _gain_limit(rules, terms),
         "tried": 0,
     }
-    if any(part.unheard for part in run.parts):
+    if any(part.unheard for part in run.finished_components):
         return found
-    for part in run.parts:
+    for part in run.finished_components:
         if mistake := invalid_bids({i: results[i] for i in part.agents}, _terms(run, part.size)):
             return found | {"differing": list(part.agents), "mistaken": 1.0, "mistake": mistake}
     played = [
         again(
             run.game.rules,
-            {i: run.game.own[i] for i in part.agents},
+            {i: run.game.private[i] for i in part.agents},
             {i: results[i]["bids"] for i in part.agents},
         )
-        for part in run.parts
+        for part in run.finished_components
     ]
     found["optimal_welfare"] = math.fsum(one.best() for one in played)
     found["differing"] = [i for one in played for i in _differing(one, results)]
@@ -181,19 +181,19 @@ def judge(run: Played, again: Play) -> dict[str, Any]:
     return found
 
 
-def _differing(again: Again, results: Results) -> list[str]:
+def _differing(again: Replay, results: Results) -> list[str]:
     mark = again.mark()
     return [i for i in again.agents if results[i]["mark"] != mark]
 
 
-def _terms(run: Played, agents: int) -> Terms:
+def _terms(run: FinishedRun, agents: int) -> BiddingRules:
     rules = run.game.rules
     if rules["life"].endswith(":voting"):
         return voting.terms_of(rules, agents)[0]
-    return places.terms_of(rules, two_sided="sides" in next(iter(run.game.own.values())))
+    return places.terms_of(rules, two_sided="sides" in next(iter(run.game.private.values())))
 
 
-def _gain_limit(rules: Mapping[str, Any], terms: Terms) -> float | None:
+def _gain_limit(rules: Mapping[str, Any], terms: BiddingRules) -> float | None:
     """Return the largest certificate that passes, or None if the rules set no meaningful limit."""
     if "max_gain" in rules:
         return float(rules["max_gain"])
@@ -201,11 +201,11 @@ def _gain_limit(rules: Mapping[str, Any], terms: Terms) -> float | None:
     return min(limit, _WEAKEST_LIMIT) if is_revised(rules) and terms.rounds >= _FEWEST_ROUNDS else None
 
 
-def _drawn_names(run: Played) -> dict[str, str | None]:
+def _drawn_names(run: FinishedRun) -> dict[str, str | None]:
     found = {}
-    for part in run.parts:
-        for agent in part.heard:
-            own = run.game.own[agent]
+    for part in run.finished_components:
+        for agent in part.reported:
+            own = run.game.private[agent]
             names = own["sides"][agent in own["sides"][0]] if "sides" in own else own.get("names", ())
             if "sides" in own and not is_revised(run.game.rules):
                 names = [i for i in names if i in part.agents]  # version 0.1 counts only those present
@@ -213,7 +213,7 @@ def _drawn_names(run: Played) -> dict[str, str | None]:
     return found
 
 
-def _inequalities(played: Sequence[Again]) -> Iterator[tuple[float, list[str]]]:
+def _inequalities(played: Sequence[Replay]) -> Iterator[tuple[float, list[str]]]:
     """Yield the largest difference of chances in each group of identical agents, and who has it."""
     for one in played:
         for group in one.identical():
@@ -223,7 +223,7 @@ def _inequalities(played: Sequence[Again]) -> Iterator[tuple[float, list[str]]]:
             yield float(np.ptp(chances)), [group[order[0]], group[order[-1]]]
 
 
-def _certificate_law(found: Result, group: str) -> Law:
+def _certificate_law(found: Result, group: str) -> Check:
     limit = found.numbers.get("max_gain")
     if limit is None:
         why = f"no default limit below {_FEWEST_ROUNDS} rounds or with defaults = 1; set mechanism.max_gain"
@@ -238,7 +238,7 @@ def _certificate_law(found: Result, group: str) -> Law:
     return measured(_CERTIFICATE, found.bound, limit, text, flaw, group=group)
 
 
-def _misreported(played: Sequence[Again]) -> dict[str, Any]:
+def _misreported(played: Sequence[Replay]) -> dict[str, Any]:
     """Look for lies that would have paid, of as many agents as there are tries for."""
     every = [(one, i) for one in played for i in one.agents]
     looked = every[:: max(1, -(-len(every) * LEAST // TRIES))]
@@ -251,7 +251,7 @@ def _misreported(played: Sequence[Again]) -> dict[str, Any]:
     }
 
 
-def laws(found: Result) -> Iterator[Law]:
+def laws(found: Result) -> Iterator[Check]:
     """What is promised: the same outcome everywhere, within every budget, and no lie that beats a
     certificate."""
     group = "what was decided"
@@ -317,7 +317,7 @@ def told(alarm: Sequence[Any]) -> str:
     return f"agents {one} and {other} hold different sums since round {round_}"
 
 
-def checked(laws: Iterator[Law]) -> Iterator[Law]:
+def checked(laws: Iterator[Check]) -> Iterator[Check]:
     """The same for ``vicinal check``, with what such a run has no laws about."""
     yield from laws
     tokens = "tokens are worth nothing outside, and nobody receives what others spend"

@@ -35,7 +35,7 @@ Wish = tuple[str, int, tuple[int, ...]]
 
 
 @dataclass(frozen=True, slots=True)
-class Settled:
+class AssignmentRound:
     """One round. All are equal at every agent, bit for bit.
 
     Attributes:
@@ -43,7 +43,7 @@ class Settled:
         row_prices: (n, n) what row i pays for column j, in units of 1 / WEIGHT tokens; column_prices: what
             column
             j pays for row i, at [i, j].
-        pools: as returned by ``Market.pools``.
+        pools: as returned by ``AssignmentMarket.pools``.
     """
 
     column: Integers
@@ -53,7 +53,7 @@ class Settled:
     pools: Integers | None = None
 
 
-class Market:
+class AssignmentMarket:
     """All utilities.
 
     Args:
@@ -133,7 +133,7 @@ class Market:
                 labels[side, k] = first.setdefault(bids[number], k)
         return labels
 
-    def award(self, settled: Settled, agent: AgentId) -> tuple[Vector, float]:
+    def award(self, settled: AssignmentRound, agent: AgentId) -> tuple[Vector, float]:
         """Return an agent's chance of each place (n,) in one round, and its charge for that lottery."""
         prices = self.prices(settled, agent)
         if settled.pools is None:
@@ -187,12 +187,12 @@ class Market:
         found: Integers = self.own[k] if side == 0 else self.theirs[:, k]
         return found
 
-    def place(self, settled: Settled, agent: AgentId) -> int:
+    def place(self, settled: AssignmentRound, agent: AgentId) -> int:
         """The place on the other side that it got."""
         side, k = self.seats[agent]
         return int((settled.column if side == 0 else settled.row)[k])
 
-    def prices(self, settled: Settled, agent: AgentId) -> Integers:
+    def prices(self, settled: AssignmentRound, agent: AgentId) -> Integers:
         """(n,) what each of these places would have cost it."""
         side, k = self.seats[agent]
         found: Integers = settled.row_prices[k] if side == 0 else settled.column_prices[:, k]
@@ -211,18 +211,18 @@ def market_of(
     sides: tuple[tuple[str, ...], ...] | None,
     capacities: tuple[int, ...] | None = None,
     symmetric: bool = False,
-) -> Market:
+) -> AssignmentMarket:
     """The same object for all agents of a process that know the same utilities."""
-    return Market(wishes, sides, capacities, symmetric)
+    return AssignmentMarket(wishes, sides, capacities, symmetric)
 
 
 @functools.lru_cache(maxsize=128)
-def settle(market: Market, bids: tuple[int, ...]) -> Settled:
+def settle(market: AssignmentMarket, bids: tuple[int, ...]) -> AssignmentRound:
     """One solve a round, whoever asks first."""
     own, theirs = market.weights(bids)
     found = assign(own + theirs)
     row = np.empty(market.size, np.int64)
     row[found.column] = np.arange(market.size)
-    return Settled(
+    return AssignmentRound(
         found.column, row, row_menus(found.loss, theirs), column_menus(found.loss, own), market.pools(bids)
     )

@@ -16,7 +16,7 @@ _HALVINGS = 60
 _EQUAL = 1e-12
 
 
-class Menu:
+class AssignmentMenu:
     """What an agent could have had, the others' bids as they were: in every round a price for every place.
 
     Args:

@@ -8,11 +8,9 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.mechanisms.apex.assignment import assign
-from vicinal.mechanisms.apex.blurred import Menu as BlurredMenu
-from vicinal.mechanisms.apex.blurred import _draw, share
 from vicinal.mechanisms.apex.equilibrium import distance, vcg_prices
 from vicinal.mechanisms.apex.market import WEIGHT, settle
-from vicinal.mechanisms.apex.place_menu import Menu
+from vicinal.mechanisms.apex.place_menu import AssignmentMenu
 from vicinal.mechanisms.apex.places import (
     _market_for,
     certified,
@@ -22,17 +20,18 @@ from vicinal.mechanisms.apex.places import (
     terms_of,
     wish_of,
 )
+from vicinal.mechanisms.apex.regularised import RegularisedMenu, _draw, share
 from vicinal.mechanisms.apex.units import UNIT, beginning, following
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from vicinal.mechanisms.apex.ballot import Certificate
-    from vicinal.mechanisms.apex.lies import Bent
+    from vicinal.mechanisms.apex.strategies import ApexStrategy
     from vicinal.node.protocol.numbers import Matrix, Vector
 
 
-class Placed:
+class AssignmentReplay:
     """One finished run of an allocation or of a matching.
 
     Args:
@@ -115,9 +114,9 @@ class Placed:
         """All its charges."""
         return math.fsum(self._charges[:, self.agents.index(agent)])
 
-    def menu(self, agent: str) -> Menu:
+    def menu(self, agent: str) -> AssignmentMenu:
         """What it could have had, in the rounds that certificates are of."""
-        return Menu(self._prices[:, self.agents.index(agent)])
+        return AssignmentMenu(self._prices[:, self.agents.index(agent)])
 
     def had(self, agent: str) -> tuple[float, float]:
         """The sum of its utility in these rounds, and the budget that counts for them."""
@@ -144,7 +143,7 @@ class Placed:
                 best = max(best, float(true[places].sum()) - had)
         return best / len(self._kept)
 
-    def payoff(self, agent: str, strategy: Bent) -> float:
+    def payoff(self, agent: str, strategy: ApexStrategy) -> float:
         """Utility a round of the best bids on what an agent reports, within its budget."""
         _, budget = self.had(agent)
         row = np.array(strategy.report(tuple(self.market.utilities(agent).tolist()))) / UNIT
@@ -195,7 +194,7 @@ class Placed:
         return found
 
 
-class Blurred(Placed):
+class RegularisedReplay(AssignmentReplay):
     """The same with a regulariser."""
 
     def _play(self, rules: Mapping[str, Any]) -> None:
@@ -223,10 +222,10 @@ class Blurred(Placed):
         """Return the item or partner that a number in [0, 1) draws for an agent."""
         return _draw(self.market, self._said, number, agent, (self._kind, self.beta))
 
-    def menu(self, agent: str) -> BlurredMenu:  # type: ignore[override]  # both have certificates
+    def menu(self, agent: str) -> RegularisedMenu:  # type: ignore[override]  # both have certificates
         """What it could have had, in the rounds that certificates are of."""
         said = self._bids[:, self._kept].T.tolist()
-        return BlurredMenu(self.market, agent, said, self._kind, self.beta)
+        return RegularisedMenu(self.market, agent, said, self._kind, self.beta)
 
     def had(self, agent: str) -> tuple[float, float]:
         """The sum of its utility in these rounds, and the budget that counts for them."""
@@ -234,7 +233,7 @@ class Blurred(Placed):
         utility = float((self._lotteries[self._kept, k] @ self.utilities(agent)).sum())
         return utility, max(self.terms.budget * len(self._kept), math.fsum(self._charges[self._kept, k]))
 
-    def payoff(self, agent: str, strategy: Bent) -> float:
+    def payoff(self, agent: str, strategy: ApexStrategy) -> float:
         """Utility a round of the best constant bid on what an agent reports, within its budget."""
         menu, (_, budget) = self.menu(agent), self.had(agent)
         row = np.array(strategy.report(tuple(self.market.utilities(agent).tolist()))) / UNIT
@@ -264,6 +263,6 @@ class Blurred(Placed):
 
 def placed(
     rules: Mapping[str, Any], own: Mapping[str, Mapping[str, Any]], bids: Mapping[str, Sequence[int]]
-) -> Placed:
+) -> AssignmentReplay:
     """A finished run, with a regulariser or without."""
-    return (Blurred if regulariser_of(rules) else Placed)(rules, own, bids)
+    return (RegularisedReplay if regulariser_of(rules) else AssignmentReplay)(rules, own, bids)

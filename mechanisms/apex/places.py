@@ -9,23 +9,23 @@ import random
 from typing import TYPE_CHECKING, Any
 
 from vicinal.mechanisms.apex._scaling import is_revised, rescale, token_unit
-from vicinal.mechanisms.apex.bidding import Purse, Terms, bidder
-from vicinal.mechanisms.apex.blurred import SAMPLE
-from vicinal.mechanisms.apex.decision import Decided, deciding, rounds_of
+from vicinal.mechanisms.apex.agent import ApexResult, deciding, rounds_of
+from vicinal.mechanisms.apex.bidding import BiddingRules, TokenBudget, bidder
 from vicinal.mechanisms.apex.market import market_of
-from vicinal.mechanisms.apex.seats import BlurredSeat, Seat, Wishes
+from vicinal.mechanisms.apex.regularised import SAMPLE
+from vicinal.mechanisms.apex.seats import AssignmentBidder, PreferenceReporter, RegularisedBidder
 from vicinal.mechanisms.apex.units import UNIT, chance, normalised
 from vicinal.mechanisms.apex.waves import Schedule, waves
 
 if TYPE_CHECKING:
     from collections.abc import Generator, Mapping
 
-    from vicinal.mechanisms.apex.lies import Bent
-    from vicinal.mechanisms.apex.market import Market, Wish
-    from vicinal.mechanisms.apex.waves import Summed
-    from vicinal.node.consensus.spanning_tree import Gathered
+    from vicinal.mechanisms.apex.market import AssignmentMarket, Wish
+    from vicinal.mechanisms.apex.strategies import ApexStrategy
+    from vicinal.mechanisms.apex.waves import WaveTotals
+    from vicinal.node.consensus.spanning_tree import ConvergecastResult
     from vicinal.node.protocol import Heard, Say
-    from vicinal.node.protocol.part import Part
+    from vicinal.node.protocol.part import AgentConfig
 
 # The step after t charges is eta / (1 + t/HALF)^POWER.
 HALF, POWER = 30.0, 0.7
@@ -33,7 +33,7 @@ HALF, POWER = 30.0, 0.7
 KEPT = 2_000_000
 
 
-def terms_of(rules: Mapping[str, Any], *, two_sided: bool) -> Terms:
+def terms_of(rules: Mapping[str, Any], *, two_sided: bool) -> BiddingRules:
     """What follows from the public rules.
 
     With high equal bids nobody's wishes decide anything in a matching, so charges are 0 and bids only rise:
@@ -43,7 +43,7 @@ def terms_of(rules: Mapping[str, Any], *, two_sided: bool) -> Terms:
     budget, cap = rules["budget"], rules["cap"]
     start = min(rules.get("start") or (0.5 if two_sided else 2.0) * budget, cap)
     damped = is_revised(rules) and "eta" not in rules and rules["rule"] in ("pace", "rem", "mult")
-    return Terms(
+    return BiddingRules(
         rounds_of(rules), budget, cap, start, rules.get("eta"), HALF, POWER, rules["lag"], unit, damped
     )
 
@@ -58,7 +58,9 @@ def public(rules: Mapping[str, Any], own: Mapping[str, Any]) -> str:
     return json.dumps([rescale(rules), own.get("sides", own.get("capacities"))], sort_keys=True)
 
 
-def _market_for(rules: Mapping[str, Any], own: Mapping[str, Any], wishes: tuple[Wish, ...]) -> Market:
+def _market_for(
+    rules: Mapping[str, Any], own: Mapping[str, Any], wishes: tuple[Wish, ...]
+) -> AssignmentMarket:
     """Return the market of these wishes. ``own`` may be any agent's: only its public entries are read."""
     capacities = tuple(own["capacities"]) if "capacities" in own else None
     return market_of(wishes, sides_of(own), capacities, is_revised(rules))
@@ -90,26 +92,26 @@ def certified(rules: Mapping[str, Any], size: int) -> list[int]:
     return sorted(random.Random(f"{rules['draw']} {rounds}").sample(range(rounds), most))
 
 
-class Placing:
+class AssignmentDecision:
     """A ``decision.Decision`` about places."""
 
-    def __init__(self, part: Part, strategy: Bent | None = None) -> None:
+    def __init__(self, part: AgentConfig, strategy: ApexStrategy | None = None) -> None:
         self.part = part
-        agent, side, true = wish_of(part.agent, part.utility)
+        agent, side, true = wish_of(part.agent, part.private)
         self._true = true
         self._wish = (agent, side, true if strategy is None else strategy.report(true))
         self._bend = () if strategy is None else (strategy.price,)
-        self._sides = sides_of(part.utility)
+        self._sides = sides_of(part.private)
 
-    def set_up(self, tree: Gathered) -> Generator[Say, Heard, Any]:
+    def set_up(self, tree: ConvergecastResult) -> Generator[Say, Heard, Any]:
         """Everybody's wishes, the hash of them, and who altered them, if anybody did."""
         width = max(map(len, self._sides)) + 1 if self._sides is not None else len(self._true)
-        schedule, player = Schedule(1, 1, tree.depth, last=False), Wishes(self._wish, width)
+        schedule, player = Schedule(1, 1, tree.depth, last=False), PreferenceReporter(self._wish, width)
         said = public(self.part.contract, self.part.utility)
         summed = yield from waves(self.part.agent, tree, schedule, said, player, {}, kind="apex-wishes")
         return summed.totals[0], summed.mark, summed.alarm
 
-    def begin(self, tree: Gathered, known: Any, resume: Any) -> Generator[Say, Heard, Summed]:
+    def begin(self, tree: ConvergecastResult, known: Any, resume: Any) -> Generator[Say, Heard, WaveTotals]:
         """Bid and settle."""
         rules, (wishes, mark, alarm) = self.part.contract, known
         sides = self._sides
@@ -119,16 +121,18 @@ class Placing:
         if self._wish[2] != self._true:  # a liar knows better
             true = self._market.by_place(self.part.agent, self._true)
         self._worth = true / UNIT
-        purse = Purse(terms, bidder(rules["rule"]), lambda bid: bid, lambda tokens: tokens, *self._bend)
+        purse = TokenBudget(terms, bidder(rules["rule"]), lambda bid: bid, lambda tokens: tokens, *self._bend)
         self._kept = certified(rules, self._market.size)
         seat = self.part.agent, self._market, self._worth, purse, terms.cap, self._kept
         self._regulariser = regulariser_of(rules)
-        self._seat = BlurredSeat(*seat, self._regulariser) if self._regulariser else Seat(*seat)
+        self._seat = (
+            RegularisedBidder(*seat, self._regulariser) if self._regulariser else AssignmentBidder(*seat)
+        )
         facts = {"N": float(tree.agents), "diameter": float(tree.diameter)}
         schedule = Schedule(terms.rounds, terms.lag, tree.depth, terms.patient)
         return waves(self.part.agent, tree, schedule, mark, self._seat, facts, resume, alarm)
 
-    def end(self, tree: Gathered, known: Any, summed: Summed) -> Decided:
+    def end(self, tree: ConvergecastResult, known: Any, summed: WaveTotals) -> ApexResult:
         """Mean, draw and certificate."""
         terms, seat, purse = self._terms, self._seat, self._seat.purse
         had = math.fsum(purse.utilities[t] for t in self._kept)
@@ -136,7 +140,7 @@ class Placing:
         # Of a sample of rounds the budget is that of so many, or what was spent in them if that is more.
         budget = max(terms.budget * len(self._kept), spent)
         found = seat.menu().certificate(self._worth, had, budget, terms.cap)
-        return Decided(
+        return ApexResult(
             allocation=tuple(seat.lottery()),
             drawn=seat.drawn(chance(summed.mark, self.part.contract["draw"])),
             utility=math.fsum(purse.utilities) / terms.rounds,
@@ -157,10 +161,12 @@ class Placing:
         )
 
 
-def placing(part: Part, resume: Any = None, strategy: Bent | None = None) -> Generator[Say, Heard, Decided]:
+def placing(
+    part: AgentConfig, resume: Any = None, strategy: ApexStrategy | None = None
+) -> Generator[Say, Heard, ApexResult]:
     """Share out items, or match two sides, T times.
 
     Raises:
         ValueError: as ``bidding.bidder``.
     """
-    return deciding(Placing(part, strategy), resume)
+    return deciding(AssignmentDecision(part, strategy), resume)

@@ -7,18 +7,18 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.mechanisms.apex._scaling import token_unit
-from vicinal.mechanisms.apex.ballot import Menu
-from vicinal.mechanisms.apex.blurred import Menu as SmoothMenu
+from vicinal.mechanisms.apex.ballot import VotingMenu
 from vicinal.mechanisms.apex.market import WEIGHT, settle
-from vicinal.mechanisms.apex.place_menu import Menu as PlacesMenu
+from vicinal.mechanisms.apex.place_menu import AssignmentMenu
 from vicinal.mechanisms.apex.places import _market_for, regulariser_of, wish_of
+from vicinal.mechanisms.apex.regularised import RegularisedMenu
 from vicinal.mechanisms.apex.units import UNIT, normalised
 from vicinal.mechanisms.apex.voting import terms_of
 
 if TYPE_CHECKING:
     from numpy.typing import NDArray
 
-    from vicinal.mechanisms.family import Game
+    from vicinal.interface.game import Game
     from vicinal.runner.judge.components import Component
     from vicinal.runner.record.parquet import Record
 
@@ -42,16 +42,16 @@ def of_votes(
     _, bids, _ = record.series("bid")
     if not rounds.size:
         return None
-    terms, beta = terms_of(game.rules, part.size if part is not None else len(game.own))
+    terms, beta = terms_of(game.rules, part.size if part is not None else len(game.private))
     found: NDArray[Any] = np.full((rounds.size, len(agents)), np.nan)
     for k, agent in enumerate(agents):
         known = ~np.isnan(chances[:, k]).any(axis=1) & ~np.isnan(bids[:, k])
-        true = np.array(normalised(game.own[agent]["scores"])) / UNIT
+        true = np.array(normalised(game.private[agent]["scores"])) / UNIT
         if not known.any() or not true.any():
             continue
         lottery, bid = chances[known, k], bids[known, k] / terms.unit
         totals = beta * np.log(np.maximum(lottery, SMALLEST)) * float(UNIT) ** 2
-        menu = Menu(totals, np.multiply.outer(bid, true) * float(UNIT) ** 2, beta)
+        menu = VotingMenu(totals, np.multiply.outer(bid, true) * float(UNIT) ** 2, beta)
         past = np.arange(1, known.sum() + 1)
         price = 1.0 / menu.affordable(true, terms.budget * known.sum())
         best, costs = menu.reporting(true, 1.0 / price)
@@ -67,7 +67,7 @@ def of_places(
     what all of them would have cost."""
     rounds, bids, agents = record.series("bid")
     utilities, charges = record.series("utility")[1], record.series("charge")[1]
-    own = {i: game.own[i] for i in (part.agents if part is not None else game.own)}
+    own = {i: game.private[i] for i in (part.agents if part is not None else game.private)}
     known = ~np.isnan(bids).any(axis=1) if rounds.size else np.zeros(0, bool)
     if tuple(agents) != tuple(sorted(own)) or not known.any():
         return None
@@ -86,7 +86,7 @@ def of_places(
     for k, agent in enumerate(agents):
         true = market.utilities(agent) / UNIT
         if smooth is not None:
-            menu = SmoothMenu(market, agent, units, *smooth)
+            menu = RegularisedMenu(market, agent, units, *smooth)
             bid = menu.affordable(true, max(income * at.size, float(charges[at, k].sum())))
             lottery, costs = menu.reporting(true, bid)
             worth = np.cumsum(lottery @ true - costs / bid - utilities[at, k])
@@ -94,7 +94,7 @@ def of_places(
             continue
         prices = np.array([market.prices(one, agent) for one in settled]) / WEIGHT
         budget = max(income * at.size, float(charges[at, k].sum()))
-        price = PlacesMenu(prices).affordable(true, budget)
+        price = AssignmentMenu(prices).affordable(true, budget)
         worth = np.cumsum((true - price * prices).max(axis=1) - utilities[at, k])
         found[:, k] = worth / past + price * budget / at.size
     return rounds[at], found, agents

@@ -7,23 +7,22 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.mechanisms.apex.blurred import Menu as BlurredMenu
-from vicinal.mechanisms.apex.blurred import _draw, share
 from vicinal.mechanisms.apex.market import WEIGHT, settle
-from vicinal.mechanisms.apex.place_menu import Menu
+from vicinal.mechanisms.apex.place_menu import AssignmentMenu
+from vicinal.mechanisms.apex.regularised import RegularisedMenu, _draw, share
 from vicinal.mechanisms.apex.units import UNIT
 from vicinal.node.protocol.shapes import ID, integer, many, row
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from vicinal.mechanisms.apex.bidding import Purse
-    from vicinal.mechanisms.apex.market import Market, Wish
+    from vicinal.mechanisms.apex.bidding import TokenBudget
+    from vicinal.mechanisms.apex.market import AssignmentMarket, Wish
     from vicinal.mechanisms.apex.units import Row
     from vicinal.node.protocol.numbers import Vector
 
 
-class Wishes:
+class PreferenceReporter:
     """A ``waves.Player`` for one round, in which everybody learns what all want."""
 
     def __init__(self, wish: Wish, width: int) -> None:
@@ -53,7 +52,7 @@ class Wishes:
     whole_fits = part_fits
 
 
-class Seat:
+class AssignmentBidder:
     """A ``waves.Player`` that bids for places.
 
     Args:
@@ -62,7 +61,13 @@ class Seat:
     """
 
     def __init__(
-        self, agent: str, market: Market, true: Vector, purse: Purse, cap: float, kept: Sequence[int]
+        self,
+        agent: str,
+        market: AssignmentMarket,
+        true: Vector,
+        purse: TokenBudget,
+        cap: float,
+        kept: Sequence[int],
     ) -> None:
         self._agent, self._market, self._true, self.purse = agent, market, true, purse
         self._number, self._agents = market.agents.index(agent), len(market.agents)
@@ -129,18 +134,18 @@ class Seat:
 
     def menu(self) -> Any:
         """What it could have had in the rounds kept."""
-        return Menu(np.array(self.prices))
+        return AssignmentMenu(np.array(self.prices))
 
 
-class BlurredSeat(Seat):
+class RegularisedBidder(AssignmentBidder):
     """The same where every round has a lottery."""
 
     def __init__(
         self,
         agent: str,
-        market: Market,
+        market: AssignmentMarket,
         true: Vector,
-        purse: Purse,
+        purse: TokenBudget,
         cap: float,
         kept: Sequence[int],
         regulariser: tuple[str, float],
@@ -172,4 +177,4 @@ class BlurredSeat(Seat):
     def menu(self) -> Any:
         """What it could have had in the rounds kept."""
         said = [self._said[t] for t in sorted(self._kept)]
-        return BlurredMenu(self._market, self._agent, said, self._kind, self._beta)
+        return RegularisedMenu(self._market, self._agent, said, self._kind, self._beta)

@@ -7,8 +7,8 @@ from typing import Annotated, Any, ClassVar, Literal
 from pydantic import BaseModel, Discriminator, Field, PlainValidator, Tag, model_validator
 from pydantic_core import PydanticCustomError
 
+from vicinal.interface.section import Section
 from vicinal.mechanisms.apex.bidding import RULES
-from vicinal.topologies.generators import Section
 from vicinal.topologies.values import AgentId, Number, Uniform, crossed, number
 
 MOST_ALTERNATIVES = 1024
@@ -73,7 +73,7 @@ def _capacities(value: Any) -> int | list[int] | dict[str, int]:
     return value  # type: ignore[no-any-return]
 
 
-class Liked(Section):
+class ScoresSection(Section):
     """Scores, drawn, given, or read from a file.
 
     A class of its own for what the two environments with such files share.
@@ -105,7 +105,7 @@ class Liked(Section):
         return _untagged(cls, rest)
 
     @model_validator(mode="after")
-    def _one_way(self) -> Liked:
+    def _one_way(self) -> ScoresSection:
         for key in ("ranks", "columns", "sample"):
             if self.file is None and key in self.model_fields_set:
                 raise crossed(key, getattr(self, key), "no such key without environment.file")
@@ -115,7 +115,7 @@ class Liked(Section):
         return self
 
 
-class AlternativesEnvironment(Liked):
+class AlternativesEnvironment(ScoresSection):
     """Alternatives of which one is to be chosen, and how much everybody likes each."""
 
     kind: Literal["alternatives"] = Field(description="the name of an environment")
@@ -125,7 +125,7 @@ class AlternativesEnvironment(Liked):
     )
 
 
-class ItemsEnvironment(Liked):
+class ItemsEnvironment(ScoresSection):
     """Items, of which everybody gets one."""
 
     kind: Literal["items"] = Field(description="the name of an environment")
@@ -176,7 +176,7 @@ class PartnersEnvironment(Section):
         return _untagged(cls, rest)
 
 
-class Mechanism(Section):
+class ApexSection(Section):
     """What all three have: how many rounds, how many tokens, and how agents bid."""
 
     rounds: int = Field(
@@ -208,7 +208,7 @@ class Mechanism(Section):
     )
 
     @model_validator(mode="after")
-    def _fits(self) -> Mechanism:
+    def _fits(self) -> ApexSection:
         if self.rule not in RULES and ":" not in self.rule:
             raise crossed("rule", self.rule, f"{', '.join(RULES)} or module:Class")
         if self.start is not None and self.cap is not None and self.start > self.cap:
@@ -216,7 +216,7 @@ class Mechanism(Section):
         return self
 
 
-class VotingMechanism(Mechanism):
+class VotingMechanism(ApexSection):
     """One lottery for all."""
 
     legacy_defaults: ClassVar[dict[str, float]] = {"cap": 200.0}
@@ -241,7 +241,7 @@ class VotingMechanism(Mechanism):
     )
 
 
-class PlacesMechanism(Mechanism):
+class PlacesMechanism(ApexSection):
     """One place for everybody."""
 
     legacy_defaults: ClassVar[dict[str, float]] = {"cap": 50.0}

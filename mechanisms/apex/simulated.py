@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from vicinal.mechanisms.family import Workload
-from vicinal.runner.commands.simulate.promises import kept
+from vicinal.interface.game import Workload
+from vicinal.runner.judge.simulated_run import kept
 
 if TYPE_CHECKING:
     import random
@@ -13,12 +13,12 @@ if TYPE_CHECKING:
 
     import networkx as nx
 
-    from vicinal.mechanisms.family import Own, Rules
-    from vicinal.node.protocol.part import AgentId, Part
-    from vicinal.runner.commands.simulate.promises import Records
+    from vicinal.interface.game import PrivateInput, Rules
+    from vicinal.node.protocol.part import AgentConfig, AgentId
+    from vicinal.runner.judge.simulated_run import Records
 
 
-def _votes(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Own]]:
+def _votes(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, PrivateInput]]:
     wide, alternatives = len(graph) > 31, rng.randint(2, 5)
     rules: Rules = {
         "mechanism": "apex-voting",
@@ -36,8 +36,8 @@ def _votes(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Own]
     return rules, {i: {"family": "scores", "scores": row} for i, row in scores.items()}
 
 
-def _places(name: str) -> Callable[[nx.DiGraph, random.Random], tuple[Rules, dict[str, Own]]]:
-    def draw(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Own]]:
+def _places(name: str) -> Callable[[nx.DiGraph, random.Random], tuple[Rules, dict[str, PrivateInput]]]:
+    def draw(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, PrivateInput]]:
         agents, wide = sorted(graph), len(graph) > 10
         rules: Rules = {
             "mechanism": name,
@@ -69,7 +69,9 @@ def _whole(rng: random.Random, count: int) -> list[float]:
     return [float(rng.randint(0, 4)) for _ in range(count)]
 
 
-def decided(parts: Mapping[AgentId, Part], results: Mapping[AgentId, Any], records: Records) -> Iterator[str]:
+def decided(
+    parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
+) -> Iterator[str]:
     """All have counted each other, hold the same outcome, bit for bit, and the laws are kept."""
     first = next(iter(results.values()))
     if first.agents != len(parts):

@@ -9,19 +9,19 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.mechanisms.apex._scaling import rescale
-from vicinal.mechanisms.apex.ballot import Certificate, Menu
-from vicinal.mechanisms.apex.decision import drawn
+from vicinal.mechanisms.apex.agent import drawn
+from vicinal.mechanisms.apex.ballot import Certificate, VotingMenu
 from vicinal.mechanisms.apex.units import UNIT, beginning, following, normalised
 from vicinal.mechanisms.apex.voting import terms_of
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from vicinal.mechanisms.apex.lies import Bent
+    from vicinal.mechanisms.apex.strategies import ApexStrategy
     from vicinal.node.protocol.numbers import Matrix, Vector
 
 
-class Votes:
+class VotingReplay:
     """One finished vote.
 
     Args:
@@ -68,7 +68,7 @@ class Votes:
         """Return no groups: all voters get the same lottery."""
         return []
 
-    def payoff(self, agent: str, strategy: Bent) -> float:
+    def payoff(self, agent: str, strategy: ApexStrategy) -> float:
         """Utility a round of the best constant bid on what an agent reports, within its budget."""
         menu, true = self.menu(agent), self.utilities(agent)
         row = np.array(strategy.report(tuple(self._rows[self.agents.index(agent)].tolist()))) / UNIT
@@ -91,10 +91,10 @@ class Votes:
         found: Vector = self._rows[self.agents.index(agent)] / UNIT
         return found
 
-    def menu(self, agent: str) -> Menu:
+    def menu(self, agent: str) -> VotingMenu:
         """What it could have had."""
         k = self.agents.index(agent)
-        return Menu(
+        return VotingMenu(
             self._totals.astype(float),
             np.multiply.outer(self._bids[k], self._rows[k]).astype(float),
             self.beta,

@@ -11,20 +11,20 @@ import numpy as np
 
 from vicinal.mechanisms.apex import ballot
 from vicinal.mechanisms.apex._scaling import is_revised, rescale, token_unit
-from vicinal.mechanisms.apex.bidding import Purse, Terms, bidder
-from vicinal.mechanisms.apex.decision import Decided, deciding, drawn, rounds_of
+from vicinal.mechanisms.apex.agent import ApexResult, deciding, drawn, rounds_of
+from vicinal.mechanisms.apex.bidding import BiddingRules, TokenBudget, bidder
 from vicinal.mechanisms.apex.units import LARGEST, UNIT, chance, normalised
 from vicinal.mechanisms.apex.waves import Schedule, waves
 
 if TYPE_CHECKING:
     from collections.abc import Generator, Mapping, Sequence
 
-    from vicinal.mechanisms.apex.lies import Bent
+    from vicinal.mechanisms.apex.strategies import ApexStrategy
     from vicinal.mechanisms.apex.units import Row
-    from vicinal.mechanisms.apex.waves import Summed
-    from vicinal.node.consensus.spanning_tree import Gathered
+    from vicinal.mechanisms.apex.waves import WaveTotals
+    from vicinal.node.consensus.spanning_tree import ConvergecastResult
     from vicinal.node.protocol import Heard, Say
-    from vicinal.node.protocol.part import Part
+    from vicinal.node.protocol.part import AgentConfig
 
 # The step after t charges is eta / (1 + t/HALF)^POWER.
 HALF, POWER = 50.0, 0.5
@@ -33,7 +33,7 @@ HALF, POWER = 50.0, 0.5
 WAITING, LAG = 100, 20
 
 
-def terms_of(rules: Mapping[str, Any], agents: int) -> tuple[Terms, float]:
+def terms_of(rules: Mapping[str, Any], agents: int) -> tuple[BiddingRules, float]:
     """What follows from the public rules and the number of voters; and beta.
 
     Raises:
@@ -49,7 +49,7 @@ def terms_of(rules: Mapping[str, Any], agents: int) -> tuple[Terms, float]:
     # About what one token a round buys of utilities as they are: a charge is near bid^2 Var(u) / (2 beta).
     start = min(rules.get("start") or 4.0 * math.sqrt(beta * budget), cap)
     lag = rules.get("lag") or (1 if agents <= WAITING else LAG)
-    return Terms(rounds_of(rules), budget, cap, start, rules.get("eta"), HALF, POWER, lag, unit), beta
+    return BiddingRules(rounds_of(rules), budget, cap, start, rules.get("eta"), HALF, POWER, lag, unit), beta
 
 
 class Voter:
@@ -59,7 +59,7 @@ class Voter:
         row: what it says its utilities are. true: what they are.
     """
 
-    def __init__(self, row: Row, true: Row, beta: float, purse: Purse, cap: float) -> None:
+    def __init__(self, row: Row, true: Row, beta: float, purse: TokenBudget, cap: float) -> None:
         self._row, self._true, self._beta, self.purse = row, [u / UNIT for u in true], beta, purse
         self._most = math.ceil(cap * UNIT) * UNIT
         self._parts: list[Row] = []
@@ -102,22 +102,22 @@ class Voter:
 class Vote:
     """A ``decision.Decision`` among alternatives."""
 
-    def __init__(self, part: Part, strategy: Bent | None = None) -> None:
+    def __init__(self, part: AgentConfig, strategy: ApexStrategy | None = None) -> None:
         self.part = part
-        self._true = normalised(part.utility["scores"])
+        self._true = normalised(part.private["scores"])
         self._row = self._true if strategy is None else strategy.report(self._true)
         self._bend = () if strategy is None else (strategy.price,)
 
-    def set_up(self, tree: Gathered) -> Generator[Say, Heard, None]:
+    def set_up(self, tree: ConvergecastResult) -> Generator[Say, Heard, None]:
         """Nothing: the sum is all that anybody needs."""
         return
         yield
 
-    def begin(self, tree: Gathered, known: None, resume: Any) -> Generator[Say, Heard, Summed]:
+    def begin(self, tree: ConvergecastResult, known: None, resume: Any) -> Generator[Say, Heard, WaveTotals]:
         """Bid and sum up."""
         rules = self.part.contract
         self._terms, self._beta = terms, beta = terms_of(rules, tree.agents)
-        self._purse = Purse(
+        self._purse = TokenBudget(
             terms,
             bidder(rules["rule"]),
             lambda bid: ballot.ceiling(bid, beta),
@@ -130,16 +130,16 @@ class Vote:
         said = json.dumps(rescale(rules), sort_keys=True)
         return waves(self.part.agent, tree, schedule, said, voter, facts, resume)
 
-    def end(self, tree: Gathered, known: None, summed: Summed) -> Decided:
+    def end(self, tree: ConvergecastResult, known: None, summed: WaveTotals) -> ApexResult:
         """Mean, draw and certificate."""
         terms, beta, purse = self._terms, self._beta, self._purse
         lotteries = [ballot.chances(total, beta) for total in summed.totals]
         mean = tuple(math.fsum(column) / len(lotteries) for column in zip(*lotteries, strict=True))
         had, budget = math.fsum(purse.utilities), terms.budget * terms.rounds
         own = np.multiply.outer(np.array(purse.bids, float), np.array(self._row, float))
-        menu = ballot.Menu(np.array(summed.totals, float), own, beta)
+        menu = ballot.VotingMenu(np.array(summed.totals, float), own, beta)
         found = menu.certificate(np.array(self._true) / UNIT, had, budget, terms.cap)
-        return Decided(
+        return ApexResult(
             allocation=mean,
             drawn=drawn(mean, chance(summed.mark, self.part.contract["draw"])),
             utility=had / terms.rounds,
@@ -160,7 +160,9 @@ class Vote:
         )
 
 
-def voting(part: Part, resume: Any = None, strategy: Bent | None = None) -> Generator[Say, Heard, Decided]:
+def voting(
+    part: AgentConfig, resume: Any = None, strategy: ApexStrategy | None = None
+) -> Generator[Say, Heard, ApexResult]:
     """Vote for T rounds.
 
     Raises:

@@ -20,7 +20,7 @@ from vicinal.node.protocol.shapes import COUNT, ID, integer, row
 if TYPE_CHECKING:
     from collections.abc import Generator, Mapping, Sequence
 
-    from vicinal.node.consensus.spanning_tree import Gathered
+    from vicinal.node.consensus.spanning_tree import ConvergecastResult
     from vicinal.node.protocol.part import AgentId
 
 # Steps between two snapshots.
@@ -88,7 +88,7 @@ class Schedule:
         return self.start(self.rounds - 1) + self._back + 1 + spread
 
 
-class Player(Protocol):
+class WaveParticipant(Protocol):
     """What an agent puts in, and what it makes of the whole."""
 
     def put(self) -> Sum:
@@ -111,7 +111,7 @@ class Player(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Summed:
+class WaveTotals:
     """What is the same at every agent, if nobody lied.
 
     Attributes:
@@ -127,15 +127,15 @@ class Summed:
 
 def waves(
     me: AgentId,
-    tree: Gathered,
+    tree: ConvergecastResult,
     schedule: Schedule,
     rules: str | bytes,
-    player: Player,
+    player: WaveParticipant,
     facts: Mapping[str, float],
     resume: Snapshot | None = None,
     alarm: Alarm | None = None,
     kind: str = "apex",
-) -> Generator[Say, Heard, Summed]:
+) -> Generator[Say, Heard, WaveTotals]:
     """Add up what all players put in, in every round, and watch that everybody hears the same sum.
 
     An agent tells its parent alone what its subtree comes to. What comes down it says aloud, so all
@@ -189,8 +189,8 @@ def waves(
             snapshot=state,
         )
         measured = {}
-        below = tuple(heard.told[j] for j in tree.children if j in heard.told)
-        for j, (total, theirs, warning) in heard.said.items():
+        below = tuple(heard.direct[j] for j in tree.children if j in heard.direct)
+        for j, (total, theirs, warning) in heard.messages.items():
             alarm = _first(alarm, warning)
             if j == tree.parent:
                 if total is not None:
@@ -210,14 +210,16 @@ def waves(
                     alarm = _first(alarm, (newest, APART, *sorted((me, j))))
             elif theirs == mark and strange.get(j, newest + 1) <= newest:
                 alarm = _first(alarm, (strange.pop(j), FALSE, j, me))
-    return Summed(tuple(totals), mark, alarm)
+    return WaveTotals(tuple(totals), mark, alarm)
 
 
 def _first(one: Alarm | None, other: Any) -> Alarm | None:
     return min((a for a in (one, other) if a is not None), default=None)
 
 
-def _aloud(schedule: Schedule, step: int, tree: Gathered, player: Player, body: Any, src: AgentId) -> bool:
+def _aloud(
+    schedule: Schedule, step: int, tree: ConvergecastResult, player: WaveParticipant, body: Any, src: AgentId
+) -> bool:
     """Whether a neighbour's word is well formed, and has a sum in it if and only if one is due."""
     if type(body) is not tuple or len(body) != 3:
         return False
@@ -238,7 +240,9 @@ def _alarming(alarm: Any, rounds: int) -> bool:
     return row(integer(-1, rounds - 1), COUNT, ID, ID)(alarm) and alarm[1] in (FALSE, ALTERED, APART)
 
 
-def _told(schedule: Schedule, step: int, tree: Gathered, player: Player, part: Any, src: AgentId) -> bool:
+def _told(
+    schedule: Schedule, step: int, tree: ConvergecastResult, player: WaveParticipant, part: Any, src: AgentId
+) -> bool:
     """Whether a child's part is well formed, and due."""
     due = src in tree.children and schedule.at(step, schedule.depth - tree.hops - 1) is not None
     return due and player.part_fits(part, tree.behind[src].agents)

@@ -14,11 +14,11 @@ from vicinal.node.consensus.trimmed import trim
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from vicinal.mechanisms.family import Game, Rules
-    from vicinal.runner.commands.check.evidence import Evidence
+    from vicinal.interface.game import Game, Rules
+    from vicinal.runner.judge.recorded_run import RecordedRun
 
 
-def recompute(evidence: Evidence) -> Iterator[ExpectedField]:
+def recompute(evidence: RecordedRun) -> Iterator[ExpectedField]:
     """Yield the fields that the primitive gives on the scenario's graph and values.
 
     The values of all primitives but trimmed averaging are left to the line ``efficiency``.
@@ -27,7 +27,7 @@ def recompute(evidence: Evidence) -> Iterator[ExpectedField]:
     primitive = game.rules["primitive"]
     tree = _build_tree(game.graph) if primitive == "tree" else {}
     trimmed = _replay_trimmed(game) if primitive == "trimmed" else {}
-    size = max(abs(own["value"][0]) for own in game.own.values())
+    size = max(abs(own["value"][0]) for own in game.private.values())
     for i, result in evidence.results.items():
         expected = {"primitive": primitive, "exact": primitive in EXACT}
         expected |= tree.get(i, dict.fromkeys(("root", "parent", "height")))
@@ -64,7 +64,7 @@ def _build_tree(graph: nx.DiGraph) -> dict[str, dict[str, Any]]:
 
 def _replay_trimmed(game: Game) -> dict[str, float]:
     """Return the estimates of trimmed averaging after its fixed number of rounds."""
-    now = {i: float(own["value"][0]) for i, own in game.own.items()}
+    now = {i: float(own["value"][0]) for i, own in game.private.items()}
     for _ in range(game.rules["stopping"]["max_rounds"]):
         kept = {i: [x, *trim(x, [now[j] for j in game.graph[i]], game.rules["f"])] for i, x in now.items()}
         now = {i: math.fsum(values) / len(values) for i, values in kept.items()}

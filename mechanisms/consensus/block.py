@@ -16,42 +16,42 @@ from vicinal.node.consensus import run, windows
 from vicinal.node.consensus._progress import Progress
 from vicinal.node.consensus._progress_arrays import MonitoredRule
 from vicinal.node.consensus._scale import Bounds, agree_on_bounds, centre, restore
-from vicinal.node.consensus.average import Averaged, finite_input, measured
+from vicinal.node.consensus.average import AverageResult, finite_input, measured
 from vicinal.node.consensus.average_arrays import Averages, Flows, Metropolis, Ratios
 from vicinal.node.consensus.census import census
 from vicinal.node.consensus.counter_arrays import Counters, Windows
 from vicinal.node.consensus.counters import counter
 from vicinal.node.consensus.diameter import confirm_diameter
 from vicinal.node.protocol import Say
-from vicinal.node.protocol.block import Says, Spoken, one_by_one
+from vicinal.node.protocol.block import BlockMessages, MemberMessages, one_by_one
 from vicinal.node.protocol.protocol import paired
 from vicinal.node.protocol.segments import Edges
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from vicinal.node.protocol import AgentId, Part
+    from vicinal.node.protocol import AgentConfig, AgentId
     from vicinal.node.protocol.block import Block
 
 IN_ARRAYS = ("ratio", "metropolis", "flow")
 
 
-def fits(part: Part) -> bool:
+def fits(part: AgentConfig) -> bool:
     """Whether this program plays by these public rules: not if the survey itself is what is recorded, nor an
     agent that is left alone."""
-    return bool(part.contract["primitive"] != "diameter" and part.hears)
+    return bool(part.rules["primitive"] != "diameter" and part.in_neighbours)
 
 
-def longest(part: Part, agents: int) -> int:
-    """See ``vicinal.mechanisms.registry.longest``."""
-    entry = len(part.agent) + 16 + 16 * len(part.utility["value"])
-    if part.contract["primitive"] in ("set", "diameter") or "diameter" in part.contract:
+def longest(part: AgentConfig, agents: int) -> int:
+    """See ``vicinal.interface.registry.longest``."""
+    entry = len(part.agent) + 16 + 16 * len(part.private["value"])
+    if part.rules["primitive"] in ("set", "diameter") or "diameter" in part.rules:
         return 600 + agents * entry
-    exact = 600 * len(part.utility["value"]) if part.contract["primitive"] == "tree" else 130
-    return exact + max(agents // 8, (1 + len(part.hears)) * entry)
+    exact = 600 * len(part.private["value"]) if part.rules["primitive"] == "tree" else 130
+    return exact + max(agents // 8, (1 + len(part.in_neighbours)) * entry)
 
 
-def block(parts: Mapping[AgentId, Part]) -> Block:
+def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
     """Play agents as ``consensus`` would.
 
     Args:
@@ -62,7 +62,7 @@ def block(parts: Mapping[AgentId, Part]) -> Block:
     """
     parts = dict(sorted(parts.items()))
     first = next(iter(parts.values()))
-    hears = {i: part.hears for i, part in parts.items()}
+    hears = {i: part.in_neighbours for i, part in parts.items()}
     edges = Edges(hears)
     if "diameter" in first.contract:
         diameter = int(first.contract["diameter"])
@@ -84,7 +84,7 @@ def block(parts: Mapping[AgentId, Part]) -> Block:
 
 
 def _averaging(
-    parts: Mapping[AgentId, Part], edges: Edges, agents: int, diameter: int, bounds: Bounds
+    parts: Mapping[AgentId, AgentConfig], edges: Edges, agents: int, diameter: int, bounds: Bounds
 ) -> Block:
     """An average beside its stopping rule."""
     first = next(iter(parts.values()))
@@ -123,7 +123,9 @@ def _averaging(
     while True:
         main.prepare()
         kind = f"{main.kind}+{rule}"
-        outside = yield Spoken(kind, Says(edges.members, say), parts.keys() if main.private else ())
+        outside = yield BlockMessages(
+            kind, MemberMessages(edges.members, say), parts.keys() if main.private else ()
+        )
         beside = {j: outside[j].body[1] for j in edges.outside}
         told = {(i, j): pair[0] for j in edges.outside for i, pair in outside[j].to.items()}
         with np.errstate(all="ignore"):  # both branches of a choice are computed
@@ -136,6 +138,6 @@ def _averaging(
         if main.rounds and (over or main.rounds == stopping.get("max_rounds")):
             ending = main.rounds, over and not progress.stalled, progress.stalled
             return {
-                i: run.agreed(primitive, Averaged(restore(estimate, bounds), *ending), agents, diameter)
+                i: run.agreed(primitive, AverageResult(restore(estimate, bounds), *ending), agents, diameter)
                 for i, estimate in zip(parts, main.estimate.tolist(), strict=True)
             }

@@ -9,15 +9,15 @@ from typing import TYPE_CHECKING, Any
 import networkx as nx
 import numpy as np
 
-from vicinal.mechanisms._comparison import relative
-from vicinal.mechanisms.laws import EFFICIENCY, FEASIBILITY, Law, measured, shown
-from vicinal.node.consensus.expected import ConsensusEnvironment
+from vicinal.interface._comparison import relative
+from vicinal.interface.checks import EFFICIENCY, FEASIBILITY, Check, measured, shown
+from vicinal.node.consensus.expected import ConsensusProblem
 from vicinal.node.consensus.run import EXACT
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from vicinal.mechanisms.family import Played, Rules
+    from vicinal.interface.game import FinishedRun, Rules
     from vicinal.runner.judge.result import Result
 
 # Of a network that fell apart, a line each.
@@ -28,7 +28,7 @@ CONVEX = ("ratio", "metropolis", "trimmed")
 ROUNDING = 1e-12
 
 
-def judge(run: Played) -> dict[str, Any]:
+def judge(run: FinishedRun) -> dict[str, Any]:
     """Compare what the agents found with the truth, in each part of the network by itself.
 
     Returns:
@@ -50,15 +50,15 @@ def judge(run: Played) -> dict[str, Any]:
         rounds_to_tolerance: rounds of the primitive until every estimate was within ``tolerance`` of the mean
             for the first time; None for what is no average of all, or without a complete record.
     """
-    rules, results, parts = run.game.rules, run.results, run.parts
+    rules, results, parts = run.game.rules, run.results, run.finished_components
     primitive = rules["primitive"]
     exact = primitive in EXACT
     errors: list[float] = []
     spreads: list[float] = []
     identical, expected, inputs = True, {}, {}
     for part in parts:
-        truth = ConsensusEnvironment({i: run.game.own[i]["value"] for i in part.agents})
-        found = [list(results[i]["value"]) for i in part.heard]
+        truth = ConsensusProblem({i: run.game.private[i]["value"] for i in part.agents})
+        found = [list(results[i]["value"]) for i in part.reported]
         expected[part.agents] = list(truth.expected(primitive, part.diameter))
         inputs[part.agents] = [truth.minimum[0], truth.maximum[0]]
         errors.extend(truth.error(primitive, value, part.diameter) for value in found)
@@ -103,20 +103,20 @@ def _tolerance(rules: Rules, low: float, high: float) -> float:
     return tolerance * (high - low) + 2.0 * math.ulp(max(abs(low), abs(high)))
 
 
-def _beyond(run: Played) -> float | None:
+def _beyond(run: FinishedRun) -> float | None:
     rules = run.game.rules
     if run.record is None or rules["primitive"] not in CONVEX or rules.get("rho") is not None:
         return None
     _, values, _ = run.record.series("estimate")
     estimates = values[~np.isnan(values)]
-    inputs = [own["value"][0] for own in run.game.own.values()]
+    inputs = [own["value"][0] for own in run.game.private.values()]
     if not estimates.size:
         return None
     off = max(min(inputs) - float(estimates.min()), float(estimates.max()) - max(inputs), 0.0)
     return min(relative(off, *inputs), sys.float_info.max)
 
 
-def _converged(run: Played, found: dict[str, Any]) -> int | None:
+def _converged(run: FinishedRun, found: dict[str, Any]) -> int | None:
     assert run.record is not None
     if found["exact"] or found["primitive"] == "trimmed" or len(run.components) > 1:
         return None
@@ -128,11 +128,11 @@ def _converged(run: Played, found: dict[str, Any]) -> int | None:
         return None
     first = int(rounds[np.argmax(close)])
     # What an agent says in a round is recorded with the round before, which it has just heard.
-    before = max(part.rounds or 0 for part in run.parts) - int(found["primitive_rounds"])
+    before = max(part.rounds or 0 for part in run.finished_components) - int(found["primitive_rounds"])
     return first + 1 - before
 
 
-def laws(found: Result) -> Iterator[Law]:
+def laws(found: Result) -> Iterator[Check]:
     """The result is as accurate, and as equal among agents, as the primitive promises."""
     group, loose = f"{found.primitive} against the truth", bool(found.inputs_in)
     value = "nothing found by some agent" if found.error is None else f"{found.error:.1e}"
@@ -169,18 +169,24 @@ def laws(found: Result) -> Iterator[Law]:
     yield shown("spread", found.spread, same, value=spread, group=group)
 
 
-def _found(found: Result, group: str) -> Iterator[Law]:
+def _found(found: Result, group: str) -> Iterator[Check]:
     """What was found and what should have been; where the network fell apart, in each part."""
     word, wanted = ("inputs from", found.inputs_in) if found.inputs_in else ("expected", found.expected_in)
-    parts = [(part, own) for part, own in zip(found.components, wanted, strict=False) if own and part.heard]
+    parts = [
+        (part, own) for part, own in zip(found.components, wanted, strict=False) if own and part.reported
+    ]
     if len(parts) < 2:
         values = next(iter(found.values.values()))
         expected = parts[0][1] if parts else found.expected
         yield shown("found", None, f"{word} {_range(expected, word)}", value=_numbers(values), group=group)
         return
     for part, expected in parts[:PARTS]:
-        of = f"of {part.size} agents with {part.heard[0]}" if part.size > 1 else f"of {part.heard[0]} alone"
-        value = _numbers(found.values[part.heard[0]])
+        of = (
+            f"of {part.size} agents with {part.reported[0]}"
+            if part.size > 1
+            else f"of {part.reported[0]} alone"
+        )
+        value = _numbers(found.values[part.reported[0]])
         yield shown("found", None, f"{word} {_range(expected, word)}, {of}", value=value, group=group)
     if len(parts) > PARTS:
         text = f"in {len(parts) - PARTS} more parts; result.json has them all"

@@ -6,7 +6,8 @@ from typing import Annotated, Any, Literal
 
 from pydantic import Discriminator, Field, Tag, model_validator
 
-from vicinal.topologies.values import AgentId, PerGood, Section, Seed, Uniform, crossed
+from vicinal.interface.section import Section
+from vicinal.topologies.values import AgentId, PerGood, Seed, Uniform, crossed
 
 
 def _values(value: Any) -> str:

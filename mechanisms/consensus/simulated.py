@@ -6,10 +6,10 @@ import itertools
 import math
 from typing import TYPE_CHECKING, Any
 
+from vicinal.interface.game import Workload
 from vicinal.mechanisms.consensus.judge import _tolerance
-from vicinal.mechanisms.family import Workload
 from vicinal.node.consensus._scale import centre
-from vicinal.runner.commands.simulate.promises import diameter
+from vicinal.runner.judge.simulated_run import diameter
 
 if TYPE_CHECKING:
     import random
@@ -17,9 +17,9 @@ if TYPE_CHECKING:
 
     import networkx as nx
 
-    from vicinal.mechanisms.family import Own, Rules
+    from vicinal.interface.game import PrivateInput, Rules
     from vicinal.mechanisms.goods.simulated import Records
-    from vicinal.node.protocol import AgentId, Part, Say
+    from vicinal.node.protocol import AgentConfig, AgentId, Say
 
 # Estimates of one run differ from exact arithmetic by the roundings of some hundred rounds.
 ROUNDING = 1e-9
@@ -27,7 +27,7 @@ ROUNDING = 1e-9
 BALANCED = 1e-9
 
 
-def _consensus(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Own]]:
+def _consensus(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, PrivateInput]]:
     exact = ["minimum", "maximum", "diameter"]
     if all(graph.has_edge(j, i) for i, j in graph.edges):
         exact += ["set", "tree", "ratio", "metropolis", "flow", "trimmed"]
@@ -50,7 +50,7 @@ def _consensus(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, 
     }
 
 
-def _free_consensus(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Own]]:
+def _free_consensus(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, PrivateInput]]:
     stopping = {
         "rule": rng.choice(("windows", "counters")),
         "tolerance": rng.choice((1e-3, 1e-6)) if len(graph) <= 10 else 1e-2,
@@ -64,7 +64,7 @@ def _free_consensus(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[
 
 
 def consensus(
-    parts: Mapping[AgentId, Part], results: Mapping[AgentId, Any], records: Records
+    parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
 ) -> Iterator[str]:
     """The value is the true one: exactly where that is promised, else within the tolerance."""
     rules = next(iter(parts.values())).contract
@@ -90,7 +90,7 @@ def consensus(
 
 
 def free_consensus(
-    parts: Mapping[AgentId, Part], results: Mapping[AgentId, Any], records: Records
+    parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
 ) -> Iterator[str]:
     """The same in free mode."""
     yield from consensus(parts, results, records)
@@ -101,7 +101,7 @@ def free_consensus(
         yield f"the agents stopped in rounds {sorted({r.stopped for r in results.values()})} of their rule"
 
 
-def averages(parts: Mapping[AgentId, Part], results: Mapping[AgentId, Any]) -> Iterator[str]:
+def averages(parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any]) -> Iterator[str]:
     """Whoever is satisfied has a mean within the tolerance."""
     rules = next(iter(parts.values())).contract
     primitive = rules["primitive"]
@@ -133,9 +133,9 @@ def averages(parts: Mapping[AgentId, Part], results: Mapping[AgentId, Any]) -> I
             yield f"{primitive}: satisfied, but two estimates are {apart:.3g} apart; promised {limit:g}"
 
 
-def balance(part: Part, say: Say) -> str | None:
+def balance(part: AgentConfig, say: Say) -> str | None:
     """Ratio consensus, section 3.1: y + sum S - sum RS = x, and the same for z, at every instant."""
-    if part.contract["primitive"] != "ratio" or say.snapshot is None:
+    if part.rules["primitive"] != "ratio" or say.snapshot is None:
         return None
     y, z, _, _, _, _, links = say.snapshot[0][2]
     (x,) = centre(part, say.snapshot[0][0][2:]).utility["value"]

@@ -1,5 +1,5 @@
 """Dynamic games of private types: agents learn from what others do (thesis, chapter 6)."""
 
-FAMILIES = {"dynamic-game": "family:DynamicGame"}
-ENVIRONMENTS = {"contribution": "environment:Contribution", "typed-game": "environment:Typed"}
-REPRODUCTIONS = {"chapter6": "chapter6.reproduction:Chapter6"}
+FAMILIES = {"dynamic-game": "mechanism:DynamicGame"}
+ENVIRONMENTS = {"contribution": "environment:ContributionGame", "typed-game": "environment:ExplicitGame"}
+REPRODUCTIONS = {"chapter6": "reproduction.reproduction:Chapter6"}

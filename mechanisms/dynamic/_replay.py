@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.mechanisms._comparison import relative_difference
+from vicinal.interface._comparison import relative_difference
 from vicinal.mechanisms.dynamic import beliefs as public
 from vicinal.mechanisms.dynamic import draws, payoffs
 from vicinal.mechanisms.dynamic.recursion import split
@@ -15,7 +15,7 @@ from vicinal.mechanisms.dynamic.solver import solver
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from vicinal.mechanisms.family import Game, Played
+    from vicinal.interface.game import FinishedRun, Game
 
 # The relative error allowed in a recomputed belief or regret.
 ROUNDING = 1e-12
@@ -31,9 +31,9 @@ def replay(game: Game) -> dict[str, Any]:
     for stage in range(book.terms.stages):
         flat, regret = book.prescribed(stage, beliefs[-1])
         gamma = tuple(g[:, :, 0] for g in split(typed, flat[None]))
-        types = payoffs.types(typed, game.own, actions)[-1]
+        types = payoffs.types(typed, game.private, actions)[-1]
         profile = tuple(
-            draws.action(game.own[i]["secret"], stage, gamma[k][types[k]]) for k, i in enumerate(players)
+            draws.action(game.private[i]["secret"], stage, gamma[k][types[k]]) for k, i in enumerate(players)
         )
         after = public.after(typed, tuple(map(np.array, beliefs[-1])), gamma, profile, book.terms.unexpected)
         actions.append(profile)
@@ -50,14 +50,14 @@ def replay(game: Game) -> dict[str, Any]:
     }
 
 
-def mismatches(run: Played) -> Iterator[str]:
+def mismatches(run: FinishedRun) -> Iterator[str]:
     """Yield a message for each field of each agent's result that differs from the replay."""
-    for part in run.parts:
+    for part in run.finished_components:
         game = run.game.among(part.agents)
         typed, players = payoffs.setting(game)
         common = replay(game) | {"play_rounds": 2 * game.rules["stages"] * (part.diameter or 0)}
         scales = {"beliefs": 1.0, "residual": typed.scale, "reached": typed.scale}
-        for agent in part.heard:
+        for agent in part.reported:
             own = [profile[players.index(agent)] for profile in common["actions"] if agent in players]
             for field, expected in (common | {"allocation": own}).items():
                 reported = run.results[agent].get(field)

@@ -11,8 +11,8 @@ import numpy as np
 from vicinal.mechanisms.dynamic import beliefs as public
 from vicinal.mechanisms.dynamic import draws
 from vicinal.mechanisms.dynamic import rules as games
-from vicinal.mechanisms.dynamic.book import Beliefs, Book, More, Terms
-from vicinal.mechanisms.dynamic.recursion import Table, split
+from vicinal.mechanisms.dynamic.book import Beliefs, More, PolicyBook, SolverSettings
+from vicinal.mechanisms.dynamic.recursion import PolicyTable, split
 from vicinal.mechanisms.dynamic.solver import solver
 from vicinal.mechanisms.dynamic.telling import tell
 from vicinal.mechanisms.dynamic.terms import NoEquilibrium, doubtful, playing
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.dynamic.arrays import Array
     from vicinal.mechanisms.dynamic.rules import TypedGame
     from vicinal.node.protocol import Heard
-    from vicinal.node.protocol.part import AgentId, Part
+    from vicinal.node.protocol.part import AgentConfig, AgentId
 
     # (prescriptions of the own types (K, A), own type, stage from 0) -> pmf over the own actions
     Choice = Callable[[Array, int, int], Array]
@@ -36,7 +36,7 @@ _ACTION = row(exactly(int), text(16, 16))  # with the fingerprint of the beliefs
 
 
 @dataclass(frozen=True, slots=True)
-class Played:
+class DynamicGameResult:
     """What an agent knows in the end. All of it but ``allocation`` is public, and the same at every agent.
 
     Attributes:
@@ -72,7 +72,7 @@ class _State:
 
     Attributes:
         more, tables: of the book; values and prescriptions. kind: the own type.
-        The others are as in ``Played``.
+        The others are as in ``DynamicGameResult``.
     """
 
     agents: tuple[str, ...]
@@ -92,7 +92,9 @@ class _State:
         return len(self.actions)
 
 
-def play(part: Part, resume: Any = None, choice: Choice | None = None) -> Generator[Say, Heard, Played]:
+def play(
+    part: AgentConfig, resume: Any = None, choice: Choice | None = None
+) -> Generator[Say, Heard, DynamicGameResult]:
     """Learn the equilibrium, then play it stage by stage.
 
     Args:
@@ -105,11 +107,13 @@ def play(part: Part, resume: Any = None, choice: Choice | None = None) -> Genera
         ValueError: naming who did not keep to the protocol.
     """
     state = (yield from _prepare(part)) if resume is None else _State(*resume)
-    rules, me, secret = part.contract, part.agent, str(part.utility["secret"])
+    rules, me, secret = part.rules, part.agent, str(part.private["secret"])
     players = playing(rules, state.agents)
     mine = players.index(me) if me in players else None
-    game, terms = games.of(rules, players), Terms.of(rules)
-    book = Book(game, terms, state.more, tuple(Table(np.array(v), np.array(t)) for v, t in state.tables))
+    game, terms = games.of(rules, players), SolverSettings.of(rules)
+    book = PolicyBook(
+        game, terms, state.more, tuple(PolicyTable(np.array(v), np.array(t)) for v, t in state.tables)
+    )
     while state.stage < terms.stages:
         stage, pi = state.stage, state.beliefs[-1]
         flat, regret = book.prescribed(stage, pi)
@@ -146,7 +150,7 @@ def play(part: Part, resume: Any = None, choice: Choice | None = None) -> Genera
             reached=max(state.reached, regret),
         )
     yield from _close(me, _fingerprint(book, state.beliefs[-1]), _measured(state, mine))
-    return Played(
+    return DynamicGameResult(
         agents=len(state.agents),
         diameter=state.diameter,
         play_rounds=terms.stages * 2 * state.diameter,
@@ -162,9 +166,9 @@ def play(part: Part, resume: Any = None, choice: Choice | None = None) -> Genera
     )
 
 
-def _prepare(part: Part) -> Generator[Say, Heard, _State]:
+def _prepare(part: AgentConfig) -> Generator[Say, Heard, _State]:
     """Find out who there is, and what is played at which beliefs; verify that it is an equilibrium."""
-    rules = part.contract
+    rules = part.rules
     routes = yield from survey(part.agent)
     players = playing(rules, routes.agents)
     solved = solver(rules, players)
@@ -179,7 +183,7 @@ def _prepare(part: Part) -> Generator[Say, Heard, _State]:
         tables=tuple((table.values, table.theta) for table in book.tables),
         sweeps=sweeps,
         residual=found.residual,
-        kind=int(part.utility.get("type", 0)),
+        kind=int(part.private.get("type", 0)),
         beliefs=(solved.game.prior,),
     )
 
@@ -191,7 +195,7 @@ def _close(me: AgentId, known: str, record: Mapping[str, float]) -> Generator[Sa
         ValueError: naming both.
     """
     heard = yield Say(known, kind="closing", accepts=TEXT, record=record)
-    for j, theirs in heard.said.items():
+    for j, theirs in heard.messages.items():
         if theirs != known:
             raise ValueError(
                 f"the last beliefs of agent {j} have the fingerprint {theirs:.16}; expected {known}, as "
@@ -210,7 +214,7 @@ def _measured(state: _State, mine: int | None) -> dict[str, float]:
     return found
 
 
-def _fingerprint(book: Book, pi: Beliefs) -> str:
+def _fingerprint(book: PolicyBook, pi: Beliefs) -> str:
     """Of the tables and the public beliefs, bit for bit."""
     return hashlib.sha256(repr((book.mark, pi)).encode()).hexdigest()[:16]
 

@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.mechanisms.dynamic.equilibrium import Slots, equilibrium
-from vicinal.mechanisms.dynamic.outlook import Outlook
-from vicinal.mechanisms.dynamic.recursion import Table, evaluate, groups_of
-from vicinal.mechanisms.dynamic.simplex import Grid, grid
+from vicinal.mechanisms.dynamic.outlook import StageGame
+from vicinal.mechanisms.dynamic.recursion import PolicyTable, evaluate, groups_of
+from vicinal.mechanisms.dynamic.simplex import BeliefGrid, grid
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -29,7 +29,7 @@ More = tuple[tuple[float, ...], ...]  # agent by agent grid points beside the ev
 
 
 @dataclass(frozen=True, slots=True)
-class Terms:
+class SolverSettings:
     """What makes an equilibrium one and the same at all agents, beside the game.
 
     Attributes:
@@ -52,7 +52,7 @@ class Terms:
     relative: bool = False
 
     @classmethod
-    def of(cls, rules: Mapping[str, Any]) -> Terms:
+    def of(cls, rules: Mapping[str, Any]) -> SolverSettings:
         """Out of the public rules."""
         return cls(**{name: rules[name] for name in cls.__slots__ if name in rules})
 
@@ -62,7 +62,7 @@ class Terms:
 
 
 @dataclass(frozen=True, slots=True)
-class Verdict:
+class PolicyVerification:
     """What somebody finds who verifies.
 
     Attributes:
@@ -76,7 +76,7 @@ class Verdict:
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Book:
+class PolicyBook:
     """The tables of a game.
 
     Attributes:
@@ -86,9 +86,9 @@ class Book:
     """
 
     game: TypedGame
-    terms: Terms
+    terms: SolverSettings
     more: More
-    tables: tuple[Table, ...]
+    tables: tuple[PolicyTable, ...]
     mark: str = field(init=False)
 
     def __post_init__(self) -> None:
@@ -98,7 +98,7 @@ class Book:
         object.__setattr__(self, "mark", found.hexdigest()[:16])
 
     @property
-    def grid(self) -> Grid:
+    def grid(self) -> BeliefGrid:
         """Of beliefs."""
         return grid(self.game.types, self.terms.grid, self.more)
 
@@ -109,11 +109,11 @@ class Book:
         left = self.terms.stages - 2 - stage
         return self.tables[left].values if left >= 0 else None
 
-    def outlook(self, ahead: Array | None) -> Outlook:
+    def outlook(self, ahead: Array | None) -> StageGame:
         """A stage with these values after it."""
         return outlook(self.game, self.terms, self.grid, ahead)
 
-    def verify(self) -> Verdict:
+    def verify(self) -> PolicyVerification:
         """T1 and T2 (spec 09, section 7) of all tables; the worst of each."""
         beliefs = self.grid.beliefs()
         residual, at, bellman = -1.0, 0, 0.0
@@ -123,7 +123,9 @@ class Book:
             if float(regrets.max()) > residual:
                 residual, at = float(regrets.max()), int(regrets.argmax())
             bellman = max(bellman, float(np.abs(values - table.values).max()))
-        return Verdict(residual, tuple(tuple(belief[:, at].tolist()) for belief in beliefs), bellman)
+        return PolicyVerification(
+            residual, tuple(tuple(belief[:, at].tolist()) for belief in beliefs), bellman
+        )
 
     def prescribed(self, stage: int, pi: Beliefs) -> tuple[Array, float]:
         """What is played at any beliefs. On the grid it is what the table says; elsewhere the inner fixed
@@ -185,10 +187,10 @@ class Book:
         return {k: (theta[n], float(regrets[n])) for n, k in enumerate(there)}
 
 
-def outlook(game: TypedGame, terms: Terms, where: Grid, ahead: Array | None) -> Outlook:
+def outlook(game: TypedGame, terms: SolverSettings, where: BeliefGrid, ahead: Array | None) -> StageGame:
     """A stage of a game with these values after it."""
     unit = game.scale if terms.relative and game.scale else 1.0
-    return Outlook(game, where, ahead, 1.0 - game.delta if terms.endless else 1.0, terms.unexpected, unit)
+    return StageGame(game, where, ahead, 1.0 - game.delta if terms.endless else 1.0, terms.unexpected, unit)
 
 
 # Agents of one process come to the same beliefs: what was solved there is kept, for so many of them.

@@ -6,6 +6,9 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 import numpy as np
 
+from vicinal.interface.environment import Environment
+from vicinal.interface.errors import Invalid, Problem, listed, shown
+from vicinal.interface.nearest import did_you_mean
 from vicinal.mechanisms.dynamic import draws
 from vicinal.mechanisms.dynamic.payoffs import best_stage, payoffs
 from vicinal.mechanisms.dynamic.sections import (
@@ -14,10 +17,7 @@ from vicinal.mechanisms.dynamic.sections import (
     TypedEnvironment,
     _unexpected,
 )
-from vicinal.mechanisms.family import Environment
 from vicinal.node.consensus.sealed import drawn_secret
-from vicinal.topologies.errors import Invalid, Problem, listed, shown
-from vicinal.topologies.nearest import did_you_mean
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
@@ -25,17 +25,17 @@ if TYPE_CHECKING:
 
     import networkx as nx
 
-    from vicinal.mechanisms.family import Amounts, Game, Own, Rules
-    from vicinal.mechanisms.legend import Legend
-    from vicinal.topologies.generators import Section
+    from vicinal.interface.game import Amounts, Game, PrivateInput, Rules
+    from vicinal.interface.legend import Legend
+    from vicinal.interface.section import Section
     from vicinal.topologies.model import Scenario
 
 
-class Typed(Environment):
+class ExplicitGame(Environment):
     """Every player's types, actions, rewards and moves, one by one."""
 
     kind = "typed-game"
-    wants = "environment.players"
+    agent_table = "environment.players"
     all_want = False
     section: ClassVar[type[Section]] = TypedEnvironment
     mechanism = "dynamic-game"
@@ -48,12 +48,14 @@ class Typed(Environment):
         }
         return {"kind": self.kind, "delta": environment.delta, "agents": players}
 
-    def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, Own]:
+    def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
         """Everybody's type, given or drawn, and the secret from which its draws and seals follow."""
         environment, agents = spec.environment, tuple(graph)
         _there(environment.players, agents, "environment.players")
         _check_shapes(environment.players)
-        found: dict[str, Own] = {i: {"family": "type", "secret": drawn_secret(spec.seed, i)} for i in agents}
+        found: dict[str, PrivateInput] = {
+            i: {"family": "type", "secret": drawn_secret(spec.seed, i)} for i in agents
+        }
         for i, player in sorted(environment.players.items()):
             if player.type is not None and player.type not in player.types:
                 got = f"got {shown(player.type)}"
@@ -64,7 +66,7 @@ class Typed(Environment):
             found[i] |= {"type": kind, "name": player.types[kind]}
         return found
 
-    def spelt(self, spec: Scenario, own: Mapping[str, Own]) -> dict[str, Any]:
+    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
         """With everybody's type."""
         plain = spec.environment.model_dump(mode="json", exclude_none=True)
         for i, player in plain["players"].items():
@@ -79,24 +81,24 @@ class Typed(Environment):
         """The discounted rewards of everybody, of which each hangs on what all do."""
         return payoffs(game, amounts)
 
-    def described(self, own: Own) -> tuple[str, Mapping[str, Any]]:
+    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
         """The type."""
         kind = {"type": own["name"]} if "type" in own else {"passes on": "what players say"}
         return "[environment.players]  private: the first type", kind
 
     def legend(self, game: Game) -> Legend:
         """Who plays, and who passes on what players say."""
-        from vicinal.mechanisms.legend import Legend
+        from vicinal.interface.legend import Legend
 
         others = "passes on what players say"
-        return Legend(roles={i: "player" if "type" in own else others for i, own in game.own.items()})
+        return Legend(roles={i: "player" if "type" in own else others for i, own in game.private.items()})
 
 
-class Contribution(Typed):
+class ContributionGame(ExplicitGame):
     """Chapter 6, section 5: who has the lower cost?"""
 
     kind = "contribution"
-    wants = "environment.types"
+    agent_table = "environment.types"
     section = ContributionEnvironment
 
     def rules(self, environment: Any) -> Rules:
@@ -112,7 +114,7 @@ class Contribution(Typed):
             **players,
         }
 
-    def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, Own]:
+    def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
         """Everybody's cost, given or drawn."""
         environment, agents = spec.environment, tuple(graph)
         players = agents if environment.players is None else tuple(sorted(environment.players))
@@ -130,7 +132,9 @@ class Contribution(Typed):
             if len(pmf) != many:
                 expected = f"{many}, one for each of environment.costs"
                 raise Invalid(Problem(f"environment.{key}", f"got {len(pmf)} probabilities", expected))
-        found: dict[str, Own] = {i: {"family": "type", "secret": drawn_secret(spec.seed, i)} for i in agents}
+        found: dict[str, PrivateInput] = {
+            i: {"family": "type", "secret": drawn_secret(spec.seed, i)} for i in agents
+        }
         for i in players:
             cost = environment.types.get(i)
             if cost is not None and cost not in environment.costs:
@@ -141,13 +145,13 @@ class Contribution(Typed):
             found[i] |= {"type": kind, "cost": environment.costs[kind]}
         return found
 
-    def spelt(self, spec: Scenario, own: Mapping[str, Own]) -> dict[str, Any]:
+    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
         """With everybody's cost."""
         plain = spec.environment.model_dump(mode="json", exclude_none=True)
         types = {i: o["cost"] for i, o in own.items() if "cost" in o}
         return {"environment": {**plain, "types": types}, **_mechanism(spec)}
 
-    def described(self, own: Own) -> tuple[str, Mapping[str, Any]]:
+    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
         """The cost."""
         kind = {"cost": own["cost"]} if "cost" in own else {"passes on": "what players say"}
         return "[environment.types]  private: what contributing costs", kind

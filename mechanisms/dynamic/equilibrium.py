@@ -18,7 +18,7 @@ from vicinal.mechanisms.dynamic.outlook import regret
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from vicinal.mechanisms.dynamic.outlook import Outlook
+    from vicinal.mechanisms.dynamic.outlook import StageGame
     from vicinal.mechanisms.dynamic.patterns import Index, Patterns, Tried
 
 # Probabilities closer to 0 or 1 are those of pure patterns: an action that is played that rarely reveals who
@@ -39,7 +39,7 @@ AT_ONCE = 400_000
 
 
 @dataclass(slots=True, eq=False)
-class Found:
+class StageEquilibria:
     """What is played at M beliefs.
 
     Attributes:
@@ -62,7 +62,7 @@ class Slots:
         groups: agent -> its group; groups are numbered as their first agents come.
     """
 
-    def __init__(self, outlook: Outlook, groups: Sequence[int]) -> None:
+    def __init__(self, outlook: StageGame, groups: Sequence[int]) -> None:
         self.outlook, self.groups = outlook, tuple(groups)
         game = outlook.game
         self.first = [self.groups.index(g) for g in range(max(groups) + 1)]
@@ -89,7 +89,9 @@ class Slots:
         return worst
 
 
-def equilibrium(slots: Slots, pi: Sequence[Array], tolerance: float, last: Found | None = None) -> Found:
+def equilibrium(
+    slots: Slots, pi: Sequence[Array], tolerance: float, last: StageEquilibria | None = None
+) -> StageEquilibria:
     """The first equilibrium in the order of patterns at every belief, or the best that was seen.
 
     Args:
@@ -101,7 +103,7 @@ def equilibrium(slots: Slots, pi: Sequence[Array], tolerance: float, last: Found
     """
     many, tolerance = pi[0].shape[1], tolerance * slots.outlook.unit
     classes = supports.patterns(slots.tried)
-    found = Found(
+    found = StageEquilibria(
         np.zeros((slots.starts[-1], many)),
         np.full(many, np.inf),
         np.zeros(many, np.int64),
@@ -140,7 +142,7 @@ def _starts(m: int, pairs: int) -> int:
 
 
 def _try(
-    found: Found,
+    found: StageEquilibria,
     slots: Slots,
     pi: Sequence[Array],
     each: Patterns,
@@ -168,7 +170,7 @@ def _try(
 
 
 def _keep(
-    found: Found,
+    found: StageEquilibria,
     slots: Slots,
     pi: Sequence[Array],
     each: Patterns,

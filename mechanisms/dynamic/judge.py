@@ -7,6 +7,18 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal.interface.checks import (
+    CONTRACTION,
+    DEVIATION,
+    EFFICIENCY,
+    RATIONALITY,
+    TAXES,
+    Check,
+    inapplicable,
+    measured,
+    shown,
+    unchecked,
+)
 from vicinal.mechanisms.dynamic import beliefs as public
 from vicinal.mechanisms.dynamic import draws, reach
 from vicinal.mechanisms.dynamic import payoffs as paying
@@ -14,30 +26,18 @@ from vicinal.mechanisms.dynamic._replay import mismatches, replay
 from vicinal.mechanisms.dynamic.book import ON
 from vicinal.mechanisms.dynamic.recursion import split
 from vicinal.mechanisms.dynamic.solver import solver
-from vicinal.mechanisms.laws import (
-    CONTRACTION,
-    DEVIATION,
-    EFFICIENCY,
-    RATIONALITY,
-    TAXES,
-    Law,
-    inapplicable,
-    measured,
-    shown,
-    unchecked,
-)
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-    from vicinal.mechanisms.family import Played
+    from vicinal.interface.game import FinishedRun
     from vicinal.runner.judge.result import Result
 
 # Laws of this family alone.
 EQUILIBRIUM, BELIEFS, PLAY = "equilibrium", "beliefs", "prescriptions"
 
 
-def judge(run: Played) -> dict[str, Any]:
+def judge(run: FinishedRun) -> dict[str, Any]:
     """Solve the game again, play it again with everybody's type and secret, and look for better strategies.
 
     Of a network that has fallen apart the largest part is judged.
@@ -61,9 +61,9 @@ def judge(run: Played) -> dict[str, Any]:
         allowed: what a type may regret, in units of the largest reward.
         misreported: a message for each field of an agent's result that honest play does not give.
     """
-    part = run.parts[0]
+    part = run.finished_components[0]
     game = run.game.among(part.agents)
-    first = run.results[part.heard[0]]
+    first = run.results[part.reported[0]]
     typed, players = paying.setting(game)
     book = solver(game.rules, players).book()
     verdict, terms = book.verify(), book.terms
@@ -71,14 +71,14 @@ def judge(run: Played) -> dict[str, Any]:
         first = replay(game)  # nothing can be computed from such a result; `misreported` fails the run
     actions = [tuple(map(int, profile)) for profile in first["actions"]]
     reported = [tuple(tuple(p) for p in pi) for pi in first["beliefs"]]
-    types = paying.types(typed, game.own, actions)
+    types = paying.types(typed, game.private, actions)
     pi, wrong, astray, drift = typed.prior, 0.0, 0, 0.0
     for stage, profile in enumerate(actions):
         wrong = max(wrong, _apart(pi, reported[stage]))
         flat, _ = book.prescribed(stage, pi)
         gamma = tuple(g[:, :, 0] for g in split(typed, flat[None]))
         due = tuple(
-            draws.action(game.own[i]["secret"], stage, gamma[k][types[stage][k]])
+            draws.action(game.private[i]["secret"], stage, gamma[k][types[stage][k]])
             for k, i in enumerate(players)
         )
         astray += due != profile
@@ -141,7 +141,7 @@ def _drift(typed: Any, pi: Any, gamma: Any, unexpected: str) -> float:
     return worst
 
 
-def laws(found: Result) -> Iterator[Law]:
+def laws(found: Result) -> Iterator[Check]:
     """What is promised: an equilibrium, at every belief and of all strategies; and what came of it."""
     most = found.allowed * found.scale
     flaw = None if found.same_table else "agents played by other tables than the game has"
@@ -159,7 +159,7 @@ def laws(found: Result) -> Iterator[Law]:
             f"no exact equilibrium: the best strategy gains this much, more than {most:.1e}, because values "
             "between grid points are interpolated; try a larger mechanism.grid or mechanism.refine"
         )
-        yield Law(DEVIATION, "does not apply", found.gain, None, reason)
+        yield Check(DEVIATION, "does not apply", found.gain, None, reason)
     else:
         reason = "what the best of all strategies would gain in expectation, by type; others keep to theirs"
         yield measured(DEVIATION, found.gain, most, reason)

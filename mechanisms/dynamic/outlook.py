@@ -18,11 +18,11 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from vicinal.mechanisms.dynamic.rules import TypedGame
-    from vicinal.mechanisms.dynamic.simplex import Grid
+    from vicinal.mechanisms.dynamic.simplex import BeliefGrid
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Outlook:
+class StageGame:
     """A stage: what is paid now, and what is known of later.
 
     Attributes:
@@ -36,7 +36,7 @@ class Outlook:
     """
 
     game: TypedGame
-    grid: Grid
+    grid: BeliefGrid
     ahead: Array | None
     weight: float
     unexpected: str

@@ -11,15 +11,15 @@ from vicinal.mechanisms.dynamic.terms import playing
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
+    from vicinal.interface.game import Amounts, Game
     from vicinal.mechanisms.dynamic.rules import TypedGame
-    from vicinal.mechanisms.family import Amounts, Game
 
 Profile = tuple[int, ...]
 
 
 def setting(game: Game) -> tuple[TypedGame, tuple[str, ...]]:
     """The game that is played, and by whom."""
-    players = playing(game.rules, sorted(game.own))
+    players = playing(game.rules, sorted(game.private))
     return games.of(game.rules, players), players
 
 
@@ -43,7 +43,7 @@ def payoffs(game: Game, amounts: Amounts) -> dict[str, float]:
     actions = [tuple(map(int, profile)) for profile in zip(*(amounts[i] for i in players), strict=True)]
     weight = 1.0 - typed.delta if game.rules["endless"] else 1.0
     found = dict.fromkeys(amounts, 0.0)
-    for stage, (kind, profile) in enumerate(zip(types(typed, game.own, actions), actions, strict=False)):
+    for stage, (kind, profile) in enumerate(zip(types(typed, game.private, actions), actions, strict=False)):
         for k, i in enumerate(players):
             found[i] += weight * typed.delta**stage * float(typed.rewards[k][kind + profile])
     return found
@@ -54,7 +54,7 @@ def best_stage(game: Game) -> dict[str, list[float]] | None:
     typed, players = setting(game)
     if not typed.static:
         return None
-    kind = tuple(int(game.own[i]["type"]) for i in players)
+    kind = tuple(int(game.private[i]["type"]) for i in players)
     best = max(typed.profiles(), key=lambda profile: sum(float(r[kind + profile]) for r in typed.rewards))
     chosen = dict(zip(players, best, strict=True))
-    return {i: [float(chosen[i])] * game.rules["stages"] if i in chosen else [] for i in sorted(game.own)}
+    return {i: [float(chosen[i])] * game.rules["stages"] if i in chosen else [] for i in sorted(game.private)}

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from vicinal.mechanisms.dynamic.arrays import Array
-    from vicinal.mechanisms.dynamic.book import Beliefs, Book
+    from vicinal.mechanisms.dynamic.book import Beliefs, PolicyBook
 
 # Beliefs that are looked at in all; play that can come to more is not judged.
 MOST = 4000
@@ -29,7 +29,7 @@ SAME = 12
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Node:
+class BeliefNode:
     """Beliefs that can be reached.
 
     Attributes:
@@ -43,15 +43,15 @@ class Node:
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Reach:
+class ReachableBeliefs:
     """All of them, stage by stage from the prior on; after the last stage beliefs without prescriptions.
 
     Attributes:
         regret: the largest residual of a prescription.
     """
 
-    book: Book
-    stages: list[list[Node]]
+    book: PolicyBook
+    stages: list[list[BeliefNode]]
     last: list[Beliefs]
     after: Array
     regret: float
@@ -114,7 +114,7 @@ class Reach:
             found, ahead = worst + self.book.game.delta * found, here
         return found
 
-    def _actions(self, node: Node, i: int, ahead: Array) -> Array:
+    def _actions(self, node: BeliefNode, i: int, ahead: Array) -> Array:
         """(K, A): what every action of every type is worth."""
         game, weight = self.book.game, self.book.outlook(None).weight
         q = np.zeros((game.types[i], game.actions[i]))
@@ -137,7 +137,7 @@ class Reach:
         return q
 
 
-def reach(book: Book) -> Reach | None:
+def reach(book: PolicyBook) -> ReachableBeliefs | None:
     """Follow every action profile from the prior on.
 
     If that leads to more than MOST beliefs: None; of an endless game the stages before, since its table says
@@ -145,7 +145,7 @@ def reach(book: Book) -> Reach | None:
     """
     game, terms = book.game, book.terms
     level: list[Beliefs] = [game.prior]
-    stages: list[list[Node]] = []
+    stages: list[list[BeliefNode]] = []
     seen, regret = 0, 0.0
     for stage in range(terms.stages):
         seen += len(level)
@@ -155,7 +155,7 @@ def reach(book: Book) -> Reach | None:
             return None
         found = book.solved(stage, level)
         following: dict[Beliefs, int] = {}
-        nodes: list[Node] = []
+        nodes: list[BeliefNode] = []
         next_level: list[Beliefs] = []
         for pi, (flat, residual) in zip(level, found, strict=True):
             regret = max(regret, residual)
@@ -169,13 +169,13 @@ def reach(book: Book) -> Reach | None:
                     following[key] = len(next_level)
                     next_level.append(beliefs)
                 then[profile] = following[key]
-            nodes.append(Node(pi, gamma, then))
+            nodes.append(BeliefNode(pi, gamma, then))
         stages.append(nodes)
         level = next_level
-    return Reach(book, stages, level, _read(book, len(stages), level), regret)
+    return ReachableBeliefs(book, stages, level, _read(book, len(stages), level), regret)
 
 
-def _read(book: Book, stage: int, beliefs: list[Beliefs]) -> Array:
+def _read(book: PolicyBook, stage: int, beliefs: list[Beliefs]) -> Array:
     """What the tables say that a stage and all later ones are worth there, (M, K of all)."""
     table = book.ahead(stage - 1)
     if table is None:
@@ -194,7 +194,7 @@ def best(q: Array, gamma: Array, x: int, stage: int) -> float:
     return float(q.max())
 
 
-def gain(everything: Reach) -> float:
+def gain(everything: ReachableBeliefs) -> float:
     """The most that any type of any agent gains by the best strategy over the rule, from the start on."""
     gains = [
         everything.worth(i, best) - everything.worth(i, played)

@@ -9,18 +9,18 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal.mechanisms.dynamic.arrays import Array, total
-from vicinal.mechanisms.dynamic.equilibrium import Found, Slots, equilibrium
-from vicinal.mechanisms.dynamic.outlook import Outlook, regret
+from vicinal.mechanisms.dynamic.equilibrium import Slots, StageEquilibria, equilibrium
+from vicinal.mechanisms.dynamic.outlook import StageGame, regret
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from vicinal.mechanisms.dynamic.rules import TypedGame
-    from vicinal.mechanisms.dynamic.simplex import Grid
+    from vicinal.mechanisms.dynamic.simplex import BeliefGrid
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Table:
+class PolicyTable:
     """One stage, at every point of the grid.
 
     Attributes:
@@ -46,7 +46,7 @@ def joined(parts: Sequence[Array]) -> Array:
     return np.ascontiguousarray(np.concatenate([p.reshape(-1, p.shape[-1]) for p in parts]).T)
 
 
-def evaluate(outlook: Outlook, pi: Sequence[Array], theta: Array) -> tuple[Array, Array]:
+def evaluate(outlook: StageGame, pi: Sequence[Array], theta: Array) -> tuple[Array, Array]:
     """What these prescriptions are worth, (M, types of all), and the largest regret of any type, (M,)."""
     game = outlook.game
     gamma = split(game, theta)
@@ -66,7 +66,7 @@ class Sweep:
         game: the rules. grid: of beliefs. tolerance: of an equilibrium, in units of a round's reward.
     """
 
-    def __init__(self, game: TypedGame, grid: Grid, tolerance: float) -> None:
+    def __init__(self, game: TypedGame, grid: BeliefGrid, tolerance: float) -> None:
         self.game, self.grid, self.tolerance = game, grid, tolerance
         self.beliefs = grid.beliefs()
         where = np.array(np.unravel_index(np.arange(grid.size), grid.shape))
@@ -78,9 +78,9 @@ class Sweep:
         for point in np.unique(self.source).tolist():
             classes.setdefault(groups_of(where[:, point].tolist(), alike=game.alike), []).append(point)
         self.classes = {groups: np.array(points) for groups, points in classes.items()}
-        self.last: dict[tuple[int, ...], Found] = {}
+        self.last: dict[tuple[int, ...], StageEquilibria] = {}
 
-    def back(self, outlook: Outlook) -> tuple[Table, Array]:
+    def back(self, outlook: StageGame) -> tuple[PolicyTable, Array]:
         """The stage before, and the residual at every point."""
         game, size = self.game, self.grid.size
         theta = np.zeros((size, sum(k * a for k, a in zip(game.types, game.actions, strict=True))))
@@ -99,7 +99,7 @@ class Sweep:
             theta = np.take_along_axis(sorted_theta, rank.T[:, :, None], axis=1).reshape(size, -1)
             residual = residual[self.source]
         values, _ = evaluate(outlook, self.beliefs, theta)
-        return Table(values, theta), residual
+        return PolicyTable(values, theta), residual
 
 
 def groups_of(keys: Sequence[object], *, alike: bool) -> tuple[int, ...]:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal
 from pydantic import AfterValidator, BaseModel, Field, PlainValidator, model_validator
 from pydantic_core import PydanticCustomError
 
-from vicinal.topologies.generators import Section
+from vicinal.interface.section import Section
 from vicinal.topologies.values import AgentId, Number, crossed, number
 
 if TYPE_CHECKING:
@@ -38,7 +38,7 @@ Names = Annotated[tuple[AgentId, ...], Field(strict=False, min_length=1)]
 PMF = "a list of numbers >= 0 whose sum is 1, one for every type"
 
 
-class Lasting(Section):
+class HorizonSection(Section):
     """What every game over time has."""
 
     delta: float = Field(
@@ -53,7 +53,7 @@ class Lasting(Section):
     )
 
 
-class ContributionEnvironment(Lasting):
+class ContributionEnvironment(HorizonSection):
     """Whoever contributes pays its cost; all have the good, which is worth 1, if somebody does. Costs are
     private."""
 
@@ -101,7 +101,7 @@ class Player(Section):
     )
 
 
-class TypedEnvironment(Lasting):
+class TypedEnvironment(HorizonSection):
     """A game of two players or more with everything spelt out."""
 
     kind: Literal["typed-game"] = Field(description="the name of an environment")

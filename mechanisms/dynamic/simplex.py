@@ -92,7 +92,7 @@ def simplex(types: int, steps: int, more: tuple[float, ...] = ()) -> Simplex:
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Grid:
+class BeliefGrid:
     """All combinations of the agents' grids.
 
     Attributes:
@@ -144,10 +144,10 @@ class Grid:
 
 
 @functools.lru_cache(maxsize=32)
-def grid(types: tuple[int, ...], steps: int, more: tuple[tuple[float, ...], ...] = ()) -> Grid:
+def grid(types: tuple[int, ...], steps: int, more: tuple[tuple[float, ...], ...] = ()) -> BeliefGrid:
     """The grid over the beliefs about agents of so many types; ``more`` as ``simplex`` has it, agent by
     agent."""
     axes = tuple(simplex(k, steps, more[j] if more else ()) for j, k in enumerate(types))
     sizes = [len(axis.points) for axis in axes]
     strides = tuple(int(np.prod(sizes[j + 1 :])) for j in range(len(sizes)))
-    return Grid(axes, strides)
+    return BeliefGrid(axes, strides)

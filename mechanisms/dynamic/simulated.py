@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from vicinal.mechanisms.family import Workload
+from vicinal.interface.game import Workload
 from vicinal.node.consensus.sealed import drawn_secret
 
 if TYPE_CHECKING:
@@ -13,10 +13,10 @@ if TYPE_CHECKING:
 
     import networkx as nx
 
-    from vicinal.mechanisms.family import Own, Rules
+    from vicinal.interface.game import PrivateInput, Rules
 
 
-def _draw(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Own]]:
+def _draw(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, PrivateInput]]:
     players = sorted(rng.sample(sorted(graph), 2))
     costs = [round(rng.uniform(1.05, 1.5), 2), round(rng.uniform(0.05, 0.9), 2)]
     prior = rng.choice((0.25, 0.5, 0.75))
@@ -43,7 +43,9 @@ def _draw(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Own]]
         "stopping": {"tolerance": 1e-6},
     }
     seed = rng.randrange(2**32)
-    own: dict[str, Own] = {i: {"family": "type", "secret": drawn_secret(seed, i)} for i in sorted(graph)}
+    own: dict[str, PrivateInput] = {
+        i: {"family": "type", "secret": drawn_secret(seed, i)} for i in sorted(graph)
+    }
     for i in players:
         kind = rng.randint(0, 1)
         own[i] |= {"type": kind, "cost": costs[kind]}

@@ -11,9 +11,9 @@ import numpy as np
 
 from vicinal.mechanisms.dynamic import reach
 from vicinal.mechanisms.dynamic import rules as games
-from vicinal.mechanisms.dynamic.book import MOST_BYTES, ON, Book, More, Terms, outlook
-from vicinal.mechanisms.dynamic.recursion import Sweep, Table
-from vicinal.mechanisms.dynamic.simplex import Grid, grid
+from vicinal.mechanisms.dynamic.book import MOST_BYTES, ON, More, PolicyBook, SolverSettings, outlook
+from vicinal.mechanisms.dynamic.recursion import PolicyTable, Sweep
+from vicinal.mechanisms.dynamic.simplex import BeliefGrid, grid
 
 if TYPE_CHECKING:
     from collections.abc import Generator, Mapping, Sequence
@@ -32,7 +32,7 @@ PURE = 1e-6
 
 
 @dataclass(frozen=True, slots=True)
-class Swept:
+class SweepSummary:
     """How a sweep went.
 
     Attributes:
@@ -50,13 +50,13 @@ class Solver:
         swept: the sweeps so far.
     """
 
-    def __init__(self, game: TypedGame, terms: Terms) -> None:
+    def __init__(self, game: TypedGame, terms: SolverSettings) -> None:
         self.game, self.terms = game, terms
-        self.swept: list[Swept] = []
+        self.swept: list[SweepSummary] = []
         self._work = _solving(game, terms)
-        self._book: Book | None = None
+        self._book: PolicyBook | None = None
 
-    def sweep(self, k: int) -> Swept | None:
+    def sweep(self, k: int) -> SweepSummary | None:
         """The k-th one, from 0; None if there are not as many."""
         while self._book is None and len(self.swept) <= k:
             try:
@@ -65,7 +65,7 @@ class Solver:
                 self._book = stop.value
         return self.swept[k] if k < len(self.swept) else None
 
-    def book(self) -> Book:
+    def book(self) -> PolicyBook:
         """All tables."""
         while self._book is None:
             self.sweep(len(self.swept))
@@ -74,17 +74,17 @@ class Solver:
 
 def solver(rules: Mapping[str, Any], agents: Sequence[AgentId]) -> Solver:
     """That of the game that these agents play by these public rules."""
-    told = {"game": rules["game"], "terms": asdict(Terms.of(rules))}
+    told = {"game": rules["game"], "terms": asdict(SolverSettings.of(rules))}
     return _solver(json.dumps(told, sort_keys=True), tuple(sorted(agents)))
 
 
 @functools.lru_cache(maxsize=8)
 def _solver(text: str, agents: tuple[AgentId, ...]) -> Solver:
     told = json.loads(text)
-    return Solver(games.of(told, agents), Terms(**told["terms"]))
+    return Solver(games.of(told, agents), SolverSettings(**told["terms"]))
 
 
-def _solving(game: TypedGame, terms: Terms) -> Generator[Swept, None, Book]:
+def _solving(game: TypedGame, terms: SolverSettings) -> Generator[SweepSummary, None, PolicyBook]:
     """Solve; then see which beliefs play can come to, make them points of the grid, and solve again until
     they stay. Values are then exact wherever play goes, whoever deviates, and read between points nowhere. If
     that leads to a point without an equilibrium the last book without one stays."""
@@ -94,7 +94,7 @@ def _solving(game: TypedGame, terms: Terms) -> Generator[Swept, None, Book]:
         where = grid(game.types, terms.grid, more)
         sweeping = _endless if terms.endless else _finite
         tables = yield from sweeping(game, terms, where, last)
-        book = Book(game, terms, more, tuple(tables))
+        book = PolicyBook(game, terms, more, tuple(tables))
         if book.verify().residual > most:
             return last or book
         if turn == terms.refine:
@@ -107,20 +107,20 @@ def _solving(game: TypedGame, terms: Terms) -> Generator[Swept, None, Book]:
 
 
 def _finite(
-    game: TypedGame, terms: Terms, where: Grid, last: Book | None
-) -> Generator[Swept, None, list[Table]]:
+    game: TypedGame, terms: SolverSettings, where: BeliefGrid, last: PolicyBook | None
+) -> Generator[SweepSummary, None, list[PolicyTable]]:
     sweep, ahead, tables = Sweep(game, where, terms.tolerance), None, []
     for _ in range(terms.stages):
         table, residual = sweep.back(outlook(game, terms, where, ahead))
-        yield Swept(_change(table.values, ahead), float(residual.max()))
+        yield SweepSummary(_change(table.values, ahead), float(residual.max()))
         ahead = table.values
         tables.append(table)
     return tables
 
 
 def _endless(
-    game: TypedGame, terms: Terms, where: Grid, last: Book | None
-) -> Generator[Swept, None, list[Table]]:
+    game: TypedGame, terms: SolverSettings, where: BeliefGrid, last: PolicyBook | None
+) -> Generator[SweepSummary, None, list[PolicyTable]]:
     sweep, patience, since = Sweep(game, where, terms.tolerance), PATIENCE, 0
     ahead: Array | None = None
     if last is not None:
@@ -131,7 +131,7 @@ def _endless(
     for _ in range(terms.sweeps):
         table, residual = sweep.back(outlook(game, terms, where, ahead))
         change = _change(table.values, ahead)
-        yield Swept(change, float(residual.max()))
+        yield SweepSummary(change, float(residual.max()))
         if change <= STILL * terms.scale(game):
             break
         pattern = (table.theta > PURE) * 1 + (table.theta >= 1.0 - PURE)
@@ -154,7 +154,7 @@ def _started(game: TypedGame) -> More:
     return _shared(game, [{p[0]} if len(p) == 2 else set() for p in game.prior])
 
 
-def _reached(book: Book) -> More | None:
+def _reached(book: PolicyBook) -> More | None:
     """What is to be on the grid; None if it is, or if play can come to too much."""
     everything = reach.reach(book)
     if everything is None or everything.off <= ON or any(k > 2 for k in book.game.types):

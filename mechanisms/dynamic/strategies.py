@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from vicinal.mechanisms.dynamic.agent import Played, play
-from vicinal.mechanisms.strategies.strategy import Strategy
+from vicinal.interface.strategies.strategy import Strategy
+from vicinal.mechanisms.dynamic.agent import DynamicGameResult, play
 
 if TYPE_CHECKING:
     from collections.abc import Generator, Mapping
 
     from vicinal.mechanisms.dynamic.arrays import Array
     from vicinal.node.protocol import Heard, Say
-    from vicinal.node.protocol.part import Part
+    from vicinal.node.protocol.part import AgentConfig
 
 
-class Acts(Strategy):
+class ActionStrategy(Strategy):
     """The base: with probability ``size`` in every stage do something else; 0 to 1, honest at 0."""
 
     honest = 0.0
@@ -42,7 +42,7 @@ class Acts(Strategy):
         return own
 
 
-class Pretend(Acts):
+class Pretend(ActionStrategy):
     """Act as the next type would, the last one as the first, with probability ``size`` in every stage; honest
     at 0."""
 
@@ -52,7 +52,7 @@ class Pretend(Acts):
         return other
 
 
-class First(Acts):
+class First(ActionStrategy):
     """Take the first action (do not contribute) with probability ``size`` in every stage; honest at 0."""
 
     def instead(self, gamma: Array, kind: int, stage: int) -> Array:
@@ -60,7 +60,7 @@ class First(Acts):
         return _only(gamma, 0)
 
 
-class Last(Acts):
+class Last(ActionStrategy):
     """Take the last action (contribute) with probability ``size`` in every stage; honest at 0."""
 
     def instead(self, gamma: Array, kind: int, stage: int) -> Array:
@@ -68,7 +68,7 @@ class Last(Acts):
         return _only(gamma, gamma.shape[1] - 1)
 
 
-class Delay(Acts):
+class Delay(ActionStrategy):
     """Take the first action in the first stage only, with probability ``size``, and play by the rule then: a
     false signal; honest at 0."""
 
@@ -92,6 +92,6 @@ def _only(gamma: Array, action: int) -> Array:
     return pmf
 
 
-def acting(part: Part, resume: Any, strategy: Strategy) -> Generator[Say, Heard, Played]:
+def acting(part: AgentConfig, resume: Any, strategy: Strategy) -> Generator[Say, Heard, DynamicGameResult]:
     """What a liar plays. A strategy without ``act`` has nothing to say here, and is honest."""
     return play(part, resume, getattr(strategy, "act", None))

@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.mechanisms.dynamic.book import Book, More
-from vicinal.mechanisms.dynamic.recursion import Table
+from vicinal.mechanisms.dynamic.book import More, PolicyBook
+from vicinal.mechanisms.dynamic.recursion import PolicyTable
 from vicinal.mechanisms.dynamic.simplex import grid
 from vicinal.node.protocol import Heard, Say
 from vicinal.node.protocol.shapes import many, real, row
@@ -26,7 +26,7 @@ MOST = 2000
 
 def tell(
     me: AgentId, teller: AgentId, solver: Solver, diameter: int
-) -> Generator[Say, Heard, tuple[Book, int]]:
+) -> Generator[Say, Heard, tuple[PolicyBook, int]]:
     """Solve one sweep a round, or listen; know the whole book in the end.
 
     In every round the teller makes a sweep, or says a table once all are there; all others say what they have
@@ -40,7 +40,7 @@ def tell(
     """
     game, terms = solver.game, solver.terms
     many = 1 if terms.endless else terms.stages
-    tables: list[Table] = []
+    tables: list[PolicyTable] = []
     more: More = ()
     round_, sweeps, newest, end = 0, 0, -1, NEVER
     fresh: Any = None
@@ -60,17 +60,17 @@ def tell(
         accepts = _accepts(solver)
         heard = yield Say(fresh, kind="solving", accepts=accepts, record=record)
         fresh = None
-        for body in heard.said.values():
+        for body in heard.messages.values():
             if body is not None and me != teller and body[0] > newest:
                 fresh, newest = body, body[0]
         if fresh is not None:
             _, last, sweeps, more, values, theta = fresh
-            tables.append(Table(np.array(values), np.array(theta)))
+            tables.append(PolicyTable(np.array(values), np.array(theta)))
             end = newest + diameter if last else end
         round_ += 1
     if len(tables) != many:
         raise ValueError(f"agent {teller} told {len(tables)} tables; expected {many}")
-    return Book(game, terms, more, tuple(tables)), sweeps
+    return PolicyBook(game, terms, more, tuple(tables)), sweeps
 
 
 def _accepts(solver: Solver) -> Any:

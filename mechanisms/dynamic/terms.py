@@ -10,7 +10,7 @@ from vicinal.node.protocol.errors import TooFew
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from vicinal.mechanisms.dynamic.book import Book, Verdict
+    from vicinal.mechanisms.dynamic.book import PolicyBook, PolicyVerification
     from vicinal.node.protocol.part import AgentId
 
 
@@ -36,7 +36,7 @@ def playing(rules: Mapping[str, Any], agents: Sequence[AgentId]) -> tuple[AgentI
     return players
 
 
-def doubtful(book: Book, found: Verdict) -> str | None:
+def doubtful(book: PolicyBook, found: PolicyVerification) -> str | None:
     """Why this book is no equilibrium, in words; None if it is one."""
     keeps = book.terms.unexpected == KEEP
     most = book.terms.tolerance * book.terms.scale(book.game)

@@ -1,10 +1,10 @@
 """Fair shares for agents of a few types, who all have a reason to exaggerate."""
 
 FAMILIES = {
-    "fair": "family:Fair",
-    "fair-bayesian": "family:Bayesian",
-    "clarke": "family:Clarke",
-    "peak-price": "family:PeakPrice",
+    "fair": "mechanism:Fair",
+    "fair-bayesian": "mechanism:Bayesian",
+    "clarke": "mechanism:Clarke",
+    "peak-price": "mechanism:PeakPrice",
 }
 ENVIRONMENTS = {"types": "environment:Types"}
-REPRODUCTIONS = {"chapter5": "chapter5.reproduction:Chapter5"}
+REPRODUCTIONS = {"chapter5": "reproduction.reproduction:Chapter5"}

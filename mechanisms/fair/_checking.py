@@ -14,20 +14,20 @@ from vicinal.mechanisms.fair.terms import beliefs_of, setting_of, solver_of, ter
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from vicinal.interface.checks import Check
+    from vicinal.interface.game import Game, Results
     from vicinal.mechanisms.fair.tables import Table
-    from vicinal.mechanisms.family import Game, Results
-    from vicinal.mechanisms.laws import Law
-    from vicinal.runner.commands.check.evidence import Evidence
+    from vicinal.runner.judge.recorded_run import RecordedRun
 
 
-def checked(evidence: Evidence) -> Iterator[Law]:
+def checked(evidence: RecordedRun) -> Iterator[Check]:
     """Yield the comparison of all reported fields, then the mechanism's laws."""
     game, results = evidence.loaded.game(), evidence.results
     table: Table = ()
     if (solver := solver_of(game.rules)) is not None:
         # The linear program has many solutions, so the table is verified instead of solved again.
         table = Counter(tuple(result["table"]) for result in results.values()).most_common(1)[0][0]
-        if fault := solver.fault(setting_of(game.rules), beliefs_of(game.rules), len(game.own), table):
+        if fault := solver.fault(setting_of(game.rules), beliefs_of(game.rules), len(game.private), table):
             holder = next(i for i, result in results.items() if tuple(result["table"]) == table)
             yield compare_fields(results, (), f"{holder} reports a table with {fault}")
             return
@@ -36,8 +36,8 @@ def checked(evidence: Evidence) -> Iterator[Law]:
 
 
 def _expected_fields(game: Game, table: Table, results: Results) -> Iterator[ExpectedField]:
-    setting, counts, agents = setting_of(game.rules), counts_of(game), sorted(game.own)
-    terms, kinds = terms_of(game.rules, counts, table), [game.own[i]["kind"] for i in agents]
+    setting, counts, agents = setting_of(game.rules), counts_of(game), sorted(game.private)
+    terms, kinds = terms_of(game.rules, counts, table), [game.private[i]["kind"] for i in agents]
     money = max(setting.value(terms.shares[kind], kind) for kind in kinds)
     by_agent = solver_of(game.rules) is alone
     floods = 0 if game.rules["mechanism"] == "peak-price" else 3 if table else 1

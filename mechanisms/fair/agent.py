@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from vicinal.mechanisms.fair import alone
-from vicinal.mechanisms.fair.lies import nudged, reported
 from vicinal.mechanisms.fair.nudges import extra
 from vicinal.mechanisms.fair.reports import BadTaxes, reporting, settling
+from vicinal.mechanisms.fair.strategies import nudged, reported
 from vicinal.mechanisms.fair.terms import beliefs_of, posted, setting_of, shared_setting, solver_of, terms_of
 from vicinal.node.consensus.survey import survey
 from vicinal.node.protocol import Say
@@ -20,16 +20,16 @@ if TYPE_CHECKING:
     from collections.abc import Generator
     from types import ModuleType
 
+    from vicinal.interface.strategies import Strategy
     from vicinal.mechanisms.fair.reports import Reports
-    from vicinal.mechanisms.fair.terms import Terms
-    from vicinal.mechanisms.strategies import Strategy
+    from vicinal.mechanisms.fair.terms import SharingRule
     from vicinal.node.protocol import Heard
-    from vicinal.node.protocol.part import Part
+    from vicinal.node.protocol.part import AgentConfig
     from vicinal.node.protocol.routes import Routes
 
 
 @dataclass(frozen=True, slots=True)
-class Shared:
+class FairSharingResult:
     """What an agent knows at the end.
 
     Attributes:
@@ -53,8 +53,8 @@ class Shared:
 
 
 def sharing(
-    part: Part, resume: Any = None, strategy: Strategy | None = None
-) -> Generator[Say, Heard, Shared]:
+    part: AgentConfig, resume: Any = None, strategy: Strategy | None = None
+) -> Generator[Say, Heard, FairSharingResult]:
     """Report a type, and take the share and pay the tax that all reports come to.
 
     Args:
@@ -63,13 +63,13 @@ def sharing(
         strategy: which type it says it is; None: its own.
     """
     kind = _kind(part, strategy)
-    nudge = nudged(strategy, int(part.utility["kind"]), kind, part.contract.get("nudge", 0.0))
-    solver, known, table = solver_of(part.contract), None, tuple[float, ...]()
+    nudge = nudged(strategy, int(part.private["kind"]), kind, part.rules.get("nudge", 0.0))
+    solver, known, table = solver_of(part.rules), None, tuple[float, ...]()
     if solver is not None:  # taxes are known before anybody reports
         known = yield from survey(part.agent)
         table = yield from agreeing(part, known, solver)
     routes, heard = yield from reporting(part, known, kind, nudge)
-    terms = terms_of(part.contract, heard.counts, table)
+    terms = terms_of(part.rules, heard.counts, table)
     rounds = (1 if solver is None else 3) * routes.diameter
     more = (0.0, 0.0)
     if heard.nudges:
@@ -80,24 +80,28 @@ def sharing(
     return (yield from _settled(part, routes, kind, terms, heard.counts, rounds, table, more))
 
 
-def buying(part: Part, resume: Any = None, strategy: Strategy | None = None) -> Generator[Say, Heard, Shared]:
+def buying(
+    part: AgentConfig, resume: Any = None, strategy: Strategy | None = None
+) -> Generator[Say, Heard, FairSharingResult]:
     """Take what is worth the supplier's price, which follows from how many households there are; arguments as
     of ``sharing``. Nobody learns of what type anybody is."""
     routes = yield from survey(part.agent)
-    kind, nobody = _kind(part, strategy), [0] * (len(part.contract["types"]) - 1)
-    terms = posted(part.contract, (len(routes.agents), *nobody))
+    kind, nobody = _kind(part, strategy), [0] * (len(part.rules["types"]) - 1)
+    terms = posted(part.rules, (len(routes.agents), *nobody))
     return (yield from _settled(part, routes, kind, terms, (), 0))
 
 
-def _asked(part: Part, heard: Reports, terms: Terms, agents: int) -> tuple[float, float]:
+def _asked(part: AgentConfig, heard: Reports, terms: SharingRule, agents: int) -> tuple[float, float]:
     """This agent's nudge, and what it pays for it, less its part of what the others pay for theirs."""
-    setting, most = shared_setting(part.contract, agents), part.contract["nudge"]
+    setting, most = shared_setting(part.rules, agents), part.rules["nudge"]
     paid = {i: extra(setting, terms.shares[k], k, heard.nudges[i], most) for i, k in heard.kinds.items()}
     own = paid.pop(part.agent)
     return heard.nudges[part.agent], own - math.fsum(paid.values()) / (agents - 1)
 
 
-def agreeing(part: Part, routes: Routes, solver: ModuleType) -> Generator[Say, Heard, tuple[float, ...]]:
+def agreeing(
+    part: AgentConfig, routes: Routes, solver: ModuleType
+) -> Generator[Say, Heard, tuple[float, ...]]:
     """The agent with the smallest id solves for a table of taxes, which everybody hands on and checks.
 
     Raises:
@@ -105,7 +109,7 @@ def agreeing(part: Part, routes: Routes, solver: ModuleType) -> Generator[Say, H
     """
     if len(routes.agents) < 2:
         raise TooFew("1 left in its part of the network; taxes that others get need at least 2 agents")
-    setting, beliefs, agents = setting_of(part.contract), beliefs_of(part.contract), len(routes.agents)
+    setting, beliefs, agents = setting_of(part.rules), beliefs_of(part.rules), len(routes.agents)
     first, size = routes.agents[0], solver.size(len(setting.types), agents)
     table: tuple[float, ...] | None = solver.solve(setting, beliefs, agents) if part.agent == first else None
 
@@ -113,33 +117,33 @@ def agreeing(part: Part, routes: Routes, solver: ModuleType) -> Generator[Say, H
 
     for _ in range(routes.diameter):
         heard = yield Say(table, kind="taxes", accepts=accepts)
-        table = table or next((theirs for theirs in heard.said.values() if theirs is not None), None)
+        table = table or next((theirs for theirs in heard.messages.values() if theirs is not None), None)
     wrong: str | None = "no taxes" if table is None else solver.fault(setting, beliefs, agents, table)
     if table is None or wrong is not None:
         raise BadTaxes(f"agent {first} solved for {wrong}")
     return table
 
 
-def _kind(part: Part, strategy: Strategy | None) -> int:
-    own: int = part.utility["kind"]
-    return own if strategy is None else reported(strategy, own, part.contract["types"])
+def _kind(part: AgentConfig, strategy: Strategy | None) -> int:
+    own: int = part.private["kind"]
+    return own if strategy is None else reported(strategy, own, part.rules["types"])
 
 
 def _settled(
-    part: Part,
+    part: AgentConfig,
     routes: Routes,
     kind: int,
-    terms: Terms,
+    terms: SharingRule,
     counts: tuple[int, ...],
     rounds: int,
     table: tuple[float, ...] = (),
     more: tuple[float, float] = (0.0, 0.0),
-) -> Generator[Say, Heard, Shared]:
+) -> Generator[Say, Heard, FairSharingResult]:
     """Compare the terms with the neighbours, then take one's own; ``more``: share and tax on top."""
     amount, tax = terms.shares[kind] + more[0], terms.taxes[kind] + more[1]
     record = {"allocation": amount, "tax": tax} | ({"known": float(sum(counts))} if counts else {})
     yield from settling(part, (*counts, *terms.shares, *terms.taxes, *table), record)
-    return Shared(
+    return FairSharingResult(
         allocation=(amount,),
         tax=tax,
         kind=kind,

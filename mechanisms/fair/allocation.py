@@ -21,7 +21,7 @@ ENOUGH = 1e-13
 
 
 @dataclass(frozen=True, slots=True)
-class Setting:
+class SharingProblem:
     """What everybody knows of what is shared, and how fairly it is to be shared.
 
     Attributes:
@@ -49,7 +49,7 @@ class Setting:
             return max(2.0 * self.types[-1], self.minimum)
         return min(self.capacity, 1.0) if self.form == "corn" else self.capacity  # corn saturates at 1
 
-    def at(self, eps: float) -> Setting:
+    def at(self, eps: float) -> SharingProblem:
         """The same, shared by another eps."""
         return replace(self, eps=eps)
 
@@ -79,7 +79,7 @@ class Setting:
 
 
 @functools.lru_cache(maxsize=1 << 14)
-def allocate(setting: Setting, counts: tuple[int, ...]) -> tuple[float, ...]:
+def allocate(setting: SharingProblem, counts: tuple[int, ...]) -> tuple[float, ...]:
     """What an agent of each type gets; of types that nobody has, what one would get at the same price.
 
     Args:
@@ -134,7 +134,7 @@ def _price(excess: Callable[[float], float], dearest: float, enough: float) -> f
     return high  # where no more is asked for than there is
 
 
-def _linear(setting: Setting, counts: tuple[int, ...]) -> tuple[float, ...]:
+def _linear(setting: SharingProblem, counts: tuple[int, ...]) -> tuple[float, ...]:
     """In closed form: the highest types first, until the next one would not get anything."""
     types, eps, capacity = setting.types, setting.eps, setting.capacity
     there = [k for k in reversed(range(len(types))) if counts[k]]
@@ -151,7 +151,7 @@ def _linear(setting: Setting, counts: tuple[int, ...]) -> tuple[float, ...]:
     return tuple(shares)
 
 
-def _share(setting: Setting, counts: Sequence[int], served: Sequence[int], kind: int) -> float:
+def _share(setting: SharingProblem, counts: Sequence[int], served: Sequence[int], kind: int) -> float:
     """What an agent of this type gets beside those served, or would get if it were served with them."""
     types, eps = setting.types, setting.eps
     among = [*dict.fromkeys((*served, kind))]

@@ -14,7 +14,7 @@ import itertools
 import math
 from typing import TYPE_CHECKING
 
-from vicinal.mechanisms.fair.allocation import Setting, allocate
+from vicinal.mechanisms.fair.allocation import SharingProblem, allocate
 from vicinal.mechanisms.fair.valuations import PARABOLAS
 
 if TYPE_CHECKING:
@@ -41,14 +41,14 @@ def place(types: int, kinds: Sequence[int], agent: int) -> int:
     return profile * len(kinds) + agent
 
 
-def largest(setting: Setting) -> float:
+def largest(setting: SharingProblem) -> float:
     """What no tax is above: the most that anything is worth to anybody."""
     top = setting.types[-1]
     return top * setting.capacity if setting.form == "linear" else PARABOLAS[setting.form].highest(top)
 
 
 def payoff(
-    setting: Setting, beliefs: Beliefs, agents: int, table: Table, agent: int, own: int, said: int
+    setting: SharingProblem, beliefs: Beliefs, agents: int, table: Table, agent: int, own: int, said: int
 ) -> float:
     """What an agent of type ``own`` expects if it reports ``said`` and all others tell the truth."""
     types = len(setting.types)
@@ -62,12 +62,12 @@ def payoff(
 
 
 @functools.lru_cache(maxsize=4)
-def rows(setting: Setting, beliefs: Beliefs, agents: int) -> tuple[Row, ...]:
+def rows(setting: SharingProblem, beliefs: Beliefs, agents: int) -> tuple[Row, ...]:
     """(coefficients of taxes, what they may come to at most): one for each lie that has to lose."""
     return tuple(_rows(setting, beliefs.prior, agents))
 
 
-def _rows(setting: Setting, prior: Sequence[float], agents: int) -> Iterator[Row]:
+def _rows(setting: SharingProblem, prior: Sequence[float], agents: int) -> Iterator[Row]:
     types = len(setting.types)
     every = range(types)
 
@@ -88,7 +88,7 @@ def _rows(setting: Setting, prior: Sequence[float], agents: int) -> Iterator[Row
                 yield row, math.fsum(more)
 
 
-def solve(setting: Setting, beliefs: Beliefs, agents: int, most: float | None = None) -> Table:
+def solve(setting: SharingProblem, beliefs: Beliefs, agents: int, most: float | None = None) -> Table:
     """Such taxes, with as much room for the truth as any have; with less than none if there are none.
 
     Args:
@@ -96,10 +96,10 @@ def solve(setting: Setting, beliefs: Beliefs, agents: int, most: float | None = 
     Raises:
         vicinal.mechanisms.fair.program.Unsolved: if the solver gives up.
     """
-    from vicinal.mechanisms.fair.program import Program
+    from vicinal.mechanisms.fair.program import TaxProgram
 
     numbers = size(len(setting.types), agents)
-    program = Program(numbers, size=largest(setting) * (1.0 - 1e-6) if most is None else most)
+    program = TaxProgram(numbers, size=largest(setting) * (1.0 - 1e-6) if most is None else most)
     program.rows = list(rows(setting, beliefs, agents))
     program.sums = [dict.fromkeys(range(at, at + agents), 1.0) for at in range(0, numbers, agents)]
     taxes = program.smallest(largest(setting) if setting.scaled else None)
@@ -109,7 +109,7 @@ def solve(setting: Setting, beliefs: Beliefs, agents: int, most: float | None = 
     return tuple(taxes)
 
 
-def room(setting: Setting, beliefs: Beliefs, agents: int, table: Table) -> float:
+def room(setting: SharingProblem, beliefs: Beliefs, agents: int, table: Table) -> float:
     """By how much the best of the lies that have to lose loses; below 0: gains."""
     return min(
         bound - math.fsum(p * table[at] for at, p in row.items())
@@ -117,7 +117,7 @@ def room(setting: Setting, beliefs: Beliefs, agents: int, table: Table) -> float
     )
 
 
-def fault(setting: Setting, beliefs: Beliefs, agents: int, table: Table) -> str | None:
+def fault(setting: SharingProblem, beliefs: Beliefs, agents: int, table: Table) -> str | None:
     """What is wrong with a table, in words; None if it may be used."""
     most = largest(setting)
     if len(table) != size(len(setting.types), agents):

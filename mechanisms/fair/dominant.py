@@ -10,7 +10,7 @@ from __future__ import annotations
 import functools
 from dataclasses import dataclass
 
-from vicinal.mechanisms.fair.allocation import Setting, allocate
+from vicinal.mechanisms.fair.allocation import SharingProblem, allocate
 from vicinal.mechanisms.fair.valuations import slope, value
 
 LOW, HIGH = 0, 1
@@ -67,7 +67,7 @@ class Choice:
         return low, low + more
 
 
-def choice(setting: Setting, agents: int, high: int) -> Choice:
+def choice(setting: SharingProblem, agents: int, high: int) -> Choice:
     """What an agent chooses between where ``high`` of the others are of the high type.
 
     Raises:
@@ -85,13 +85,13 @@ def choice(setting: Setting, agents: int, high: int) -> Choice:
 
 
 @functools.lru_cache(maxsize=1 << 12)
-def witness(setting: Setting, agents: int) -> int | None:
+def witness(setting: SharingProblem, agents: int) -> int | None:
     """How many of the others are of the high type where no taxes make the truth best; None: nowhere."""
     return next((k for k in range(agents) if not choice(setting, agents, k).truthful), None)
 
 
 @functools.lru_cache(maxsize=256)
-def largest_eps(setting: Setting, agents: int) -> float | None:
+def largest_eps(setting: SharingProblem, agents: int) -> float | None:
     """eps_max: up to it there are taxes that make the truth best, whatever the others report.
 
     Returns:
@@ -120,7 +120,7 @@ def largest_eps(setting: Setting, agents: int) -> float | None:
     return below
 
 
-def _same_for_all(setting: Setting, agents: int) -> float | None:
+def _same_for_all(setting: SharingProblem, agents: int) -> float | None:
     """The eps from which on everybody gets the minimum, whatever anybody reports; None if there is none."""
     least = setting.minimum
     if least == 0.0:

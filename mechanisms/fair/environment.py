@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 import numpy as np
 
+from vicinal.interface.environment import Environment
+from vicinal.interface.errors import Invalid, Problem, listed, shown
+from vicinal.interface.nearest import did_you_mean
 from vicinal.mechanisms.fair.allocation import allocate
 from vicinal.mechanisms.fair.sections import TypesEnvironment
 from vicinal.mechanisms.fair.valuations import value
-from vicinal.mechanisms.family import Environment
 from vicinal.node.consensus.sealed import drawn_secret
-from vicinal.topologies.errors import Invalid, Problem, listed, shown
-from vicinal.topologies.nearest import did_you_mean
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -21,8 +21,8 @@ if TYPE_CHECKING:
 
     import networkx as nx
 
-    from vicinal.mechanisms.family import Amounts, Game, Own, Results, Rules
-    from vicinal.topologies.generators import Section
+    from vicinal.interface.game import Amounts, Game, PrivateInput, Results, Rules
+    from vicinal.interface.section import Section
     from vicinal.topologies.model import Scenario
 
 
@@ -30,7 +30,7 @@ class Types(Environment):
     """One good; who is of which type is everybody's own business."""
 
     kind = "types"
-    wants = "environment.values"
+    agent_table = "environment.values"
     section: ClassVar[type[Section]] = TypesEnvironment
     mechanism = "fair"
     capacity_rule = "capacity"
@@ -52,7 +52,7 @@ class Types(Environment):
             )
         return {"capacity": next(iter(capacities.values()))}
 
-    def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, Own]:
+    def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
         """Everybody's type, given or drawn, and the secret that seals its report.
 
         Drawn types come from ``numpy.random.default_rng(seed)``: with ``counts`` in a random order, else
@@ -71,7 +71,7 @@ class Types(Environment):
             for i, kind in zip(agents, kinds, strict=True)
         }
 
-    def spelt(self, spec: Scenario, own: Mapping[str, Own]) -> dict[str, Any]:
+    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
         """Types agent by agent."""
         plain = spec.environment.model_dump(mode="json", exclude_none=True, exclude={"counts", "seed"})
         return {"environment": {**plain, "values": {i: o["theta"] for i, o in own.items()}}}
@@ -82,9 +82,9 @@ class Types(Environment):
 
         setting = setting_of(game.rules).at(0.0)
         shares = allocate(setting, counts_of(game))
-        return {i: [shares[own["kind"]]] for i, own in game.own.items()}
+        return {i: [shares[own["kind"]]] for i, own in game.private.items()}
 
-    def value(self, own: Own, amounts: Sequence[float]) -> float:
+    def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
         """v(x; theta)."""
         return value(own["valuation"], amounts[0], own["theta"])
 
@@ -95,7 +95,7 @@ class Types(Environment):
         supplied = math.fsum(x[0] for x in amounts.values())
         return super().welfare(game, amounts) - setting_of(game.rules).supply_cost(supplied)
 
-    def described(self, own: Own) -> tuple[str, Mapping[str, Any]]:
+    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
         """The type."""
         return "[environment.values]  private: the type theta", {"theta": own["theta"]}
 
@@ -115,7 +115,7 @@ def rules_of(environment: Any) -> Rules:
 
 def counts_of(game: Game) -> tuple[int, ...]:
     """How many agents are of each type."""
-    kinds = [own["kind"] for own in game.own.values()]
+    kinds = [own["kind"] for own in game.private.values()]
     return tuple(kinds.count(k) for k in range(len(game.rules["types"])))
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import itertools
 import math
 
-from vicinal.mechanisms.fair.allocation import Setting, allocate
+from vicinal.mechanisms.fair.allocation import SharingProblem, allocate
 from vicinal.mechanisms.fair.nudges import extra, held_back
 
 Message = tuple[int, float]  # type that is reported, nudge
@@ -26,7 +26,7 @@ def equilibria(tax: float, most: float, steps: int, types: tuple[float, float] =
         most: d, the bound of the nudge.
         steps: of the grid between 0 and d; the last of them is punished, so 1 leaves no nudge but 0.
     """
-    setting = held_back(Setting("corn", types), 2, most)
+    setting = held_back(SharingProblem("corn", types), 2, most)
     grid = [most * k / steps for k in range(1 - steps, steps)]
     messages: list[Message] = [(kind, nudge) for kind in (0, 1) for nudge in grid]
 

@@ -12,7 +12,7 @@ import math
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.fair import cycles
-from vicinal.mechanisms.fair.allocation import Setting, allocate
+from vicinal.mechanisms.fair.allocation import SharingProblem, allocate
 from vicinal.mechanisms.fair.dominant import HIGH, LOW
 from vicinal.mechanisms.fair.interim import gains, supply, worth
 
@@ -27,7 +27,7 @@ class NotTruthful(ValueError):
     """No taxes make the truth best on average."""
 
 
-def balanced(setting: Setting, beliefs: Beliefs, counts: Counts) -> tuple[float, ...]:
+def balanced(setting: SharingProblem, beliefs: Beliefs, counts: Counts) -> tuple[float, ...]:
     """Taxes by type that add up to zero whatever is reported, and leave as much room for the truth as any do.
 
     Everybody pays an amount of its type's, which the others get in equal parts (Arrow; d'Aspremont and
@@ -43,12 +43,12 @@ def balanced(setting: Setting, beliefs: Beliefs, counts: Counts) -> tuple[float,
 
 
 @functools.lru_cache(maxsize=64)
-def _own(setting: Setting, beliefs: Beliefs, agents: int) -> tuple[float, ...]:
+def _own(setting: SharingProblem, beliefs: Beliefs, agents: int) -> tuple[float, ...]:
     bounds = gains(setting, beliefs, agents)
     return cycles.spread(bounds, _room(setting, beliefs, agents))
 
 
-def _room(setting: Setting, beliefs: Beliefs, agents: int) -> float:
+def _room(setting: SharingProblem, beliefs: Beliefs, agents: int) -> float:
     """Raises NotTruthful, naming two types that would lie, or that more than two are in it."""
     bounds = gains(setting, beliefs, agents)
     room = cycles.room(bounds)
@@ -63,7 +63,7 @@ def _room(setting: Setting, beliefs: Beliefs, agents: int) -> float:
 
 
 @functools.lru_cache(maxsize=64)
-def least(setting: Setting, beliefs: Beliefs, agents: int, margin: float) -> tuple[float, ...]:
+def least(setting: SharingProblem, beliefs: Beliefs, agents: int, margin: float) -> tuple[float, ...]:
     """Two types: the smallest taxes >= 0, together, that pay for the supply and ``margin``; the same whatever
     the others report.
 
@@ -82,7 +82,7 @@ def least(setting: Setting, beliefs: Beliefs, agents: int, margin: float) -> tup
     return high - more, high
 
 
-def most(setting: Setting, beliefs: Beliefs, counts: Counts, *, afterwards: bool) -> tuple[float, ...]:
+def most(setting: SharingProblem, beliefs: Beliefs, counts: Counts, *, afterwards: bool) -> tuple[float, ...]:
     """Two types: the highest taxes under which nobody is worse off for taking part.
 
     Args:
@@ -108,6 +108,6 @@ def most(setting: Setting, beliefs: Beliefs, counts: Counts, *, afterwards: bool
 
 
 @functools.lru_cache(maxsize=64)
-def _poorest(setting: Setting, agents: int) -> float:
+def _poorest(setting: SharingProblem, agents: int) -> float:
     """The least that the share of a high type may be worth to it."""
     return min(setting.value(allocate(setting, (agents - m, m))[HIGH], HIGH) for m in range(1, agents + 1))

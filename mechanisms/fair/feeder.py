@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Any
 
 import networkx as nx
 
-from vicinal.mechanisms.fair.allocation import Setting, allocate
+from vicinal.mechanisms.fair.allocation import SharingProblem, allocate
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -85,13 +85,13 @@ def halves(values: Iterable[float]) -> tuple[float, float, float]:
     return math.fsum(low) / len(low), math.fsum(high) / len(high), high[0]
 
 
-def cost_for(setting: Setting, counts: tuple[int, ...], part: float) -> float:
+def cost_for(setting: SharingProblem, counts: tuple[int, ...], part: float) -> float:
     """The cost at which the most efficient shares are this part of what everybody wants."""
     wanted = math.fsum(2.0 * n * theta for n, theta in zip(counts, setting.types, strict=True))
     low, high = 0.0, setting.types[-1] / (2.0 * part * wanted)
     for _ in range(60):
         middle = 0.5 * (low + high)
-        shares = allocate(Setting("grid", setting.types, 0.0, middle, setting.minimum), counts)
+        shares = allocate(SharingProblem("grid", setting.types, 0.0, middle, setting.minimum), counts)
         taken = math.fsum(n * x for n, x in zip(counts, shares, strict=True))
         low, high = (middle, high) if taken > part * wanted else (low, middle)
     return low
@@ -112,7 +112,7 @@ def scenario(feeder: Feeder, part: float, eps: float) -> str:
     kinds = {load: int(kw >= least_high) for load, kw in feeder.demand.items()}
     counts = (len(kinds) - sum(kinds.values()), sum(kinds.values()))
     minimum = round(min(feeder.demand.values()), 4)
-    cost = cost_for(Setting("grid", types, minimum=minimum), counts, part)
+    cost = cost_for(SharingProblem("grid", types, minimum=minimum), counts, part)
     likely = min(max(round(feeder.often(least_high), 3), 0.001), 0.999)
     edges = neighbours(feeder.buses, feeder.lines)
     rows = "\n".join(f'    ["{a}", "{b}"],' for a, b in edges)

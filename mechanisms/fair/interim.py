@@ -10,7 +10,7 @@ import functools
 import math
 from typing import TYPE_CHECKING
 
-from vicinal.mechanisms.fair.allocation import Setting, allocate
+from vicinal.mechanisms.fair.allocation import SharingProblem, allocate
 from vicinal.mechanisms.fair.beliefs import Beliefs, Counts, everybody, others
 
 if TYPE_CHECKING:
@@ -28,7 +28,7 @@ def expected(beliefs: Beliefs, agents: int, kind: int, of: Callable[[Counts], fl
 
 
 @functools.lru_cache(maxsize=64)
-def gains(setting: Setting, beliefs: Beliefs, agents: int) -> tuple[tuple[float, ...], ...]:
+def gains(setting: SharingProblem, beliefs: Beliefs, agents: int) -> tuple[tuple[float, ...], ...]:
     """[k][j]: what the truth is worth more to an agent of type k than saying j, before taxes."""
     numbers = range(len(setting.types))
 
@@ -44,7 +44,7 @@ def gains(setting: Setting, beliefs: Beliefs, agents: int) -> tuple[tuple[float,
     )
 
 
-def worth(setting: Setting, beliefs: Beliefs, agents: int) -> tuple[float, ...]:
+def worth(setting: SharingProblem, beliefs: Beliefs, agents: int) -> tuple[float, ...]:
     """What an agent of each type expects its share to be worth."""
     return tuple(
         expected(beliefs, agents, k, functools.partial(_share_worth, setting, k))
@@ -52,11 +52,11 @@ def worth(setting: Setting, beliefs: Beliefs, agents: int) -> tuple[float, ...]:
     )
 
 
-def _share_worth(setting: Setting, kind: int, others: Counts) -> float:
+def _share_worth(setting: SharingProblem, kind: int, others: Counts) -> float:
     return setting.value(allocate(setting, joined(others, kind))[kind], kind)
 
 
-def supply(setting: Setting, beliefs: Beliefs, agents: int) -> float:
+def supply(setting: SharingProblem, beliefs: Beliefs, agents: int) -> float:
     """What the supplier expects to pay."""
 
     def cost(n: Counts) -> float:
@@ -65,7 +65,7 @@ def supply(setting: Setting, beliefs: Beliefs, agents: int) -> float:
     return math.fsum(p * cost(n) for n, p in everybody(beliefs, agents).items())
 
 
-def externality(setting: Setting, beliefs: Beliefs, agents: int, *, supplier: bool) -> float:
+def externality(setting: SharingProblem, beliefs: Beliefs, agents: int, *, supplier: bool) -> float:
     """H, condition (A2): the least, over types and lies, of what a lie is expected to cost all together.
 
     Above 0 it suffices, with condition (B), for taxes that make the truth best and add up to zero.
@@ -81,7 +81,7 @@ def externality(setting: Setting, beliefs: Beliefs, agents: int, *, supplier: bo
     return least
 
 
-def _lost(setting: Setting, true: int, said: int, *, supplier: bool) -> Callable[[Counts], float]:
+def _lost(setting: SharingProblem, true: int, said: int, *, supplier: bool) -> Callable[[Counts], float]:
     def together(n: Counts, report: int) -> float:
         shares = allocate(setting, joined(n, report))
         total = math.fsum((*(m * x for m, x in zip(n, shares, strict=True)), shares[report]))

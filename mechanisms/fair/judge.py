@@ -6,32 +6,33 @@ import math
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from vicinal.mechanisms._comparison import relative
+from vicinal.interface._comparison import relative
+from vicinal.interface.checks import (
+    DEVIATION,
+    EFFICIENCY,
+    FEASIBILITY,
+    RATIONALITY,
+    TAXES,
+    Check,
+    measured,
+    shown,
+)
 from vicinal.mechanisms.fair import alone
 from vicinal.mechanisms.fair.allocation import allocate
 from vicinal.mechanisms.fair.disparity import deviation, gini
 from vicinal.mechanisms.fair.dominant import largest_eps
 from vicinal.mechanisms.fair.environment import counts_of
 from vicinal.mechanisms.fair.interim import expected, joined
-from vicinal.mechanisms.fair.lies import nudged, reported
 from vicinal.mechanisms.fair.nudges import extra
+from vicinal.mechanisms.fair.strategies import nudged, reported
 from vicinal.mechanisms.fair.terms import beliefs_of, setting_of, shared_setting, terms_of
-from vicinal.mechanisms.laws import (
-    DEVIATION,
-    EFFICIENCY,
-    FEASIBILITY,
-    RATIONALITY,
-    TAXES,
-    Law,
-    measured,
-    shown,
-)
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
+    from vicinal.interface.deviations import Payoff
+    from vicinal.interface.game import FinishedRun, Game, Results, Rules
     from vicinal.mechanisms.fair.beliefs import Counts
-    from vicinal.mechanisms.family import Game, Payoff, Played, Results, Rules
     from vicinal.runner.judge.result import Result
 
 # The tolerance for rounding: relative to the largest possible share, or to what shares are worth.
@@ -39,7 +40,7 @@ EXACT = 1e-9
 _PRESCRIBED = "prescribed-shares"
 
 
-def judge(run: Played) -> dict[str, Any]:
+def judge(run: FinishedRun) -> dict[str, Any]:
     """Hold shares and taxes against the true types, of each part of the network by itself.
 
     Returns:
@@ -66,10 +67,10 @@ def judge(run: Played) -> dict[str, Any]:
         amount_scale, tax_scale: what errors of amounts and of money are relative to.
     """
     held = [
-        _hold(run.game.among(part.agents), {i: run.results[i] for i in part.heard}, part.heard)
-        for part in run.parts
+        _hold(run.game.among(part.agents), {i: run.results[i] for i in part.reported}, part.reported)
+        for part in run.finished_components
     ]
-    taxes = {i: float(run.results[i]["tax"]) for part in run.parts for i in part.heard}
+    taxes = {i: float(run.results[i]["tax"]) for part in run.finished_components for i in part.reported}
     first, rules = held[0], run.game.rules
     return {
         "allocation": {i: x for h in held for i, x in h["allocation"].items()},
@@ -81,7 +82,7 @@ def judge(run: Played) -> dict[str, Any]:
         "efficient": rules["mechanism"] != "peak-price" and not (rules.get("eps") or rules.get("nudge")),
         "benchmark_welfare": math.fsum(h["benchmark_welfare"] for h in held),
         **{key: max(h[key] for h in held) for key in ("allocation_error", "gain", "loss", "excess")},
-        "eps_max": _eps_max(run.game.among(run.parts[0].agents)),
+        "eps_max": _eps_max(run.game.among(run.finished_components[0].agents)),
         "compulsory": _compulsory(rules),
         "balanced": rules["mechanism"] == "fair-bayesian" and rules["taxes"] in ("balanced", "unique"),
         "minimum_holds": rules["mechanism"] != "peak-price",
@@ -95,7 +96,7 @@ def judge(run: Played) -> dict[str, Any]:
 def _eps_max(game: Game) -> float | None:
     if game.rules["mechanism"] != "fair":
         return None
-    return largest_eps(setting_of(game.rules).at(0.0), len(game.own))
+    return largest_eps(setting_of(game.rules).at(0.0), len(game.private))
 
 
 def _compulsory(rules: Rules) -> str:
@@ -114,7 +115,7 @@ def _compulsory(rules: Rules) -> str:
 def _hold(game: Game, results: Results, heard: Sequence[str]) -> dict[str, Any]:
     """One part of the network; ``heard`` are those of it whose result is known."""
     setting, counts = setting_of(game.rules), counts_of(game)
-    kinds = {i: game.own[i]["kind"] for i in heard}
+    kinds = {i: game.private[i]["kind"] for i in heard}
     due = terms_of(game.rules, counts, _table({i: results[i] for i in heard})).shares
     efficient = allocate(setting.at(0.0), counts)
     got = {i: float(results[i]["allocation"][0]) for i in heard}
@@ -148,7 +149,7 @@ def _gains(game: Game, results: Results, heard: Sequence[str]) -> Iterator[float
     """What every agent would gain by every other report; agents of one type and report are in one place,
     unless taxes depend on who reports what."""
     by_name = game.rules.get("taxes") == "unique"
-    places = {(game.own[i]["kind"], results[i]["kind"], i if by_name else ""): i for i in heard}
+    places = {(game.private[i]["kind"], results[i]["kind"], i if by_name else ""): i for i in heard}
     for (_, said, _), i in places.items():
         paid = payoff(game, results, i)
         yield from (paid(kind, 0) - paid(said, 0) for kind in range(len(game.rules["types"])))
@@ -158,10 +159,10 @@ def payoff(game: Game, results: Results, agent: str) -> Payoff:
     """What an agent is paid for what it reports while the others' reports stay: by a strategy, or by the
     number of a type. Where taxes make the truth best on average, it is what an agent of its type is paid on
     average over what the others may be."""
-    rules, own = game.rules, int(game.own[agent]["kind"])
+    rules, own = game.rules, int(game.private[agent]["kind"])
     setting, others = setting_of(rules), [0] * len(rules["types"])
-    for i in game.own:  # of one that has told nobody its result: its own type
-        others[results[i]["kind"] if i in results else game.own[i]["kind"]] += i != agent
+    for i in game.private:  # of one that has told nobody its result: its own type
+        others[results[i]["kind"] if i in results else game.private[i]["kind"]] += i != agent
     table, most = _table(results), rules.get("nudge", 0.0)
 
     def against(kind: int, nudge: float, others: Counts) -> float:
@@ -176,9 +177,9 @@ def payoff(game: Game, results: Results, agent: str) -> Payoff:
         if rules["mechanism"] != "fair-bayesian":
             return against(kind, nudge, tuple(others))
         if rules["taxes"] == "unique":
-            ids = sorted(game.own)
+            ids = sorted(game.private)
             return alone.payoff(setting, beliefs_of(rules), len(ids), table, ids.index(agent), own, kind)
-        return expected(beliefs_of(rules), len(game.own), own, lambda n: against(kind, nudge, n))
+        return expected(beliefs_of(rules), len(game.private), own, lambda n: against(kind, nudge, n))
 
     return paid
 
@@ -193,7 +194,7 @@ def _gini(values: Sequence[float]) -> float | None:
     return gini(values) if positive else None
 
 
-def laws(found: Result) -> Iterator[Law]:
+def laws(found: Result) -> Iterator[Check]:
     """Shares are exact, no report pays better than the truth, and nobody is worse off for taking part."""
     yield _efficiency(found)
     text = "largest distance from the share that the rule prescribes, relative to the largest possible share"
@@ -218,12 +219,12 @@ def laws(found: Result) -> Iterator[Law]:
     yield from _disparity(found)
 
 
-def _not_promised(name: str, number: float | None, text: str, why: str, value: str = "") -> Law:
+def _not_promised(name: str, number: float | None, text: str, why: str, value: str = "") -> Check:
     """Return a law that the mechanism does not guarantee, with the number that the run reached."""
-    return Law(name, "does not apply", number, None, f"{text}; not promised: {why}", value=value)
+    return Check(name, "does not apply", number, None, f"{text}; not promised: {why}", value=value)
 
 
-def _efficiency(found: Result) -> Law:
+def _efficiency(found: Result) -> Check:
     """Compare welfare with the optimum. The law's number is the fraction of the optimum that is lost."""
     best = found.benchmark_welfare
     why = "shares follow the mechanism's rule" if found.minimum_holds else "the price maximises profit"
@@ -238,7 +239,7 @@ def _efficiency(found: Result) -> Law:
     return _not_promised(EFFICIENCY, 1.0 - found.welfare / best if best > 0.0 else None, text, why, reached)
 
 
-def _disparity(found: Result) -> Iterator[Law]:
+def _disparity(found: Result) -> Iterator[Check]:
     group = "how equal, and at what price"
     if found.gini is not None:
         text = "of what the shares are worth; "

@@ -15,7 +15,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.fair import cycles
-from vicinal.mechanisms.fair.allocation import Setting, allocate
+from vicinal.mechanisms.fair.allocation import SharingProblem, allocate
 from vicinal.mechanisms.fair.beliefs import others
 from vicinal.mechanisms.fair.interim import expected, gains, joined
 from vicinal.mechanisms.fair.valuations import PARABOLAS, slope
@@ -27,26 +27,26 @@ if TYPE_CHECKING:
 EXACT = 1e-9
 
 
-def held_back(setting: Setting, agents: int, most: float) -> Setting:
+def held_back(setting: SharingProblem, agents: int, most: float) -> SharingProblem:
     """The setting in which shares are given: what is asked for beside them is there, and nobody falls below
     the minimum."""
     capacity = setting.capacity if setting.form == "grid" else setting.capacity - agents * most
     return replace(setting, capacity=capacity, minimum=setting.minimum + most)
 
 
-def price(setting: Setting, share: float, kind: int) -> float:
+def price(setting: SharingProblem, share: float, kind: int) -> float:
     """What a unit beside its share costs an agent that reported this type."""
     return slope(setting.form, share, setting.types[kind])
 
 
-def extra(setting: Setting, share: float, kind: int, nudge: float, most: float) -> float:
+def extra(setting: SharingProblem, share: float, kind: int, nudge: float, most: float) -> float:
     """What an agent pays for its nudge; at the bound more than any share is worth."""
     if abs(nudge) >= most:
         return 10.0 * PARABOLAS[setting.form].highest(setting.types[-1])
     return nudge * price(setting, share, kind)
 
 
-def only_truth(setting: Setting, beliefs: Beliefs, agents: int, most: float) -> bool:
+def only_truth(setting: SharingProblem, beliefs: Beliefs, agents: int, most: float) -> bool:
     """Whether nudges up to ``most`` leave the truth an equilibrium, and no other one."""
     held = held_back(setting, agents, most)
     if held.capacity <= agents * held.minimum and setting.form != "grid":
@@ -60,7 +60,7 @@ def only_truth(setting: Setting, beliefs: Beliefs, agents: int, most: float) -> 
     )
 
 
-def _pays(setting: Setting, beliefs: Beliefs, agents: int, true: int, said: int, most: float) -> float:
+def _pays(setting: SharingProblem, beliefs: Beliefs, agents: int, true: int, said: int, most: float) -> float:
     """The most that an agent of type ``true`` gains by a nudge if it reports ``said``; infinite unless it
     gains more the nearer it comes to the bound, whatever the others report."""
     theta = setting.types[true]
@@ -89,7 +89,7 @@ def _pays(setting: Setting, beliefs: Beliefs, agents: int, true: int, said: int,
 
 
 @functools.lru_cache(maxsize=16)
-def bound(setting: Setting, beliefs: Beliefs, agents: int) -> float:
+def bound(setting: SharingProblem, beliefs: Beliefs, agents: int) -> float:
     """The d up to which nudges leave the truth as the only equilibrium; 0: there is none."""
     if setting.form == "linear":
         return 0.0  # a unit is worth the same to whoever says so, however much it has

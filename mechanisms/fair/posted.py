@@ -14,11 +14,11 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from vicinal.mechanisms.fair.allocation import Setting
+    from vicinal.mechanisms.fair.allocation import SharingProblem
 
 
 @functools.lru_cache(maxsize=256)
-def posted_price(setting: Setting, prior: tuple[float, ...], agents: int) -> float:
+def posted_price(setting: SharingProblem, prior: tuple[float, ...], agents: int) -> float:
     """The price that maximises the expected profit, revenue less cost, of a supplier of so many households.
 
     Between two types' theta the profit is a parabola in the price: its top is there, or at an end.
@@ -32,7 +32,7 @@ def posted_price(setting: Setting, prior: tuple[float, ...], agents: int) -> flo
     return max(candidates, key=lambda price: (expected_profit(setting, prior, agents, price), -price))
 
 
-def expected_profit(setting: Setting, prior: Sequence[float], agents: int, price: float) -> float:
+def expected_profit(setting: SharingProblem, prior: Sequence[float], agents: int, price: float) -> float:
     """E[price X - cost X^2], X being what all households take."""
     wanted = [setting.wanted(price, k) for k in range(len(prior))]
     mean = math.fsum(p * x for p, x in zip(prior, wanted, strict=True))

@@ -14,8 +14,8 @@ from vicinal.node.protocol.shapes import integer, real, row
 if TYPE_CHECKING:
     from collections.abc import Generator, Mapping
 
-    from vicinal.node.consensus.sealed import Opened
-    from vicinal.node.protocol.part import AgentId, Part
+    from vicinal.node.consensus.sealed import RevealedValues
+    from vicinal.node.protocol.part import AgentConfig, AgentId
     from vicinal.node.protocol.routes import Routes
 
 # Amounts and money are compared in whole millionths: what is below is noise of whoever solved for them.
@@ -50,7 +50,7 @@ class Reports:
 
 
 def reporting(
-    part: Part, routes: Routes | None, kind: int, nudge: float
+    part: AgentConfig, routes: Routes | None, kind: int, nudge: float
 ) -> Generator[Say, Heard, tuple[Routes, Reports]]:
     """Commit to a type and open it; nobody learns a report before its own is bound.
 
@@ -61,11 +61,11 @@ def reporting(
     Raises:
         BrokenSeal: at every agent in the same round.
     """
-    types, most = len(part.contract["types"]), float(part.contract.get("nudge", 0.0))
+    types, most = len(part.rules["types"]), float(part.rules.get("nudge", 0.0))
 
     accepts = row(integer(0, types - 1), real(-most, most)) if most else integer(0, types - 1)
 
-    value, secret = (kind, nudge) if most else kind, part.utility["secret"]
+    value, secret = (kind, nudge) if most else kind, part.private["secret"]
     context = part.context("types")
     if routes is None:
         routes, opening = yield from surveyed(part.agent, value, secret, context, accepts)
@@ -90,8 +90,8 @@ def reporting(
 
 
 def _recorded(
-    sealing: Generator[Say, Heard, Opened], facts: dict[str, float]
-) -> Generator[Say, Heard, Opened]:
+    sealing: Generator[Say, Heard, RevealedValues], facts: dict[str, float]
+) -> Generator[Say, Heard, RevealedValues]:
     """The same, with how many reports this agent knows in each round."""
     try:
         say = next(sealing)
@@ -100,12 +100,12 @@ def _recorded(
             facts = {}
             say = sealing.send((yield say))
     except StopIteration as end:  # at once where an agent is alone
-        opened: Opened = end.value
+        opened: RevealedValues = end.value
         return opened
 
 
 def settling(
-    part: Part, computed: tuple[float, ...], record: Mapping[str, float]
+    part: AgentConfig, computed: tuple[float, ...], record: Mapping[str, float]
 ) -> Generator[Say, Heard, None]:
     """Compare what was computed with the neighbours: on a connected graph all then have the same.
 
@@ -121,7 +121,7 @@ def settling(
         return type(body) is bytes and len(body) == len(own)
 
     heard = yield Say(own, kind="settling", accepts=accepts, record=dict(record))
-    for j, theirs in heard.said.items():
+    for j, theirs in heard.messages.items():
         if theirs != own:
             raise Disagreement(
                 f"agent {part.agent} and its neighbour {j} computed different shares from the same reports; "

@@ -9,7 +9,7 @@ from typing import Annotated, Literal
 from pydantic import Field, field_validator, model_validator
 from pydantic_core import PydanticCustomError
 
-from vicinal.topologies.generators import Section
+from vicinal.interface.section import Section
 from vicinal.topologies.values import AgentId, Number, crossed
 
 # What probabilities may be off a sum of 1: decimals have no exact double.
@@ -26,7 +26,7 @@ def probabilities(values: tuple[float, ...]) -> tuple[float, ...]:
 Numbers = Annotated[tuple[Number, ...], Field(strict=False)]
 
 
-class Weather(Section):
+class CommonStateSection(Section):
     """Circumstances that all agents have in common and none is told of."""
 
     likely: float = Field(gt=0, le=1, description="a probability > 0")
@@ -48,7 +48,7 @@ class TypesEnvironment(Section):
         default=None,
         description="a probability > 0 for each type, summing to 1; without it all types are equally likely",
     )
-    weather: Annotated[tuple[Weather, ...], Field(strict=False)] | None = Field(
+    weather: Annotated[tuple[CommonStateSection, ...], Field(strict=False)] | None = Field(
         default=None,
         description="a list of tables { likely = P, prior = [...] } in place of environment.prior, each "
         "P > 0, summing to 1",

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from vicinal.mechanisms.fair.allocation import Setting
+from vicinal.interface.game import Workload
+from vicinal.mechanisms.fair.allocation import SharingProblem
 from vicinal.mechanisms.fair.dominant import witness
 from vicinal.mechanisms.fair.valuations import FORMS
-from vicinal.mechanisms.family import Workload
 from vicinal.node.consensus.sealed import drawn_secret
 
 if TYPE_CHECKING:
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
     import networkx as nx
 
-    from vicinal.mechanisms.family import Own, Rules
+    from vicinal.interface.game import PrivateInput, Rules
 
 
 # Up to so many agents some may leave on the way.
@@ -26,18 +26,18 @@ MEMBERS = 31
 def workloads(name: str) -> Mapping[str, Workload]:
     """Of one of the mechanisms."""
 
-    def draw(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Own]]:
+    def draw(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, PrivateInput]]:
         return _drawn(name, graph, rng)
 
     return {"rounds": Workload(draw, directed=True)}
 
 
-def _drawn(name: str, graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Own]]:
+def _drawn(name: str, graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, PrivateInput]]:
     form = "grid" if name == "peak-price" else rng.choice(FORMS)
     low = rng.uniform(0.5, 5.0)
     types = [low, low * rng.uniform(1.1, 3.0)]
     grid = form == "grid"
-    setting = Setting(
+    setting = SharingProblem(
         form,
         tuple(types),
         eps=rng.uniform(0.0, 0.4 / types[1] ** 2) if rng.random() < 0.8 else 0.0,
@@ -68,7 +68,7 @@ def _drawn(name: str, graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dic
     return rules, {i: own_of(form, types, rng.randrange(2), i) for i in sorted(graph)}
 
 
-def own_of(form: str, types: list[float], kind: int, agent: str) -> Own:
+def own_of(form: str, types: list[float], kind: int, agent: str) -> PrivateInput:
     """What an agent of this type is told."""
     return {
         "family": "type",

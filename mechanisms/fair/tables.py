@@ -11,7 +11,7 @@ import functools
 import math
 from typing import TYPE_CHECKING
 
-from vicinal.mechanisms.fair.allocation import Setting, allocate
+from vicinal.mechanisms.fair.allocation import SharingProblem, allocate
 from vicinal.mechanisms.fair.beliefs import Beliefs, Counts, drawn, others
 from vicinal.mechanisms.fair.interim import expected, gains, joined
 
@@ -38,19 +38,19 @@ def size(types: int, agents: int) -> int:
 
 
 @functools.lru_cache(maxsize=16)
-def largest(setting: Setting, agents: int) -> float:
+def largest(setting: SharingProblem, agents: int) -> float:
     """What no tax is above: the most that a share can be worth to anybody."""
     types = len(setting.types)
     return max(setting.value(allocate(setting, n)[k], k) for n, k in places(types, agents))
 
 
-def limits(setting: Setting, agents: int) -> tuple[float, float]:
+def limits(setting: SharingProblem, agents: int) -> tuple[float, float]:
     """What |tax| and the room may be at most, for a solver that is exact to some digits only."""
     most = largest(setting, agents)
     return most * (1.0 - SOLVED), ENOUGH * most
 
 
-def solve(setting: Setting, beliefs: Beliefs, agents: int) -> Table:
+def solve(setting: SharingProblem, beliefs: Beliefs, agents: int) -> Table:
     """The smallest taxes that add up to zero and leave the truth as much room as any do, or ``ENOUGH``.
 
     Without an end to the room they would be bets on the others' reports as high as they may be.
@@ -58,10 +58,10 @@ def solve(setting: Setting, beliefs: Beliefs, agents: int) -> Table:
     Raises:
         vicinal.mechanisms.fair.program.Unsolved: if the solver gives up.
     """
-    from vicinal.mechanisms.fair.program import Program
+    from vicinal.mechanisms.fair.program import TaxProgram
 
     types, at = len(setting.types), places(len(setting.types), agents)
-    program, bounds = Program(len(at), *limits(setting, agents)), gains(setting, beliefs, agents)
+    program, bounds = TaxProgram(len(at), *limits(setting, agents)), gains(setting, beliefs, agents)
     for k in range(types):
         for j in range(types):
             if j != k:
@@ -81,7 +81,7 @@ def solve(setting: Setting, beliefs: Beliefs, agents: int) -> Table:
     return tuple(taxes)
 
 
-def fault(setting: Setting, beliefs: Beliefs, agents: int, table: Table) -> str | None:
+def fault(setting: SharingProblem, beliefs: Beliefs, agents: int, table: Table) -> str | None:
     """What is wrong with a table, in words; None if it may be used."""
     _types, at, most = len(setting.types), places(len(setting.types), agents), largest(setting, agents)
     if len(table) != len(at):
@@ -98,7 +98,7 @@ def fault(setting: Setting, beliefs: Beliefs, agents: int, table: Table) -> str 
     return None
 
 
-def room(setting: Setting, beliefs: Beliefs, agents: int, table: Table) -> float:
+def room(setting: SharingProblem, beliefs: Beliefs, agents: int, table: Table) -> float:
     """By how much the best lie loses on average; below 0: gains."""
     types, at = range(len(setting.types)), places(len(setting.types), agents)
     bounds = gains(setting, beliefs, agents)

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from vicinal.mechanisms.fair import alone, expected, nudges, tables
-from vicinal.mechanisms.fair.allocation import Setting, allocate
+from vicinal.mechanisms.fair.allocation import SharingProblem, allocate
 from vicinal.mechanisms.fair.beliefs import Beliefs
 from vicinal.mechanisms.fair.dominant import HIGH, LOW, choice, witness
 from vicinal.mechanisms.fair.posted import posted_price
@@ -26,7 +26,7 @@ Counts = tuple[int, ...]
 
 
 @dataclass(frozen=True, slots=True)
-class Terms:
+class SharingRule:
     """What reports come to.
 
     Attributes:
@@ -37,9 +37,9 @@ class Terms:
     taxes: tuple[float, ...]
 
 
-def setting_of(rules: Mapping[str, Any]) -> Setting:
+def setting_of(rules: Mapping[str, Any]) -> SharingProblem:
     """What is shared, and how fairly, by the public rules."""
-    return Setting(
+    return SharingProblem(
         form=rules["valuation"],
         types=tuple(rules["types"]),
         eps=rules.get("eps", 0.0),
@@ -50,7 +50,7 @@ def setting_of(rules: Mapping[str, Any]) -> Setting:
     )
 
 
-def dominant(rules: Mapping[str, Any], counts: Counts) -> Terms:
+def dominant(rules: Mapping[str, Any], counts: Counts) -> SharingRule:
     """Fair shares, and taxes under which the truth is best whatever others report.
 
     Raises:
@@ -66,10 +66,10 @@ def dominant(rules: Mapping[str, Any], counts: Counts) -> Terms:
         choice(setting, agents, counts[HIGH] - (k == HIGH)).taxes(strict=strict)[k] if counts[k] else 0.0
         for k in (LOW, HIGH)
     ]
-    return Terms(allocate(setting, counts), tuple(taxes))
+    return SharingRule(allocate(setting, counts), tuple(taxes))
 
 
-def clarke(rules: Mapping[str, Any], counts: Counts) -> Terms:
+def clarke(rules: Mapping[str, Any], counts: Counts) -> SharingRule:
     """The most efficient shares, and everybody pays what the others lose because it is there. Without it they
     would not have to supply its minimum either."""
     setting = setting_of(rules)
@@ -79,10 +79,10 @@ def clarke(rules: Mapping[str, Any], counts: Counts) -> Terms:
         if n:
             without = tuple(m - (j == k) for j, m in enumerate(counts))
             taxes[k] = setting.welfare(without) - (best - setting.value(shares[k], k))
-    return Terms(shares, tuple(taxes))
+    return SharingRule(shares, tuple(taxes))
 
 
-def shared_setting(rules: Mapping[str, Any], agents: int) -> Setting:
+def shared_setting(rules: Mapping[str, Any], agents: int) -> SharingProblem:
     """The same, less what is held back for nudges."""
     most = rules.get("nudge", 0.0)
     return nudges.held_back(setting_of(rules), agents, most) if most else setting_of(rules)
@@ -93,7 +93,7 @@ def beliefs_of(rules: Mapping[str, Any]) -> Beliefs:
     return Beliefs(tuple(rules["weather"]), tuple(map(tuple, rules["priors"])))
 
 
-def bayesian(rules: Mapping[str, Any], counts: Counts, table: Table = ()) -> Terms:
+def bayesian(rules: Mapping[str, Any], counts: Counts, table: Table = ()) -> SharingRule:
     """Fair shares, and taxes under which the truth is best on average over what the others may be.
 
     Args:
@@ -109,7 +109,7 @@ def bayesian(rules: Mapping[str, Any], counts: Counts, table: Table = ()) -> Ter
     except expected.NotTruthful as error:
         raise TooFew(f"{agents} left in its part of the network: {error}") from None
     shares = allocate(shared_setting(rules, agents), counts)
-    return Terms(shares, tuple(t if n else 0.0 for t, n in zip(taxes, counts, strict=True)))
+    return SharingRule(shares, tuple(t if n else 0.0 for t, n in zip(taxes, counts, strict=True)))
 
 
 def expected_taxes(rules: Mapping[str, Any], counts: Counts, table: Table = ()) -> tuple[float, ...]:
@@ -136,16 +136,16 @@ def solver_of(rules: Mapping[str, Any]) -> ModuleType | None:
     return None if beliefs_of(rules).independent else tables
 
 
-def posted(rules: Mapping[str, Any], counts: Counts) -> Terms:
+def posted(rules: Mapping[str, Any], counts: Counts) -> SharingRule:
     """What households take at the supplier's price, and what they pay for it."""
     setting = setting_of(rules)
     price = posted_price(setting, beliefs_of(rules).prior, sum(counts))
     shares = tuple(setting.wanted(price, k) for k in range(len(setting.types)))
-    return Terms(shares, tuple(price * x for x in shares))
+    return SharingRule(shares, tuple(price * x for x in shares))
 
 
 # mechanism -> what reports come to.
-RULES: Mapping[str, Callable[[Mapping[str, Any], Counts], Terms]] = {
+RULES: Mapping[str, Callable[[Mapping[str, Any], Counts], SharingRule]] = {
     "fair": dominant,
     "fair-bayesian": bayesian,
     "clarke": clarke,
@@ -153,6 +153,6 @@ RULES: Mapping[str, Callable[[Mapping[str, Any], Counts], Terms]] = {
 }
 
 
-def terms_of(rules: Mapping[str, Any], counts: Counts, table: Table = ()) -> Terms:
+def terms_of(rules: Mapping[str, Any], counts: Counts, table: Table = ()) -> SharingRule:
     """By the mechanism that the rules name; ``table`` as in ``bayesian``."""
     return bayesian(rules, counts, table) if table else RULES[rules["mechanism"]](rules, counts)

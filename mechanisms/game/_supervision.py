@@ -13,7 +13,7 @@ from vicinal.node.protocol import together
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Mapping
 
-    from vicinal.mechanisms.game.play import Played
+    from vicinal.mechanisms.game.play import PlayResult
     from vicinal.node.protocol import Heard, Protocol, Say
 
 # The largest residual must fall by this factor from one window of rounds to the next.
@@ -27,7 +27,7 @@ def supervise(
     size: tuple[int, int],
     setup: tuple[Any, ...],
     resume: Any,
-) -> Generator[Say, Heard, Played]:
+) -> Generator[Say, Heard, PlayResult]:
     """Run ``repeated_play`` beside its stopping rule.
 
     With ``rules["detect_stall"]`` the agents pause after every window of rounds and flood the window's
@@ -48,7 +48,7 @@ def supervise(
         resume, peak, previous = resume
     running = together(partial(play, rules["stopping"].get("max_rounds")), stopping, resume)
     say = next(running)
-    played: Played
+    played: PlayResult
     while True:
         if say.snapshot is not None:
             say.snapshot = (*setup, (say.snapshot, peak, previous) if window else say.snapshot)

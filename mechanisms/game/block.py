@@ -1,7 +1,7 @@
 """Repeated play of many agents as one program, their messages and numbers in arrays.
 
 It says, measures and returns what ``repeated_play`` beside counters does for each of them, bit for bit. What
-a mechanism adds is a ``Crowd``: the contracts of all members at once. Only best responses to what was said
+a mechanism adds is a ``ContractBatch``: the contracts of all members at once. Only best responses to what was said
 last (Cournot) can be played so.
 """
 
@@ -14,11 +14,12 @@ from typing import Protocol as Interface
 
 import numpy as np
 
-from vicinal.mechanisms.game.contract import Outcome
-from vicinal.mechanisms.game.play import DIVERGED, ROUNDING, Diverged, Played, measurements
+from vicinal.interface.contract import Outcome
+from vicinal.mechanisms.game.play import DIVERGED, ROUNDING, PlayResult, measurements
 from vicinal.node.consensus.counters import counter
 from vicinal.node.protocol import Say
-from vicinal.node.protocol.block import Says, Spoken
+from vicinal.node.protocol.block import BlockMessages, MemberMessages
+from vicinal.node.protocol.errors import Diverged
 from vicinal.node.protocol.protocol import paired
 
 if TYPE_CHECKING:
@@ -26,8 +27,8 @@ if TYPE_CHECKING:
 
     from numpy.typing import NDArray
 
-    from vicinal.mechanisms.game.play import Rest
-    from vicinal.node.protocol import Accepts, AgentId, Part
+    from vicinal.mechanisms.game.play import ConvergenceTest
+    from vicinal.node.protocol import Accepts, AgentConfig, AgentId
     from vicinal.node.protocol.block import Outside
     from vicinal.node.protocol.numbers import Matrix, Vector
 
@@ -35,7 +36,7 @@ View = TypeVar("View")
 Counted = tuple[int, int]
 
 
-class Crowd(Interface[View]):
+class ContractBatch(Interface[View]):
     """The contracts of n members; each method is that of ``Contract`` for all of them.
 
     ``said`` holds all their messages in one array, in whatever shape the mechanism has for it.
@@ -74,7 +75,7 @@ class Crowd(Interface[View]):
         ...
 
 
-class Counters(Interface):
+class StopCounters(Interface):
     """The counters of all members; see ``vicinal.node.consensus.counter_arrays``."""
 
     def word(self, k: int) -> Counted:
@@ -87,7 +88,7 @@ class Counters(Interface):
 
 
 @dataclass(frozen=True, slots=True)
-class Setting:
+class BlockSetup:
     """What the members have found out before play.
 
     Attributes:
@@ -102,7 +103,7 @@ class Setting:
 
     members: tuple[AgentId, ...]
     kind: str
-    rest: Rest
+    rest: ConvergenceTest
     facts: dict[str, float]
     measured: frozenset[AgentId]
     max_rounds: int | None
@@ -113,8 +114,8 @@ class Setting:
 
 
 def play_together(
-    setting: Setting, crowd: Crowd[Any], counters: Counters
-) -> Generator[Spoken, Outside, dict[AgentId, Played]]:
+    setting: BlockSetup, crowd: ContractBatch[Any], counters: StopCounters
+) -> Generator[BlockMessages, Outside, dict[AgentId, PlayResult]]:
     """Play until the counters say that all have been at rest at the same time.
 
     Raises:
@@ -123,19 +124,19 @@ def play_together(
     members, rest = setting.members, setting.rest
     said = crowd.opening()
     quiet, residual = np.zeros(len(members), dtype=bool), np.full(len(members), np.inf)
-    measured: _Measured[Any] | None = None
+    measured: _Measurements[Any] | None = None
     round_ = 0
     while True:
-        says = Says(setting.index, partial(_say, setting, crowd, said, counters, measured))
-        outside = yield Spoken(setting.kind, says)
+        says = MemberMessages(setting.index, partial(_say, setting, crowd, said, counters, measured))
+        outside = yield BlockMessages(setting.kind, says)
         heard = {j: say.body for j, say in outside.items()}
         over = counters.hear(quiet, {j: counted for j, (_, counted) in heard.items()}, round_)
         view = crowd.view(said, {j: message for j, (message, _) in heard.items()})
         round_ += 1
         if over or round_ == setting.max_rounds:
-            last = _Measured(crowd, said, view, residual)
+            last = _Measurements(crowd, said, view, residual)
             return {
-                i: Played(
+                i: PlayResult(
                     last.outcome(k), round_, float(residual[k]), over or bool(quiet[k]), crowd.of(said, k)
                 )
                 for k, i in enumerate(members)
@@ -150,14 +151,14 @@ def play_together(
         quiet = residual <= rest.threshold
         if not quiet.all():
             quiet |= residual <= ROUNDING * crowd.size(reply)
-        measured = _Measured(crowd, said, view, residual)
+        measured = _Measurements(crowd, said, view, residual)
         said = reply
 
 
-class _Measured(Generic[View]):
+class _Measurements(Generic[View]):
     """What the members have got in a round; worked out when somebody asks."""
 
-    def __init__(self, crowd: Crowd[View], said: Matrix, view: View, residual: Vector) -> None:
+    def __init__(self, crowd: ContractBatch[View], said: Matrix, view: View, residual: Vector) -> None:
         self.residual = residual
         self._crowd, self._said, self._view = crowd, said, view
 
@@ -172,11 +173,11 @@ class _Measured(Generic[View]):
 
 
 def _say(
-    setting: Setting,
-    crowd: Crowd[Any],
+    setting: BlockSetup,
+    crowd: ContractBatch[Any],
     said: Matrix,
-    counters: Counters,
-    measured: _Measured[Any] | None,
+    counters: StopCounters,
+    measured: _Measurements[Any] | None,
     k: int,
 ) -> Say:
     """What member k says in a round."""
@@ -190,7 +191,7 @@ def _say(
     return Say(body, kind=setting.kind, accepts=paired(crowd.accepts(k), counter), record=record)
 
 
-def bytes_of(part: Part, others: int) -> int:
+def bytes_of(part: AgentConfig, others: int) -> int:
     """How long a message that tells of so many agents is at most, by twice what was seen."""
-    numbers = len(part.contract.get("capacities", ())) or int(part.contract.get("features", 1))
+    numbers = len(part.rules.get("capacities", ())) or int(part.rules.get("features", 1))
     return 600 + others * (len(part.agent) + 16 + 16 * numbers)

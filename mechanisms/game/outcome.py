@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True, slots=True)
-class Allocated:
+class AllocationResult:
     """An agent's share and how sure it is.
 
     Attributes:

@@ -9,15 +9,16 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.mechanisms.learning.dynamics import OWN
+from vicinal.interface.learning.dynamics import OWN
 from vicinal.node.protocol import Heard, Say
+from vicinal.node.protocol.errors import Diverged
 from vicinal.node.protocol.numbers import Matrix
 
 if TYPE_CHECKING:
     from collections.abc import Generator
 
-    from vicinal.mechanisms.game.contract import Contract, Outcome
-    from vicinal.mechanisms.learning import Learning
+    from vicinal.interface.contract import Contract, Outcome
+    from vicinal.interface.learning import Learning
 
 Snapshot = tuple[Matrix, float, bool, int, Any]
 # From the round of play, from 1, and the view of what is believed in, to what is said next.
@@ -33,12 +34,8 @@ ROUNDING = 16 * float(np.finfo(np.float64).eps)
 DIVERGED = 1e100
 
 
-class Diverged(ArithmeticError):
-    """Messages grow without bound. Cannot happen where best response is a contraction."""
-
-
 @dataclass(frozen=True, slots=True)
-class Rest:
+class ConvergenceTest:
     """When an agent counts as at rest. Both numbers are the same at every agent.
 
     Attributes:
@@ -52,16 +49,16 @@ class Rest:
 
 
 @dataclass(frozen=True, slots=True)
-class Game:
+class LocalGame:
     """This agent's side of the contract, when it is at rest, and the facts to record."""
 
     contract: Contract[Any]
-    rest: Rest
+    rest: ConvergenceTest
     facts: dict[str, float]
 
 
 @dataclass(frozen=True, slots=True)
-class Played:
+class PlayResult:
     """How play ended for one agent.
 
     Attributes:
@@ -85,14 +82,14 @@ class Played:
 def repeated_play(
     contract: Contract[Any],
     learning: Learning,
-    rest: Rest | float,
+    rest: ConvergenceTest | float,
     max_rounds: int | None = None,
     record: dict[str, float] | None = None,
     resume: Snapshot | None = None,
     *,
     measure: bool = True,
     answer: Answer | None = None,
-) -> Generator[Say, Heard, Played]:
+) -> Generator[Say, Heard, PlayResult]:
     """Play the contract until a side protocol gives the verdict to stop.
 
     Reports whether this agent is at rest. If its belief is what was just said (Cournot), that means
@@ -115,13 +112,13 @@ def repeated_play(
         resume: a snapshot, or None.
         measure: whether to record allocation, price and tax of every round and not the residual alone.
         answer: what to say next, from the round of play (from 1) and the view; None: the best response. An
-            agent that answers otherwise (``vicinal.mechanisms.strategies``) is at rest when its own answers
+            agent that answers otherwise (``vicinal.interface.strategies``) is at rest when its own answers
             are.
     Raises:
         ValueError: if the threshold is not positive.
         Diverged: if the messages grow without bound.
     """
-    rest = rest if isinstance(rest, Rest) else Rest(rest)
+    rest = rest if isinstance(rest, ConvergenceTest) else ConvergenceTest(rest)
     if not rest.threshold > 0:
         raise ValueError(f"expected a threshold > 0, got {rest.threshold}")
     if resume is None:
@@ -141,18 +138,18 @@ def repeated_play(
             snapshot=(message, residual, quiet, rounds, learning.state()),
         )
         rounds += 1
-        view = contract.view(heard.said)
-        if heard.verdict is not None or rounds == max_rounds:
+        view = contract.view(heard.messages)
+        if heard.decision is not None or rounds == max_rounds:
             outcome = contract.outcome(message, view)
-            return Played(outcome, rounds, residual, quiet or heard.verdict is not None, message)
-        profile = {**heard.said, OWN: message}
+            return PlayResult(outcome, rounds, residual, quiet or heard.decision is not None, message)
+        profile = {**heard.messages, OWN: message}
         beliefs = learning.update(profile)
         if beliefs is profile:
             reply = respond(rounds, view)
             residual = largest = contract.residual(reply, message, view)
         else:
             # What is remembered of the own messages is the dynamics' business, not the contract's.
-            reply = respond(rounds, contract.view({j: beliefs[j] for j in heard.said}))
+            reply = respond(rounds, contract.view({j: beliefs[j] for j in heard.messages}))
             residual = contract.residual(respond(rounds, view), message, view)
             largest = 2.0 * residual
         if not largest < DIVERGED:

@@ -1,5 +1,11 @@
 """Private and public goods with full tables: every agent hears what every other would have."""
 
-FAMILIES = {"private-goods": "family:PrivateTable", "public-goods": "family:PublicTable"}
-ENVIRONMENTS = {"private-goods": "family:PrivateGoods", "public-goods": "family:PublicGoods"}
-REPRODUCTIONS = {"chapter4": "chapter4.reproduction:Chapter4"}
+FAMILIES = {
+    "private-goods": "mechanism:PrivateGoodsMechanism",
+    "public-goods": "mechanism:PublicGoodsMechanism",
+}
+ENVIRONMENTS = {
+    "private-goods": "environment:PrivateGoodsEnvironment",
+    "public-goods": "environment:PublicGoodsEnvironment",
+}
+REPRODUCTIONS = {"chapter4": "reproduction.reproduction:Chapter4"}

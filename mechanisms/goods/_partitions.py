@@ -6,7 +6,7 @@ import math
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from vicinal.mechanisms.family import Game, Results
+    from vicinal.interface.game import Game, Results
 
 
 def capacity_use(game: Game, results: Results) -> dict[str, tuple[float, float]]:
@@ -26,8 +26,8 @@ def why_indivisible(game: Game) -> str | None:
         return "a public good has no capacity"
     bounds = {"floor": 1} if game.rules.get("at_most") else {"floor": 1, "ceiling": -1}
     for k, capacity in enumerate(game.rules["capacities"]):
-        share = capacity / len(game.own)
-        for agent, own in game.own.items():
+        share = capacity / len(game.private)
+        for agent, own in game.private.items():
             for key, sign in bounds.items():
                 if key in own and sign * own[key][k] > sign * share:
                     return (

@@ -13,7 +13,7 @@ import numpy as np
 
 from vicinal.node.protocol import Say, together
 from vicinal.node.protocol.shapes import AMOUNT, many
-from vicinal.node.utilities import Bounded, build
+from vicinal.node.utilities import BoundedUtility, build
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Generator, Mapping
@@ -71,7 +71,7 @@ class Scales:
 
 def bounds_of(utility: Utility) -> tuple[Vector, Vector]:
     """Return floor and ceiling, infinite where there is none."""
-    if isinstance(utility, Bounded):
+    if isinstance(utility, BoundedUtility):
         return utility.low, utility.high
     return np.full(utility.goods, -np.inf), np.full(utility.goods, np.inf)
 
@@ -144,7 +144,7 @@ def with_maxima(main: Protocol, values: Numbers) -> Generator[Say, Heard, tuple[
         nonlocal values
         while True:
             heard = yield Say(values, kind="maximum", accepts=accepts)
-            for other in heard.said.values():
+            for other in heard.messages.values():
                 values = tuple(map(max, values, other))
 
     result = yield from together(lambda resume: main, flood)

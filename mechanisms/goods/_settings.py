@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from vicinal.interface.errors import invalid, shown
 from vicinal.node.utilities import build
-from vicinal.topologies.errors import invalid, shown
 from vicinal.topologies.valuations import _THESIS_ETA
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from vicinal.mechanisms.family import Own
+    from vicinal.interface.game import PrivateInput
     from vicinal.topologies.model import Scenario
 
 # An eta up to this value declares that curvatures are near 1 in the scenario's units, which is what the
@@ -60,7 +60,7 @@ def check_solver(spec: Scenario) -> None:
         raise invalid("mechanism.solver", f"got {shown(solver_of(spec))}", f'"best-response", or {setting}')
 
 
-def check_problem(spec: Scenario, own: Mapping[str, Own]) -> None:
+def check_problem(spec: Scenario, own: Mapping[str, PrivateInput]) -> None:
     """Raise Invalid if the problem has no optimum, or needs the price search and cannot use it."""
     linear = [i for i, utility in own.items() if 0.0 in utility.get("theta", ())]
     if linear:
@@ -81,7 +81,7 @@ def check_problem(spec: Scenario, own: Mapping[str, Own]) -> None:
             raise invalid(key, f"{got}, and goods depend on each other for agent {i}", expected)
 
 
-def _check_finite_optimum(spec: Scenario, linear: Mapping[str, Own], agents: int) -> None:
+def _check_finite_optimum(spec: Scenario, linear: Mapping[str, PrivateInput], agents: int) -> None:
     for k in range(spec.environment.goods):
         slopes = [(utility["sigma"][k], i) for i, utility in linear.items() if utility["theta"][k] == 0.0]
         if not hasattr(spec.environment, "capacities"):

@@ -11,36 +11,36 @@ from typing import TYPE_CHECKING, cast
 
 import numpy as np
 
-from vicinal.mechanisms.game.block import Setting, bytes_of, play_together
+from vicinal.mechanisms.game.block import BlockSetup, bytes_of, play_together
 from vicinal.mechanisms.goods._search.protocol import reply_bytes, search_price
-from vicinal.mechanisms.goods.protocol import game_of, prepare, utility_of
-from vicinal.mechanisms.goods.proxies import View, reads
+from vicinal.mechanisms.goods.agent import game_of, prepare, utility_of
+from vicinal.mechanisms.goods.proxies import ProxyView, reads
 from vicinal.node.consensus.counter_arrays import Counters
 from vicinal.node.protocol.block import one_by_one
 from vicinal.node.protocol.segments import Edges
-from vicinal.node.utilities.many import Many
+from vicinal.node.utilities.many import UtilityBatch
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from vicinal.mechanisms.goods.proxies import Proxies
-    from vicinal.node.protocol import Accepts, AgentId, Part, Routes
+    from vicinal.node.protocol import Accepts, AgentConfig, AgentId, Routes
     from vicinal.node.protocol.block import Block
     from vicinal.node.protocol.numbers import Matrix, Vector
     from vicinal.node.utilities import Utility
 
 
-def fits(part: Part) -> bool:
+def fits(part: AgentConfig) -> bool:
     """Whether agents by these public rules can be played as arrays."""
-    return part.contract["learning"] == "cournot" and not part.contract.get("detect_stall")
+    return part.rules["learning"] == "cournot" and not part.rules.get("detect_stall")
 
 
-def longest(part: Part, agents: int) -> int:
-    """See ``vicinal.mechanisms.registry.longest``: a message tells of everybody."""
+def longest(part: AgentConfig, agents: int) -> int:
+    """See ``vicinal.interface.registry.longest``: a message tells of everybody."""
     return bytes_of(part, agents) + agents * reply_bytes(part)
 
 
-def block(parts: Mapping[AgentId, Part]) -> Block:
+def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
     """Play agents as ``allocate`` would.
 
     Args:
@@ -58,7 +58,7 @@ def block(parts: Mapping[AgentId, Part]) -> Block:
     if searches:
         return (yield from one_by_one(searches, {i: parts[i].hears for i in members}))
     games = [game_of(parts[i], utilities[i], tables[i]) for i in members]
-    setting = Setting(
+    setting = BlockSetup(
         members,
         "play+counters",
         games[0].rest,
@@ -77,7 +77,7 @@ def block(parts: Mapping[AgentId, Part]) -> Block:
 class _Tables:
     """All members' contracts; their messages have the shape (n, N+1, K).
 
-    See ``vicinal.mechanisms.game.block.Crowd``.
+    See ``vicinal.mechanisms.game.block.ContractBatch``.
     """
 
     def __init__(
@@ -90,7 +90,7 @@ class _Tables:
     ) -> None:
         # All but what is stacked here is the same at every agent.
         self._rules = copy.copy(contracts[0])
-        self._rules.utility = cast("Utility", Many(utilities))
+        self._rules.utility = cast("Utility", UtilityBatch(utilities))
         rows, goods = contracts[0].shape
         self._shape = (len(members), rows, goods)
         place = {i: k * rows for k, i in enumerate(members)}
@@ -116,19 +116,19 @@ class _Tables:
         """All messages have one shape."""
         return self._rules.accepts
 
-    def view(self, said: Matrix, outside: Mapping[AgentId, Matrix]) -> View:
+    def view(self, said: Matrix, outside: Mapping[AgentId, Matrix]) -> ProxyView:
         """``Proxies.view``: shapes (n, K), targets (n, N, K)."""
         messages = said.reshape(-1, self._shape[2])
         if self._outside:
             messages = np.concatenate([messages, *(outside[j] for j in self._outside)])
         proxies = messages[self._proxies]
-        return View(
+        return ProxyView(
             demands=(proxies * self._scale).sum(axis=1),
             own=proxies[self._all, self._me] * self._echo,
             targets=self._rules.xi * messages[self._repeated],
         )
 
-    def best_response(self, view: View) -> Matrix:
+    def best_response(self, view: ProxyView) -> Matrix:
         """See ``Proxies.repeating``."""
         demand = self._rules.demand(view)
         reply = np.empty(self._shape)
@@ -137,7 +137,7 @@ class _Tables:
         reply[self._all, 1 + self._me] = self._rules.xi * demand
         return reply
 
-    def residual(self, reply: Matrix, said: Matrix, view: View) -> Vector:
+    def residual(self, reply: Matrix, said: Matrix, view: ProxyView) -> Vector:
         """See ``Proxies.residual``."""
         return self.size(reply - said)
 
@@ -145,7 +145,7 @@ class _Tables:
         """max |message|."""
         return np.asarray(np.abs(said).max(axis=(1, 2)))
 
-    def outcomes(self, said: Matrix, view: View) -> tuple[Matrix, Matrix, Vector]:
+    def outcomes(self, said: Matrix, view: ProxyView) -> tuple[Matrix, Matrix, Vector]:
         """See ``Proxies.outcome``."""
         rules, demand = self._rules, said[:, 0]
         allocation, price = rules.allocation(demand, view), rules.price(view)

@@ -5,21 +5,21 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING, Any
 
+from vicinal.interface.errors import Invalid, Problem, listed
+from vicinal.interface.nearest import did_you_mean
 from vicinal.node.utilities import build
-from vicinal.topologies.errors import Invalid, Problem, listed
-from vicinal.topologies.nearest import did_you_mean
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from vicinal.mechanisms.family import Own
-    from vicinal.mechanisms.goods.sections import Environment
+    from vicinal.interface.game import PrivateInput
+    from vicinal.mechanisms.goods.sections import PrivateGoodsSection
     from vicinal.topologies.values import PerGood
 
 KEYS = ("floor", "ceiling")
 
 
-def bounded(environment: Environment, own: Mapping[str, Own]) -> dict[str, Own]:
+def bounded(environment: PrivateGoodsSection, own: Mapping[str, PrivateInput]) -> dict[str, PrivateInput]:
     """Everybody's utility, with a floor and a ceiling of its shares where it has one.
 
     Raises:
@@ -64,12 +64,12 @@ def bounded(environment: Environment, own: Mapping[str, Own]) -> dict[str, Own]:
     return found
 
 
-def without(own: Mapping[str, Own]) -> dict[str, Own]:
+def without(own: Mapping[str, PrivateInput]) -> dict[str, PrivateInput]:
     """The utilities alone."""
     return {i: {key: v for key, v in utility.items() if key not in KEYS} for i, utility in own.items()}
 
 
-def _each(environment: Environment, value: PerGood, key: str) -> list[Any]:
+def _each(environment: PrivateGoodsSection, value: PerGood, key: str) -> list[Any]:
     if not isinstance(value, tuple):
         return [value] * environment.goods
     if len(value) != environment.goods:

@@ -8,25 +8,25 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.mechanisms._comparison import relative
+from vicinal.interface._comparison import relative
+from vicinal.interface.checks import CONTRACTION, EFFICIENCY, TAXES, Check, inapplicable, measured, shown
 from vicinal.mechanisms.game.outcome import scale_of
 from vicinal.mechanisms.goods._scales import NEGLIGIBLE, Scales, foresee, may_search
 from vicinal.mechanisms.goods._search.optimum import SearchedGoods
-from vicinal.mechanisms.goods.optimum import PrivateGoods, PublicGoods
-from vicinal.mechanisms.laws import CONTRACTION, EFFICIENCY, TAXES, Law, inapplicable, measured, shown
-from vicinal.node.utilities import Bounded, build
+from vicinal.mechanisms.goods.optimum import PrivateGoodsProblem, PublicGoodsProblem
+from vicinal.node.utilities import BoundedUtility, build
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-    from vicinal.mechanisms.family import Game, Played
-    from vicinal.mechanisms.goods.optimum import Environment
+    from vicinal.interface.game import FinishedRun, Game
+    from vicinal.mechanisms.goods.optimum import GoodsProblem
     from vicinal.node.protocol.numbers import Vector
     from vicinal.runner.judge.components import Component
     from vicinal.runner.judge.result import Result
 
 
-def judge(run: Played) -> dict[str, Any]:
+def judge(run: FinishedRun) -> dict[str, Any]:
     """Compare what the agents report with the central optimum: of each part of the network by itself.
 
     Returns:
@@ -54,9 +54,11 @@ def judge(run: Played) -> dict[str, Any]:
         UtilityError: if there is no optimum to hold them against.
     """
     results = run.results
-    held = [_hold(run.game, run.game.among(part.agents).rules, part, results) for part in run.parts]
+    held = [
+        _hold(run.game, run.game.among(part.agents).rules, part, results) for part in run.finished_components
+    ]
     worst = max(held, key=lambda h: h.allocation_error / h.tolerance)
-    firsts = [results[part.heard[0]] for part in run.parts]
+    firsts = [results[part.reported[0]] for part in run.finished_components]
     loosest = max(firsts, key=lambda r: float(r["bound"]))
     taxes = {i: float(r["tax"]) for i, r in results.items()}
     allocation = {i: list(r["allocation"]) for i, r in results.items()}
@@ -91,19 +93,19 @@ def judge(run: Played) -> dict[str, Any]:
         "spectral_radius": None,
         "observed_rate": rate,
         "tolerance": worst.tolerance,
-        **_of_bounds(run.game.own, allocation, max(h.reference for h in held)),
+        **_of_bounds(run.game.private, allocation, max(h.reference for h in held)),
         **searched,
     }
 
 
-def _of_search(held: list[_Held]) -> dict[str, Any]:
+def _of_search(held: list[_GoodsComparison]) -> dict[str, Any]:
     reason = next((h.scales.search for h in held if h.scales.search), None)
     if reason is None:
         return {}
     return {"price_search": reason, "optimality_error": max(h.violation for h in held)}
 
 
-def _no_contraction(reason: str) -> Law:
+def _no_contraction(reason: str) -> Check:
     return inapplicable(
         CONTRACTION,
         f"{reason}: a price search found the equilibrium; its steps are not best responses",
@@ -123,7 +125,7 @@ def _of_bounds(
     }
 
 
-def laws(found: Result) -> Iterator[Law]:
+def laws(found: Result) -> Iterator[Check]:
     """The allocation is as accurate as was promised, and taxes add up to zero as accurately."""
     group, tolerance = "outcome against the central optimum", found.tolerance
     word = "promised" if found.guaranteed else "nothing promised, asked for"
@@ -153,7 +155,7 @@ def laws(found: Result) -> Iterator[Law]:
     yield from _certificate(found)
 
 
-def _shares(found: Result) -> Iterator[Law]:
+def _shares(found: Result) -> Iterator[Check]:
     """Whether shares of private goods are negative that nobody has asked to be, and within their bounds."""
     group = "outcome against the central optimum"
     if not found.multiplier:
@@ -183,7 +185,7 @@ def inside(own: Mapping[str, Mapping[str, Any]], allocation: Mapping[str, Vector
 
 def undetermined(game: Game) -> str | None:
     """Why nothing proves that play ends where shares are bounded; None if it does."""
-    free = inside(game.own, environment_of(game.rules, game.own).optimum().allocation)
+    free = inside(game.private, environment_of(game.rules, game.private).optimum().allocation)
     if min(free):
         return None
     return (
@@ -192,12 +194,12 @@ def undetermined(game: Game) -> str | None:
     )
 
 
-def _bounded(own: Mapping[str, Mapping[str, Any]]) -> list[tuple[str, Bounded]]:
+def _bounded(own: Mapping[str, Mapping[str, Any]]) -> list[tuple[str, BoundedUtility]]:
     built = ((i, build(utility)) for i, utility in own.items())
-    return [(i, utility) for i, utility in built if isinstance(utility, Bounded)]
+    return [(i, utility) for i, utility in built if isinstance(utility, BoundedUtility)]
 
 
-def _certificate(found: Result) -> Iterator[Law]:
+def _certificate(found: Result) -> Iterator[Check]:
     group, bound = "contraction bound", found.contraction_bound
     if reason := found.numbers.get("price_search"):
         yield _no_contraction(reason)
@@ -240,7 +242,7 @@ def _imbalance(found: Result) -> float:
 
 
 @dataclass(frozen=True, slots=True)
-class _Held:
+class _GoodsComparison:
     """One part of the network, held against the optimum of all that took part in it."""
 
     allocation: dict[str, list[float]]
@@ -256,27 +258,29 @@ class _Held:
     violation: float
 
 
-def _hold(game: Game, rules: Mapping[str, Any], part: Component, results: Mapping[str, Any]) -> _Held:
-    environment = environment_of(rules, {i: game.own[i] for i in part.agents})
+def _hold(
+    game: Game, rules: Mapping[str, Any], part: Component, results: Mapping[str, Any]
+) -> _GoodsComparison:
+    environment = environment_of(rules, {i: game.private[i] for i in part.agents})
     optimum = environment.optimum()
-    allocation = {i: np.asarray(results[i]["allocation"]) for i in part.heard}
+    allocation = {i: np.asarray(results[i]["allocation"]) for i in part.reported}
     largest = max(float(np.abs(x).max()) for x in optimum.allocation.values())
     highest = max(float(np.abs(p).max()) for p in optimum.prices.values())
-    off = max(float(np.abs(allocation[i] - optimum.allocation[i]).max()) for i in part.heard)
+    off = max(float(np.abs(allocation[i] - optimum.allocation[i]).max()) for i in part.reported)
     price_off = max(
-        float(np.abs(np.asarray(results[i]["price"]) - optimum.prices[i]).max()) for i in part.heard
+        float(np.abs(np.asarray(results[i]["price"]) - optimum.prices[i]).max()) for i in part.reported
     )
     optimal_welfare, violation = optimum.welfare, 0.0
     if isinstance(environment, SearchedGoods) and not part.unheard:
         violation = environment.violation(results)
     if part.unheard:  # of those whose result is known, on both sides
-        environment = environment_of(rules, {i: game.own[i] for i in part.heard})
-        optimal_welfare = environment.welfare({i: optimum.allocation[i] for i in part.heard})
-    scales = foresee(rules, [game.own[i] for i in part.agents])
+        environment = environment_of(rules, {i: game.private[i] for i in part.reported})
+        optimal_welfare = environment.welfare({i: optimum.allocation[i] for i in part.reported})
+    scales = foresee(rules, [game.private[i] for i in part.agents])
     reference, tolerance = _accuracy(scales.complete(rules), part.size, largest)
-    return _Held(
-        allocation={i: optimum.allocation[i].tolist() for i in part.heard},
-        prices={i: optimum.prices[i].tolist() for i in part.heard},
+    return _GoodsComparison(
+        allocation={i: optimum.allocation[i].tolist() for i in part.reported},
+        prices={i: optimum.prices[i].tolist() for i in part.reported},
         multiplier=optimum.multiplier.tolist(),
         allocation_error=relative(off, reference),
         price_error=relative(price_off, highest, float(scales.least_price.max())),
@@ -301,11 +305,11 @@ def _accuracy(rules: Mapping[str, Any], agents: int, largest: float) -> tuple[fl
     return largest, tolerance * max(1.0, scale / largest)
 
 
-def environment_of(rules: Mapping[str, Any], utilities: Mapping[str, Mapping[str, Any]]) -> Environment:
+def environment_of(rules: Mapping[str, Any], utilities: Mapping[str, Mapping[str, Any]]) -> GoodsProblem:
     """What is to be shared or decided, by the public rules, among agents with these utilities."""
     built = {agent: build(utility) for agent, utility in utilities.items()}
     if may_search(rules) and (scales := foresee(rules, utilities.values())).search:
         return SearchedGoods(rules, built, scales)
     if "capacities" in rules:
-        return PrivateGoods(rules["capacities"], built)
-    return PublicGoods(rules["features"], built)
+        return PrivateGoodsProblem(rules["capacities"], built)
+    return PublicGoodsProblem(rules["features"], built)

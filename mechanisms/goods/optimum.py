@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.node.utilities import Bounded, Quadratic, QuadraticForm, Utility, UtilityError
+from vicinal.node.utilities import BoundedUtility, Quadratic, QuadraticForm, Utility, UtilityError
 from vicinal.node.utilities.inversion import EPS, TOLERANCE, invert, invert_separable
 
 if TYPE_CHECKING:
@@ -45,7 +45,7 @@ class Optimum:
     multiplier: Vector
 
 
-class Environment(abc.ABC):
+class GoodsProblem(abc.ABC):
     """Agents with utilities of the same K goods or features.
 
     Args:
@@ -105,7 +105,7 @@ class Environment(abc.ABC):
         return invert(total, wanted, ridge, bounds, start, accuracy, noise)
 
 
-class PrivateGoods(Environment):
+class PrivateGoodsProblem(GoodsProblem):
     """K divisible private goods: max sum v_i(x_i) subject to sum x_i = c (thesis section 4.2.1, (4.4)).
 
     Neither x nor the multiplier is sign-constrained.
@@ -129,7 +129,7 @@ class PrivateGoods(Environment):
         Raises:
             UtilityError: naming the agent, if a utility does not do what it promises.
         """
-        held = any(isinstance(utility, Bounded) for utility in self.utilities.values())
+        held = any(isinstance(utility, BoundedUtility) for utility in self.utilities.values())
         multiplier = self._cleared() if held else self._multiplier()
         shares = self._all(lambda agent, utility: utility.demand(multiplier))
         allocation = dict(zip(self.utilities, shares, strict=True))
@@ -179,7 +179,7 @@ class PrivateGoods(Environment):
         )
 
 
-class PublicGoods(Environment):
+class PublicGoodsProblem(GoodsProblem):
     """P public features, the same for all: max over x in R^P of sum v_i(x) (thesis section 4.2.2, (4.6)).
 
     Args:

@@ -33,7 +33,7 @@ _LARGEST_DECODING = 1e100
 
 
 @dataclass(frozen=True, slots=True)
-class Certificate:
+class ContractionCertificate:
     """The parameters of the contract and the proof that best response contracts under them.
 
     Attributes:
@@ -58,7 +58,7 @@ class Certificate:
 
 
 @dataclass(frozen=True, slots=True)
-class Ask:
+class ExtremumQuery:
     """A question to the whole network: the smallest or the largest of every agent's numbers, one by one."""
 
     smallest: bool
@@ -80,7 +80,9 @@ def condition_of(mechanism: str) -> Condition:
             raise ValueError(f"unknown mechanism {other!r}; expected 'private-goods' or 'public-goods'")
 
 
-def agree(routes: Routes, rules: Mapping[str, Any], utility: Utility) -> Generator[Say, Heard, Certificate]:
+def agree(
+    routes: Routes, rules: Mapping[str, Any], utility: Utility
+) -> Generator[Say, Heard, ContractionCertificate]:
     """Find the parameters of the contract together with all other agents.
 
     All agents enter and leave in the same round with the same certificate, or raise the same NoGuarantee in
@@ -94,11 +96,11 @@ def agree(routes: Routes, rules: Mapping[str, Any], utility: Utility) -> Generat
         try:
             ask = choice.send(answer)
         except StopIteration as stop:
-            certificate: Certificate = stop.value
+            certificate: ContractionCertificate = stop.value
             return certificate
 
 
-def foreseen(everybody: Iterable[tuple[Routes, Utility]], rules: Mapping[str, Any]) -> Certificate:
+def foreseen(everybody: Iterable[tuple[Routes, Utility]], rules: Mapping[str, Any]) -> ContractionCertificate:
     """What all agents will agree on, found by one who knows them all; bit for bit what ``agree`` returns.
 
     Raises:
@@ -115,7 +117,7 @@ def foreseen(everybody: Iterable[tuple[Routes, Utility]], rules: Mapping[str, An
             try:
                 following.append(choice.send(answer))
             except StopIteration as stop:
-                certificate: Certificate = stop.value
+                certificate: ContractionCertificate = stop.value
         if not following:
             return certificate
         asks = following
@@ -123,7 +125,7 @@ def foreseen(everybody: Iterable[tuple[Routes, Utility]], rules: Mapping[str, An
 
 def choose(
     routes: Routes, rules: Mapping[str, Any], utility: Utility
-) -> Generator[Ask, Numbers, Certificate]:
+) -> Generator[ExtremumQuery, Numbers, ContractionCertificate]:
     """Choose the parameters in one of four ways.
 
     "tuned": delta from the largest curvature in the network. Fastest; reveals that number.
@@ -155,22 +157,22 @@ def choose(
         )
     block = False
     if utility.goods > 1:
-        (all_separable,) = yield Ask(True, (float(utility.separable),))
+        (all_separable,) = yield ExtremumQuery(True, (float(utility.separable),))
         block = not all_separable
     span = (1.0 / eta, eta)
     match rules["parameters"]:
         case "tuned":
             span = own
-            (highest,) = yield Ask(False, (own[1],))
+            (highest,) = yield ExtremumQuery(False, (own[1],))
             delta = condition.tuned_delta(n, highest)
             eps = yield from _best_eps(condition, routes, delta, span, block)
         case "eta":
             delta = condition.tuned_delta(n, eta)
             eps = yield from _best_eps(condition, routes, delta, span, block)
         case "proof":
-            (halvings,) = yield Ask(False, (float(condition.proof_halvings(routes, eta)),))
+            (halvings,) = yield ExtremumQuery(False, (float(condition.proof_halvings(routes, eta)),))
             eps = condition.proof_eps(n, int(halvings))
-            (ratio,) = yield Ask(True, (condition.proof_ratio(routes, eps),))
+            (ratio,) = yield ExtremumQuery(True, (condition.proof_ratio(routes, eps),))
             delta = condition.proof_delta(n, ratio)
         case "explicit":
             xi, delta = float(rules["xi"]), float(rules["delta"])
@@ -187,7 +189,7 @@ def choose(
                 f"unknown choice of parameters {other!r}; expected tuned, eta, proof or explicit"
             )
     row = condition.row_bound(routes, eps, delta, *span, block)
-    worst, weight = yield Ask(False, (row, private_contraction.weight_sum(routes, eps)))
+    worst, weight = yield ExtremumQuery(False, (row, private_contraction.weight_sum(routes, eps)))
     bound = max(1.0 - eps, worst)
     norm = BLOCK_NORM if block else MAXIMUM_NORM
     xi = float(rules["xi"]) if rules["parameters"] == "explicit" else 1.0 - eps
@@ -197,18 +199,18 @@ def choose(
             "below 1; agents play without a guarantee only with mechanism.unguaranteed (--unguaranteed)"
         )
     if rules.get("bounded"):
-        return Certificate(xi, delta, max(1.0, bound), weight, norm, bound < 1.0)
-    return Certificate(xi, delta, bound, weight, norm, bound < 1.0)
+        return ContractionCertificate(xi, delta, max(1.0, bound), weight, norm, bound < 1.0)
+    return ContractionCertificate(xi, delta, bound, weight, norm, bound < 1.0)
 
 
 def _best_eps(
     condition: Condition, routes: Routes, delta: float, span: tuple[float, float], block: bool
-) -> Generator[Ask, Numbers, float]:
+) -> Generator[ExtremumQuery, Numbers, float]:
     """The smallest of the agents' best eps; where some agent has none in the block norm, the best eps there
     would be in the maximum norm if goods did not interact: play without a guarantee needs some xi, too."""
     best = condition.best_eps(routes, delta, *span, block)
     if not block:
-        (eps,) = yield Ask(True, (best,))
+        (eps,) = yield ExtremumQuery(True, (best,))
         return eps
-    found, otherwise = yield Ask(True, (best, condition.best_eps(routes, delta, *span)))
+    found, otherwise = yield ExtremumQuery(True, (best, condition.best_eps(routes, delta, *span)))
     return found or otherwise

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.mechanisms.goods.proxies import Proxies, View
+from vicinal.mechanisms.goods.proxies import Proxies, ProxyView
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Matrix, Vector
     from vicinal.node.utilities import Utility
 
-__all__ = ["PrivateGoods", "View", "equilibrium_demands"]
+__all__ = ["PrivateGoods", "ProxyView", "equilibrium_demands"]
 
 
 class PrivateGoods(Proxies):
@@ -62,15 +62,15 @@ class PrivateGoods(Proxies):
         self.slope = np.ones(utility.goods)  # of the allocation in the own demand
         self._share = np.asarray(capacities, dtype=np.float64) / self.agents
 
-    def price(self, view: View) -> Vector:
+    def price(self, view: ProxyView) -> Vector:
         """p_i, shape (K,)."""
         return (view.own + view.demands) / self.delta
 
-    def demand(self, view: View) -> Vector:
+    def demand(self, view: ProxyView) -> Vector:
         """y_i = S_i/(N-1) - c/N + (grad v_i)^{-1}(p_i)."""
         return view.demands / self._others - self._share + self.utility.demand(self.price(view))
 
-    def allocation(self, demand: Vector, view: View) -> Vector:
+    def allocation(self, demand: Vector, view: ProxyView) -> Vector:
         """x_i = y_i - S_i/(N-1) + c/N."""
         return demand - view.demands / self._others + self._share
 

@@ -26,7 +26,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.mechanisms.game.contract import OWN, Outcome
+from vicinal.interface.contract import OWN, Outcome
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True, slots=True)
-class View:
+class ProxyView:
     """What an agent reads out of its neighbours' messages.
 
     Attributes:
@@ -121,21 +121,21 @@ class Proxies(ABC):
         """Whether a neighbour's body is a message of this contract: a float64 array of shape (N+1, K)."""
         return type(body) is np.ndarray and body.shape == self.shape and body.dtype == np.float64
 
-    def view(self, said: Mapping[AgentId, Matrix]) -> View:
+    def view(self, said: Mapping[AgentId, Matrix]) -> ProxyView:
         """Decode the messages of all neighbours; nothing of the own message enters."""
         stacked = np.concatenate([said[j] for j in self._neighbours])
         proxies = stacked[self._proxies]
-        return View(
+        return ProxyView(
             demands=(proxies * self.scale).sum(axis=0),
             own=proxies[self._me] * self.echo,
             targets=self.xi * stacked[self._repeated],
         )
 
-    def best_response(self, view: View) -> Matrix:
+    def best_response(self, view: ProxyView) -> Matrix:
         """The unique message that maximises v_i(x_i) - t_i against the neighbours', shape (N+1, K)."""
         return self.repeating(self.demand(view), view)
 
-    def outcome(self, message: Matrix, view: View) -> Outcome:
+    def outcome(self, message: Matrix, view: ProxyView) -> Outcome:
         """Allocation, price and tax when this agent says ``message`` against the neighbours' messages."""
         demand = message[0]
         allocation, price = self.allocation(demand, view), self.price(view)
@@ -145,26 +145,26 @@ class Proxies(ABC):
     # Of one agent, shapes (K,), or of n agents at once, shapes (n, K), if the utilities are.
 
     @abstractmethod
-    def demand(self, view: View) -> Vector:
+    def demand(self, view: ProxyView) -> Vector:
         """y_i of the best response."""
 
     @abstractmethod
-    def allocation(self, demand: Vector, view: View) -> Vector:
+    def allocation(self, demand: Vector, view: ProxyView) -> Vector:
         """x_i for the own demand."""
 
     @abstractmethod
-    def price(self, view: View) -> Vector:
+    def price(self, view: ProxyView) -> Vector:
         """p_i, money per unit."""
 
     @abstractmethod
     def bill(self, allocation: Vector, price: Vector) -> Vector:
         """What the allocation costs; the sum over goods."""
 
-    def anchor(self, demand: Vector, view: View) -> Vector | float:
+    def anchor(self, demand: Vector, view: ProxyView) -> Vector | float:
         """What the tax has beside that and the three sums of squares."""
         return 0.0
 
-    def repeating(self, demand: Vector, view: View) -> Matrix:
+    def repeating(self, demand: Vector, view: ProxyView) -> Matrix:
         """The message with this demand whose proxies make the three sums of squares zero, shape (N+1, K)."""
         message = np.empty(self.shape)
         message[0] = demand
@@ -172,13 +172,13 @@ class Proxies(ABC):
         message[1 + self._me] = self.xi * demand
         return message
 
-    def squares(self, message: Matrix, view: View) -> float:
+    def squares(self, message: Matrix, view: ProxyView) -> float:
         """The three sums of squares of the tax, in money."""
         off = message[1:] - view.targets
         off[self._me] = message[1 + self._me] - self.xi * message[0]
         return float((self.penalty * np.square(off)).sum())
 
-    def residual(self, reply: Matrix, message: Matrix, view: View) -> float:
+    def residual(self, reply: Matrix, message: Matrix, view: ProxyView) -> float:
         """max |reply - message|, in units of demand."""
         return self.size(reply - message)
 

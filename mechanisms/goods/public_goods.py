@@ -27,7 +27,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.mechanisms.goods.proxies import Proxies, View
+from vicinal.mechanisms.goods.proxies import Proxies, ProxyView
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -36,7 +36,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Matrix, Vector
     from vicinal.node.utilities import Utility
 
-__all__ = ["PublicGoods", "View", "equilibrium_demands"]
+__all__ = ["ProxyView", "PublicGoods", "equilibrium_demands"]
 
 
 class PublicGoods(Proxies):
@@ -69,17 +69,17 @@ class PublicGoods(Proxies):
         # N delta xi^2: what a unit of demand that is not echoed costs, per unit of allocation.
         self._anchor = self.agents * delta * xi**2
 
-    def price(self, view: View) -> Vector:
+    def price(self, view: ProxyView) -> Vector:
         """p_i, shape (P,), money per unit: this agent's own price of the common good."""
         return self.delta * ((self.agents - 1) * view.own - view.demands)
 
-    def demand(self, view: View) -> Vector:
+    def demand(self, view: ProxyView) -> Vector:
         """y_i = N x_i - S_i, x_i the maximiser of the module's first lines."""
         price = self.price(view) - self._anchor * (view.own + view.demands)
         wanted = self.utility.demand(price, self.agents * self._anchor)
         return self.agents * wanted - view.demands
 
-    def allocation(self, demand: Vector, view: View) -> Vector:
+    def allocation(self, demand: Vector, view: ProxyView) -> Vector:
         """x_i = (y_i + S_i) / N."""
         return (demand + view.demands) / self.agents
 
@@ -87,7 +87,7 @@ class PublicGoods(Proxies):
         """p_i.x_i."""
         return np.asarray((price * allocation).sum(axis=-1))
 
-    def anchor(self, demand: Vector, view: View) -> Vector | float:
+    def anchor(self, demand: Vector, view: ProxyView) -> Vector | float:
         """(delta/2) |xi Z_i^i - xi y_i|^2."""
         unechoed = np.square(self.xi * (view.own - demand))
         if np.ndim(self.delta):  # the price search has one delta per feature

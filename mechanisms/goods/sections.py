@@ -6,15 +6,16 @@ from typing import Annotated, ClassVar, Literal
 
 from pydantic import Field, model_validator
 
+from vicinal.interface.section import Section
 from vicinal.topologies.families import NUMBERS
-from vicinal.topologies.values import AgentId, Number, PerGood, Section, crossed
+from vicinal.topologies.values import AgentId, Number, PerGood, crossed
 
 ETA = "a finite number > 1; curvatures lie between 1/eta and eta"
 _Solver = Literal["auto", "best-response", "price-search"]
 _SOLVERS = '"auto", "best-response" or "price-search"'
 
 
-class Environment(Section):
+class PrivateGoodsSection(Section):
     """What is to be shared, and what all agents know about everybody's curvature (spec 04, section 0)."""
 
     kind: Literal["private-goods"] = Field(default="private-goods", description="the name of an environment")
@@ -46,7 +47,7 @@ class Environment(Section):
         return any(b is not None for b in (self.floor, self.ceiling, self.floors, self.ceilings))
 
 
-class PublicEnvironment(Section):
+class PublicGoodsSection(Section):
     """What is to be decided for all alike: P features of one public good."""
 
     kind: Literal["public-goods"] = Field(description="the name of an environment")
@@ -60,7 +61,7 @@ class PublicEnvironment(Section):
         return self.features
 
 
-class Mechanism(Section):
+class GoodsMechanismSection(Section):
     """The contract. xi and delta follow from the network (spec 04, section 4) unless given."""
 
     name: Literal["private-goods", "public-goods"] = Field(
@@ -82,7 +83,7 @@ class Mechanism(Section):
     )
 
     @model_validator(mode="after")
-    def _explicit(self) -> Mechanism:
+    def _explicit(self) -> GoodsMechanismSection:
         for key in ("xi", "delta"):
             value = getattr(self, key)
             if self.parameters == "explicit" and value is None:

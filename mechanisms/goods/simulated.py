@@ -8,18 +8,18 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.mechanisms.family import Workload
+from vicinal.interface.game import Workload
 from vicinal.mechanisms.game.outcome import scale_of
 from vicinal.mechanisms.goods.judge import environment_of
-from vicinal.runner.commands.simulate.promises import diameter, settles
+from vicinal.runner.judge.simulated_run import diameter, settles
 
 if TYPE_CHECKING:
     import networkx as nx
 
-    from vicinal.mechanisms.family import Own, Rules
-    from vicinal.node.protocol.part import AgentId, Part
+    from vicinal.interface.game import PrivateInput, Rules
+    from vicinal.node.protocol.part import AgentConfig, AgentId
 
-Draw = Callable[["nx.DiGraph", random.Random], "tuple[Rules, dict[AgentId, Own]]"]
+Draw = Callable[["nx.DiGraph", random.Random], "tuple[Rules, dict[AgentId, PrivateInput]]"]
 Records = Sequence[Mapping[str, Mapping[str, float]]]
 
 
@@ -44,7 +44,7 @@ def _stopping(agents: int, rng: random.Random) -> Rules:
     return stopping
 
 
-def _private_goods(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Own]]:
+def _private_goods(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, PrivateInput]]:
     n = len(graph)
     goods = rng.choice((1, 1, 2)) if n <= 31 else 1
     stopping = _stopping(n, rng)
@@ -59,7 +59,7 @@ def _private_goods(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[s
     return rules, {i: quadratic(goods, rng) for i in sorted(graph)}
 
 
-def _public_goods(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Own]]:
+def _public_goods(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, PrivateInput]]:
     n = len(graph)
     features = rng.choice((1, 1, 2)) if n <= 31 else 1
     stopping = _stopping(n, rng)
@@ -80,7 +80,7 @@ def _public_goods(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[st
     return rules, {i: draw(features, rng) for i in sorted(graph)}
 
 
-def quadratic(goods: int, rng: random.Random) -> Own:
+def quadratic(goods: int, rng: random.Random) -> PrivateInput:
     return {
         "family": "quadratic",
         "theta": [rng.uniform(-1.5, -0.4) for _ in range(goods)],
@@ -88,7 +88,7 @@ def quadratic(goods: int, rng: random.Random) -> Own:
     }
 
 
-def _form(goods: int, rng: random.Random) -> Own:
+def _form(goods: int, rng: random.Random) -> PrivateInput:
     """A quadratic whose goods depend on each other; curvatures between 0.4 and 4."""
     meeting = [[rng.uniform(-0.4, 0.4) for _ in range(goods)] for _ in range(goods)]
     own = [rng.uniform(-3.0, -1.2) for _ in range(goods)]
@@ -104,7 +104,7 @@ def _form(goods: int, rng: random.Random) -> Own:
 def freely(draw: Draw) -> Draw:
     """The same, as free mode plays it: Cournot's responses only, and to the end."""
 
-    def drawn(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Own]]:
+    def drawn(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, PrivateInput]]:
         rules, utilities = draw(graph, rng)
         rules["stopping"].pop("max_rounds", None)
         return {**rules, "learning": "cournot"}, utilities
@@ -113,7 +113,7 @@ def freely(draw: Draw) -> Draw:
 
 
 def allocation(
-    parts: Mapping[AgentId, Part], results: Mapping[AgentId, Any], records: Records
+    parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
 ) -> Iterator[str]:
     """The allocation is as near to the optimum as was promised; nobody stopped early; money adds up."""
     rules, first = next(iter(parts.values())).contract, next(iter(results.values()))
@@ -125,7 +125,7 @@ def allocation(
 
 
 def accurate(
-    parts: Mapping[AgentId, Part], results: Mapping[AgentId, Any], *, free: bool = False
+    parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], *, free: bool = False
 ) -> Iterator[str]:
     rules = next(iter(parts.values())).contract
     stopping = rules["stopping"]
@@ -138,7 +138,7 @@ def accurate(
     if not satisfied and first.play_rounds != stopping.get("max_rounds"):
         yield f"stopped unsatisfied after {first.play_rounds} rounds"
     if satisfied:
-        optimum = environment_of(rules, {i: part.utility for i, part in parts.items()}).optimum()
+        optimum = environment_of(rules, {i: part.private for i, part in parts.items()}).optimum()
         scale = scale_of(rules, len(parts))
         off = max(float(np.abs(results[i].allocation - optimum.allocation[i]).max()) for i in parts)
         if off > stopping["tolerance"] * scale:
@@ -147,7 +147,7 @@ def accurate(
 
 
 def free_allocation(
-    parts: Mapping[AgentId, Part], results: Mapping[AgentId, Any], records: Records
+    parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
 ) -> Iterator[str]:
     """The same in free mode, where every agent has ticks of its own and all stop in one round of the side."""
     first = next(iter(results.values()))

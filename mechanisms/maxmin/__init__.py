@@ -3,4 +3,4 @@
 The environment is that of the trading post.
 """
 
-FAMILIES = {"maxmin": "family:Maxmin"}
+FAMILIES = {"maxmin": "mechanism:Maxmin"}

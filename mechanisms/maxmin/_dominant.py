@@ -17,7 +17,7 @@ from vicinal.node.protocol.shapes import POSITIVE, TEXT, many, optional, real, r
 if TYPE_CHECKING:
     from collections.abc import Generator, Mapping, Sequence
 
-    from vicinal.node.protocol.part import Part
+    from vicinal.node.protocol.part import AgentConfig
 
 # The level of a link whose users all have their final share.
 UNLIMITED = sys.float_info.max
@@ -52,7 +52,7 @@ def allocate(supplies: Mapping[str, float], demands: Mapping[str, Mapping[str, f
 
 
 def fill(
-    part: Part, wanted: Mapping[str, str], agents: int, diameter: int
+    part: AgentConfig, wanted: Mapping[str, str], agents: int, diameter: int
 ) -> Generator[Say, Heard, tuple[float, int]]:
     """Return this agent's number of jobs, and the rounds taken: D + 2 for each stage, and for a last one.
 
@@ -60,7 +60,7 @@ def fill(
         wanted: link -> its holder, for the links that this agent reports.
         agents, diameter: as surveyed.
     """
-    me, holds, coefficients = part.agent, part.utility["holds"], part.utility.get("coefficients", {})
+    me, holds, coefficients = part.agent, part.private["holds"], part.private.get("coefficients", {})
 
     def accepts_supplies(body: Any, src: str) -> bool:
         return _SUPPLIES(body) and {j for j, holder in wanted.items() if holder == src} <= dict(body).keys()
@@ -70,7 +70,7 @@ def fill(
 
     heard = yield Say(tuple(holds.items()), kind="supplies", accepts=accepts_supplies)
     fractions = {
-        j: coefficients.get(j, 1.0) / (holds if holder == me else dict(heard.said[holder]))[j]
+        j: coefficients.get(j, 1.0) / (holds if holder == me else dict(heard.messages[holder]))[j]
         for j, holder in wanted.items()
     }
     per_job = max(fractions.values(), default=0.0)
@@ -84,7 +84,7 @@ def fill(
         heard = yield Say(
             None, to=to, kind="demands", accepts=lambda body, src: body is None, accepts_told=accepts_demands
         )
-        entries = [entry for told in (own, *heard.told.values()) for entry in told]
+        entries = [entry for told in (own, *heard.direct.values()) for entry in told]
         levels = {j: _level([entry[1:] for entry in entries if entry[0] == j]) for j in holds}
         (lowest,) = yield from minimum((min(levels.values(), default=UNLIMITED),), diameter)
         rounds += 1 + diameter
@@ -94,7 +94,7 @@ def fill(
         full = tuple(j for j in holds if levels[j] <= level * (1.0 + TIE))
         heard = yield Say(full, kind="full-links", accepts=_LINKS)
         rounds += 1
-        said = {**heard.said, me: full}
+        said = {**heard.messages, me: full}
         if share is None and any(j in said[holder] for j, holder in wanted.items()):
             share = level
     return (share / per_job if share else 0.0), rounds

@@ -11,14 +11,14 @@ from vicinal.mechanisms.trading import optimum
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from vicinal.runner.commands.check.evidence import Evidence
+    from vicinal.runner.judge.recorded_run import RecordedRun
 
 
-def recompute(evidence: Evidence) -> Iterator[ExpectedField]:
+def recompute(evidence: RecordedRun) -> Iterator[ExpectedField]:
     """Yield the fields of a run with truthful reports."""
     game = evidence.loaded.game()
     best, reachable = optimum.best(game, -math.inf), optimum.needs_of(game)
-    needs = {i: sorted(own["needs"]) for i, own in game.own.items() if own["needs"]}
+    needs = {i: sorted(own["needs"]) for i, own in game.private.items() if own["needs"]}
     for i, result in evidence.results.items():
         amount = [best[i]] if i in best else []
         yield ExpectedField(i, "allocation", amount)

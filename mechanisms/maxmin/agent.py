@@ -18,8 +18,8 @@ from vicinal.node.protocol.shapes import POSITIVE, TEXT, many, row
 if TYPE_CHECKING:
     from collections.abc import Generator, Mapping
 
-    from vicinal.mechanisms.strategies import Strategy
-    from vicinal.node.protocol.part import Part
+    from vicinal.interface.strategies import Strategy
+    from vicinal.node.protocol.part import AgentConfig
 
 # Said by who holds no link that anybody reports.
 NOTHING = sys.float_info.max
@@ -28,7 +28,7 @@ _TESTIMONY = row(many(row(TEXT, _LINKS)), many(row(TEXT, POSITIVE)))  # who need
 
 
 @dataclass(frozen=True, slots=True)
-class Dealt:
+class MaxminResult:
     """What an agent knows at the end.
 
     Attributes:
@@ -46,7 +46,9 @@ class Dealt:
     satisfied: bool = True
 
 
-def maxmin(part: Part, resume: Any = None, strategy: Strategy | None = None) -> Generator[Say, Heard, Dealt]:
+def maxmin(
+    part: AgentConfig, resume: Any = None, strategy: Strategy | None = None
+) -> Generator[Say, Heard, MaxminResult]:
     """Survey, then the mechanism that the rules name.
 
     Raises:
@@ -55,16 +57,16 @@ def maxmin(part: Part, resume: Any = None, strategy: Strategy | None = None) -> 
     if resume is not None:
         raise ValueError("maxmin takes no snapshots of its own; it is replayed from the start")
     routes = yield from survey(part.agent)
-    played = claimed(part.utility, strategy)
-    needs, reports = part.utility["needs"], dict[str, tuple[str, ...]]()
+    played = claimed(part.private, strategy)
+    needs, reports = part.private["needs"], dict[str, tuple[str, ...]]()
     if needs:
         reports[part.agent] = tuple(sorted(played))
-    if part.contract["truth"] == "dominant":
+    if part.rules["truth"] == "dominant":
         # A link whose holder is gone carries nothing, and whoever needs it has no use for the others either.
-        there = all(holder in (part.agent, *part.hears) for holder in played.values())
+        there = all(holder in (part.agent, *part.in_neighbours) for holder in played.values())
         if needs and not there:
             reports[part.agent] = ()
-        if "coefficients" in part.contract:
+        if "coefficients" in part.rules:
             amount, rounds = yield from fill(
                 part, played if there else {}, len(routes.agents), routes.diameter
             )
@@ -73,22 +75,22 @@ def maxmin(part: Part, resume: Any = None, strategy: Strategy | None = None) -> 
             rounds = 1 + routes.diameter
         amount = amount if there else 0.0
     else:
-        known = part.utility.get("known", {})
+        known = part.private.get("known", {})
         reports |= {i: tuple(links) for i, links in known.items() if i in routes.agents}
         amount = yield from _witness(part, reports, routes.diameter)
         rounds = routes.diameter
     got = (amount if needs.keys() <= played.keys() else 0.0,) if needs else ()
-    if "idle" in part.utility:
+    if "idle" in part.private:
         got = (0.0,)
-    return Dealt(got, reports, len(routes.agents), routes.diameter, rounds)
+    return MaxminResult(got, reports, len(routes.agents), routes.diameter, rounds)
 
 
-def _report(part: Part, wanted: Mapping[str, str], diameter: int) -> Generator[Say, Heard, float]:
+def _report(part: AgentConfig, wanted: Mapping[str, str], diameter: int) -> Generator[Say, Heard, float]:
     """Mechanism 1: links count reports, and the least share of all links is flooded."""
     to: dict[str, tuple[str, ...]] = {}
     for link, holder in wanted.items():
         to[holder] = (*to.get(holder, ()), link)
-    holds = part.utility["holds"]
+    holds = part.private["holds"]
 
     def accepts(told: Any, src: str) -> bool:
         return _LINKS(told) and len(set(told)) == len(told) and all(link in holds for link in told)
@@ -100,19 +102,23 @@ def _report(part: Part, wanted: Mapping[str, str], diameter: int) -> Generator[S
         accepts=lambda body, src: body is None,
         accepts_told=accepts,
     )
-    every = [link for told in (to.get(part.agent, ()), *heard.told.values()) for link in told]
+    every = [link for told in (to.get(part.agent, ()), *heard.direct.values()) for link in told]
     own = min((holds[link] / every.count(link) for link in set(every)), default=NOTHING)
     (least,) = yield from minimum((own,), diameter)
     return 0.0 if least == NOTHING else least
 
 
 def _witness(
-    part: Part, reports: Mapping[str, tuple[str, ...]], diameter: int
+    part: AgentConfig, reports: Mapping[str, tuple[str, ...]], diameter: int
 ) -> Generator[Say, Heard, float]:
     """Mechanism 2: everybody's reports about everybody, and all supplies, are flooded to all."""
-    said = tuple(sorted(reports.items())) if part.utility["needs"] else ()
+    said = tuple(sorted(reports.items())) if part.private["needs"] else ()
     every = yield from set_flooding(
-        part.agent, (said, tuple(part.utility["holds"].items())), part.hears, diameter, accepts=_TESTIMONY
+        part.agent,
+        (said, tuple(part.private["holds"].items())),
+        part.in_neighbours,
+        diameter,
+        accepts=_TESTIMONY,
     )
     supplies = {link: supply for _, held in every.values() for link, supply in held}
     tables = {i: {k: frozenset(links) for k, links in told} for i, (told, _) in every.items()}

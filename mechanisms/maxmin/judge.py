@@ -5,8 +5,8 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING, Any
 
-from vicinal.mechanisms._comparison import relative
-from vicinal.mechanisms.laws import (
+from vicinal.interface._comparison import relative
+from vicinal.interface.checks import (
     CONTRACTION,
     DEVIATION,
     EFFICIENCY,
@@ -14,12 +14,12 @@ from vicinal.mechanisms.laws import (
     NASH,
     RATIONALITY,
     TAXES,
-    Law,
+    Check,
     inapplicable,
     measured,
     shown,
 )
-from vicinal.mechanisms.maxmin.lies import amounts, reports_of
+from vicinal.mechanisms.maxmin.deviations import amounts, reports_of
 from vicinal.mechanisms.trading import optimum
 from vicinal.mechanisms.trading.environment import Bandwidth
 from vicinal.mechanisms.trading.judge import ENDLESS
@@ -27,8 +27,8 @@ from vicinal.mechanisms.trading.judge import ENDLESS
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from vicinal.mechanisms.family import Game, Played
-    from vicinal.mechanisms.maxmin.lies import Reports
+    from vicinal.interface.game import FinishedRun, Game
+    from vicinal.mechanisms.maxmin.deviations import Reports
     from vicinal.runner.judge.result import Result
 
 # A sum of as many equal parts of a supply as it was divided into.
@@ -37,7 +37,7 @@ ROUNDING = 1e-12
 _FILLING = 1e-9
 
 
-def judge(run: Played) -> dict[str, Any]:
+def judge(run: FinishedRun) -> dict[str, Any]:
     """Judge each part of the network by itself.
 
     Returns:
@@ -52,14 +52,14 @@ def judge(run: Played) -> dict[str, Any]:
     got: dict[str, list[float]] = {}
     best: dict[str, list[float]] = {}
     gain = overshoot = 0.0
-    for part in run.parts:
+    for part in run.finished_components:
         game = run.game.among(part.agents)
-        results = {i: run.results[i] for i in part.heard}
+        results = {i: run.results[i] for i in part.reported}
         own = {i: [float(r["allocation"][0])] for i, r in results.items() if r["allocation"]}
         aim = optimum.best(game, -math.inf)
         got, best = got | own, best | {i: [aim[i]] for i in own}
         demands = optimum._demands(game)
-        for link, supply in optimum.links_of(game.own).items():
+        for link, supply in optimum.links_of(game.private).items():
             used = math.fsum(demands[i][link] * x[0] for i, x in own.items() if link in demands.get(i, ()))
             overshoot = max(overshoot, used / supply - 1.0)
         if not part.unheard:
@@ -86,17 +86,17 @@ def _difference(game: Game, amount: float, reference: float) -> float:
 
 def _gain(game: Game, reports: Reports) -> float:
     """By reports with one link more; with one less than it needs an agent has nothing."""
-    before, found, there = amounts(game, reports), 0.0, optimum.links_of(game.own)
+    before, found, there = amounts(game, reports), 0.0, optimum.links_of(game.private)
     for i, said in reports.items():
-        if not said[i] >= game.own[i]["needs"].keys():
+        if not said[i] >= game.private[i]["needs"].keys():
             continue  # somebody that holds a link of its own is gone: nothing is of use to it
-        for link in game.own[i].get("reach", {}).keys() & there:
+        for link in game.private[i].get("reach", {}).keys() & there:
             after = amounts(game, {**reports, i: {**said, i: said[i] | {link}}})
             found = max(found, _difference(game, after[i], before[i]))
     return found
 
 
-def laws(found: Result) -> Iterator[Law]:
+def laws(found: Result) -> Iterator[Check]:
     """Exact, and safe from lies."""
     group = "outcome against the planner's optimum"
     name, limit, text = "least amount", 0.0, "largest |amount - optimum|; exact"
@@ -118,7 +118,7 @@ def laws(found: Result) -> Iterator[Law]:
     )
 
 
-def absent() -> Iterator[Law]:
+def absent() -> Iterator[Check]:
     """What this mechanism has no law of."""
     yield inapplicable(NASH, "agents report what is true; there is nothing to approach")
     yield inapplicable(TAXES, "nobody pays anything")

@@ -4,5 +4,5 @@
 ``scenario`` what is told whom, and ``judging`` what no agent uses.
 """
 
-FAMILIES = {"unicast": "family:Unicast", "multicast": "family:Multicast", "linear": "family:Linear"}
-ENVIRONMENTS = {"network": "family:Network"}
+FAMILIES = {"unicast": "mechanism:Unicast", "multicast": "mechanism:Multicast", "linear": "mechanism:Linear"}
+ENVIRONMENTS = {"network": "environment.environment:SharedLinks"}

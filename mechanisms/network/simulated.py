@@ -8,22 +8,22 @@ from typing import TYPE_CHECKING, Any
 
 import networkx as nx
 
-from vicinal.mechanisms.family import Workload
+from vicinal.interface.game import Workload
+from vicinal.mechanisms.network.agent.facts import contract_of
+from vicinal.mechanisms.network.agent.restriction import among
 from vicinal.mechanisms.network.contracts.contract import Share
-from vicinal.mechanisms.network.judging import laws
+from vicinal.mechanisms.network.environment import building
+from vicinal.mechanisms.network.environment.rules import BALANCES, STEPWISE
+from vicinal.mechanisms.network.environment.sections import NetworkEnvironment, NetworkMechanism
+from vicinal.mechanisms.network.judging import checks
 from vicinal.mechanisms.network.judging.optimum import program, solve
-from vicinal.mechanisms.network.protocol.facts import contract_of
-from vicinal.mechanisms.network.protocol.restriction import among
-from vicinal.mechanisms.network.scenario import building
-from vicinal.mechanisms.network.scenario.rules import BALANCES, STEPWISE
-from vicinal.mechanisms.network.scenario.sections import NetworkEnvironment, NetworkMechanism
-from vicinal.runner.commands.simulate.promises import Records, settles
+from vicinal.runner.judge.simulated_run import Records, settles
 
 if TYPE_CHECKING:
     import random
     from collections.abc import Iterator, Mapping, Sequence
 
-    from vicinal.node.protocol.part import AgentId, Part
+    from vicinal.node.protocol.part import AgentConfig, AgentId
 
 # Steps of play on 31 agents; on more there are two, or the storm's many deliveries would take all the time.
 STEPS = (2, 3, 4, 5, 12)
@@ -98,7 +98,7 @@ def draw(mechanism: str, graph: nx.DiGraph, rng: random.Random) -> tuple[dict[st
     shares = mechanism == "linear" and both and not everywhere
     if shares and (pairs := _pairs(graph, links)) and rng.random() < 0.5:
         groups = {"shared": rng.choice(pairs)}
-    network = building.Network(links, groups, tuple(agents))
+    network = building.LinkNetwork(links, groups, tuple(agents))
     return rules, building.told(network, NetworkEnvironment(kind="network"), spec, values)
 
 
@@ -137,11 +137,11 @@ def _valuation(family: str, rng: random.Random) -> dict[str, Any]:
 
 
 def promises(
-    parts: Mapping[AgentId, Part], results: Mapping[AgentId, Any], records: Records
+    parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
 ) -> Iterator[str]:
     """Capacities hold in every round and of what is in use; what is proved is so; all agree."""
     rules = next(iter(parts.values())).contract
-    contracts = {i: contract_of(i, rules, among(i, rules, part.utility, parts)) for i, part in parts.items()}
+    contracts = {i: contract_of(i, rules, among(i, rules, part.private, parts)) for i, part in parts.items()}
     first = next(iter(results.values()))
     for fact in ("agents", "diameter", "depth", "steps", "factor", "gap", "satisfied"):
         if any(getattr(result, fact) != getattr(first, fact) for result in results.values()):
@@ -150,11 +150,11 @@ def promises(
     for what in ("allocation", "in_use"):
         for k, rows in enumerate(records):
             if len(rows) == len(parts) and all(what in row for row in rows.values()):
-                over = laws.overshoot(contracts, {i: row[what] for i, row in rows.items()})
+                over = checks.overshoot(contracts, {i: row[what] for i, row in rows.items()})
                 if over > 0.0:
                     yield f"round {k}: {what} exceeds a capacity by {over:.3g}"
-    if laws.overshoot(contracts, amounts) > 0.0:
-        yield f"the result exceeds a capacity by {laws.overshoot(contracts, amounts):.3g}"
+    if checks.overshoot(contracts, amounts) > 0.0:
+        yield f"the result exceeds a capacity by {checks.overshoot(contracts, amounts):.3g}"
     yield from settles([result.tax for result in results.values()])
     yield from _balances(rules, results)
     if len(parts) > 31:
@@ -181,9 +181,9 @@ def _balances(rules: Mapping[str, Any], results: Mapping[AgentId, Any]) -> Itera
     if rules["dynamics"]["rule"] == "strategic":
         return  # everybody names prices of its own
     shares = {i: Share(result.allocation, result.tax) for i, result in results.items()}
-    off = laws.imbalance(shares, {i: result.price for i, result in results.items()})
-    if off > laws.BALANCED:
-        yield f"taxes add up to {laws.balance(shares)[0]:.3g}, {off:.3g} of all"
+    off = checks.imbalance(shares, {i: result.price for i, result in results.items()})
+    if off > checks.BALANCED:
+        yield f"taxes add up to {checks.balance(shares)[0]:.3g}, {off:.3g} of all"
 
 
 def workloads(name: str) -> Mapping[str, Workload]:

@@ -14,18 +14,18 @@ from vicinal.mechanisms.proportional.planner import sides_of, smallest_capacity
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-    from vicinal.mechanisms.family import Game, Results
-    from vicinal.mechanisms.laws import Law
-    from vicinal.runner.commands.check.evidence import Evidence
+    from vicinal.interface.checks import Check
+    from vicinal.interface.game import Game, Results
+    from vicinal.runner.judge.recorded_run import RecordedRun
 
 
-def checked(evidence: Evidence) -> Iterator[Law]:
+def checked(evidence: RecordedRun) -> Iterator[Check]:
     """Yield the comparison of all reported fields, then the laws, which judge the bids themselves."""
     game, results = evidence.loaded.game(), evidence.results
     fields = _network_fields if game.rules["mechanism"] == "proportional-network" else _market_fields
-    roles = [ExpectedField(i, "role", own["role"]) for i, own in game.own.items()]
+    roles = [ExpectedField(i, "role", own["role"]) for i, own in game.private.items()]
     yield compare_fields(results, [*roles, *fields(game, results)])
-    yield from evidence.loaded.family.laws(evidence.judged())
+    yield from evidence.loaded.family.checks(evidence.judged())
 
 
 def _market_fields(game: Game, results: Results) -> Iterator[ExpectedField]:

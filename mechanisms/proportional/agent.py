@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 
     from vicinal.mechanisms.proportional.bidding import Behave
     from vicinal.node.protocol import Protocol
-    from vicinal.node.protocol.part import AgentId, Part
+    from vicinal.node.protocol.part import AgentConfig, AgentId
 
 RESOURCE = "resource"
 # Everybody is a neighbour of the resource agent.
@@ -45,7 +45,7 @@ _FULL_ANSWER = row(*_REQUIRED, optional(POSITIVE), POSITIVE, _MONEY, real(0.0, 1
 
 
 @dataclass(frozen=True, slots=True)
-class Traded:
+class MarketResult:
     """What an agent knows at the end.
 
     Attributes:
@@ -73,7 +73,7 @@ class Traded:
     stalled: str | None = None
 
 
-def proportional(part: Part, resume: Any = None, behave: Behave | None = None) -> Protocol:
+def proportional(part: AgentConfig, resume: Any = None, behave: Behave | None = None) -> Protocol:
     """The life of any agent of such a market.
 
     Args:
@@ -81,12 +81,12 @@ def proportional(part: Part, resume: Any = None, behave: Behave | None = None) -
         resume: never anything but None: there are no snapshots, since few rounds are replayed.
         behave: of a player that does not answer by the rule.
     """
-    main = _resource(part) if part.utility["role"] == RESOURCE else _player(part, behave)
+    main = _resource(part) if part.private["role"] == RESOURCE else _player(part, behave)
     return together(lambda _: main, lambda _: counters(DIAMETER))
 
 
-def _player(part: Part, behave: Behave | None) -> Generator[Say, Heard, Traded]:
-    rules, own, resource = part.contract, part.utility, part.contract["resource"]
+def _player(part: AgentConfig, behave: Behave | None) -> Generator[Say, Heard, MarketResult]:
+    rules, own, resource = part.rules, part.private, part.rules["resource"]
     limit, tolerance = rules["stopping"].get("max_rounds"), rules["stopping"]["tolerance"]
     announced = build(own["valuation"]).slope(0.0) if own["role"] == CONSUMER else own.get("capacity", 0.0)
     yield Say((own["role"], announced), kind="bids", accepts=is_silence)
@@ -94,12 +94,12 @@ def _player(part: Part, behave: Behave | None) -> Generator[Say, Heard, Traded]:
     def accepts(body: Any, src: AgentId) -> bool:
         return src == resource and is_answer(body, src)
 
-    if resource not in part.hears:
+    if resource not in part.in_neighbours:
         raise TooFew(f"the resource agent {resource} is gone; nobody clears the market")
     bid, posted, rounds, quiet, measured = 0.0, 0.0, 0, False, None
     while True:
         heard = yield Say(None, kind="answers", accepts=accepts, report=quiet, record=measured)
-        answer = Answer(*heard.said[resource])
+        answer = Answer(*heard.messages[resource])
         if not rounds:
             check(answer, fewest_suppliers(rules))
             side = side_of(own, answer.market(rules["power"]))
@@ -110,14 +110,14 @@ def _player(part: Part, behave: Behave | None) -> Generator[Say, Heard, Traded]:
             quiet = residual <= answer.accuracy(tolerance)
             tax = side.tax(amount, price)
             measured = {"allocation": amount, "price": price, "tax": tax, "residual": residual}
-        if heard.verdict is not None or rounds == limit or answer.stalled:
+        if heard.decision is not None or rounds == limit or answer.stalled:
             break
         following = bidder.next(bid, answer, first=not rounds, converged=quiet)
         heard = yield Say(following, kind="bids", accepts=is_silence, report=quiet)
-        if heard.verdict is not None:
+        if heard.decision is not None:
             break  # nobody answers this bid, so it does not count
         bid, posted, rounds = following, answer.price, rounds + 1
-    return Traded(
+    return MarketResult(
         role=own["role"],
         allocation=(amount,),
         price=price,
@@ -133,29 +133,31 @@ def _player(part: Part, behave: Behave | None) -> Generator[Say, Heard, Traded]:
     )
 
 
-def _resource(part: Part) -> Generator[Say, Heard, Traded]:
-    rules = part.contract
+def _resource(part: AgentConfig) -> Generator[Say, Heard, MarketResult]:
+    rules = part.rules
     limit = rules["stopping"].get("max_rounds")
     heard = yield Say(None, kind="bids", accepts=is_introduction)
-    players = sorted(heard.said, key=lambda i: (heard.said[i][0], i))  # consumers first, then suppliers
-    clearing = Clearing(rules, opening_answer(heard.said.values()), players)
+    players = sorted(
+        heard.messages, key=lambda i: (heard.messages[i][0], i)
+    )  # consumers first, then suppliers
+    clearing = Clearing(rules, opening_answer(heard.messages.values()), players)
     market, rounds, quiet, measured = clearing.market, 0, False, None
     while True:
         answer = clearing.answer
         heard = yield Say(answer.message(), kind="answers", accepts=is_silence, report=quiet, record=measured)
         if not rounds:
             check(answer, fewest_suppliers(rules))
-        if heard.verdict is not None or rounds == limit or answer.stalled:
+        if heard.decision is not None or rounds == limit or answer.stalled:
             break
         heard = yield Say(None, kind="bids", accepts=is_money, report=quiet)
-        if heard.verdict is not None:
+        if heard.decision is not None:
             break
-        total, rounds = math.fsum(heard.said.values()), rounds + 1
+        total, rounds = math.fsum(heard.messages.values()), rounds + 1
         clearing.update(total)
         quiet, measured = clearing.converged, {"price": market.price(total)}
         if clearing.search is not None:
             measured["posted"], measured["residual"] = answer.price, min(clearing.search.step, 1.0)
-    return Traded(
+    return MarketResult(
         role=RESOURCE,
         allocation=(0.0,),
         price=market.price(answer.total),

@@ -105,7 +105,7 @@ def fewest_suppliers(rules: Mapping[str, Any]) -> int:
 
 
 @dataclass(frozen=True, slots=True)
-class Bidder:
+class MarketBidder:
     """Answers posted prices.
 
     Attributes:
@@ -136,14 +136,14 @@ class Bidder:
     def residual(self, bid: float, total: float, posted: float) -> float:
         """Return the distance between the amount that the bid gets and the one that the player wants."""
         side = self.side
-        if self.safeguarded and not isinstance(self, InTurn):
+        if self.safeguarded and not isinstance(self, SequentialBidder):
             wanted = side.amount(bid, side.market.total(posted))
         else:
             wanted = self.wanted(side.market.price(total))
         return abs(wanted - side.amount(bid, total))
 
 
-class InTurn(Bidder):
+class SequentialBidder(MarketBidder):
     """The best bid against the others', whenever it is this player's turn."""
 
     def next(self, bid: float, answer: Answer, *, first: bool, converged: bool = False) -> float:
@@ -171,7 +171,7 @@ class InTurn(Bidder):
         return (0.5 * bid or self.next(bid, answer, first=True)) if self.safeguarded else bid
 
 
-class Damped(InTurn):
+class DampedBidder(SequentialBidder):
     """All at once, each the part 2/(Q+R) of the way to its best bid."""
 
     def move(self, bid: float, answer: Answer) -> float:
@@ -179,10 +179,14 @@ class Damped(InTurn):
         return bid + 2.0 / answer.players * (self.best(bid, answer) - bid)
 
 
-DYNAMICS: Mapping[str, type[Bidder]] = {"posting": Bidder, "sequential": InTurn, "damped": Damped}
+DYNAMICS: Mapping[str, type[MarketBidder]] = {
+    "posting": MarketBidder,
+    "sequential": SequentialBidder,
+    "damped": DampedBidder,
+}
 
 
-def bidder_of(rules: Mapping[str, Any], me: AgentId, side: Side, behave: Behave | None) -> Bidder:
+def bidder_of(rules: Mapping[str, Any], me: AgentId, side: Side, behave: Behave | None) -> MarketBidder:
     """How a player bids by these rules."""
     conduct = side if behave is None else behave(side)
     return DYNAMICS[rules["dynamics"]](

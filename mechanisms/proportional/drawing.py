@@ -5,10 +5,10 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING, Any
 
+from vicinal.interface.errors import Invalid, Problem, shown
 from vicinal.mechanisms.proportional.bidding import CONSUMER
 from vicinal.mechanisms.proportional.curves import FORMS, build
 from vicinal.mechanisms.proportional.market import LARGEST
-from vicinal.topologies.errors import Invalid, Problem, shown
 from vicinal.topologies.values import Uniform
 
 if TYPE_CHECKING:

@@ -6,7 +6,9 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 import numpy as np
 
-from vicinal.mechanisms.family import Environment
+from vicinal.interface.environment import Environment
+from vicinal.interface.errors import Invalid, Problem, listed, shown
+from vicinal.interface.nearest import did_you_mean
 from vicinal.mechanisms.proportional.agent import RESOURCE
 from vicinal.mechanisms.proportional.bidding import CONSUMER, SUPPLIER, fewest_suppliers
 from vicinal.mechanisms.proportional.curves import COSTS, VALUATIONS, build
@@ -20,9 +22,7 @@ from vicinal.mechanisms.proportional.drawing import (
     own_classes,
 )
 from vicinal.mechanisms.proportional.sections import MarketSection
-from vicinal.topologies.errors import Invalid, Problem, listed, shown
 from vicinal.topologies.model import FromLinks
-from vicinal.topologies.nearest import did_you_mean
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -30,9 +30,9 @@ if TYPE_CHECKING:
 
     import networkx as nx
 
-    from vicinal.mechanisms.family import Amounts, Game, Own
-    from vicinal.mechanisms.legend import Legend
-    from vicinal.topologies.generators import Section
+    from vicinal.interface.game import Amounts, Game, PrivateInput
+    from vicinal.interface.legend import Legend
+    from vicinal.interface.section import Section
     from vicinal.topologies.model import Scenario
 
 
@@ -40,7 +40,7 @@ class TwoSidedMarket(Environment):
     """One good: consumers with valuations, suppliers with capacities and costs; perhaps a resource agent."""
 
     kind = "two-sided-market"
-    wants = "environment.players"
+    agent_table = "environment.players"
     all_want = False
     section: ClassVar[type[Section]] = MarketSection
     mechanism = "proportional"
@@ -65,7 +65,7 @@ class TwoSidedMarket(Environment):
             graph.add_edges_from([(i, market.resource), (market.resource, i)])
         return graph, False
 
-    def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, Own]:
+    def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
         """Everybody's curve."""
         market = spec.environment
         players = [i for i in graph if i != market.resource]
@@ -91,7 +91,7 @@ class TwoSidedMarket(Environment):
             own[market.resource] = {"role": RESOURCE}
         return {i: own[i] for i in graph}
 
-    def spelt(self, spec: Scenario, own: Mapping[str, Own]) -> dict[str, Any]:
+    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
         """Player by player."""
         players = {}
         for i, one in own.items():
@@ -119,7 +119,7 @@ class TwoSidedMarket(Environment):
 
         return {i: [x] for i, x in Players.of(game).optimum().amounts.items()}
 
-    def value(self, own: Own, amounts: Sequence[float]) -> float:
+    def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
         """V(d) or -C(s)."""
         if own["role"] == RESOURCE:
             return 0.0
@@ -128,7 +128,7 @@ class TwoSidedMarket(Environment):
             return build(own["valuation"]).value(amount)
         return -build(own["cost"]).value(amount) if amount > 0.0 else 0.0
 
-    def described(self, own: Own) -> tuple[str, Mapping[str, Any]]:
+    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
         """The role and the curve."""
         curve = own.get("valuation") or own.get("cost") or {}
         if "capacity" in own:
@@ -137,9 +137,9 @@ class TwoSidedMarket(Environment):
 
     def legend(self, game: Game) -> Legend:
         """Who buys, who sells, and who adds up bids."""
-        from vicinal.mechanisms.legend import Legend
+        from vicinal.interface.legend import Legend
 
-        roles = {i: own["role"] for i, own in game.own.items()}
+        roles = {i: own["role"] for i, own in game.private.items()}
         called = {RESOURCE: "the resource: adds up all bids"}
         return Legend(
             roles={i: called.get(role, role) for i, role in roles.items()},
@@ -161,7 +161,7 @@ def _names(market: MarketSection) -> list[str]:
     return found
 
 
-def _given(market: MarketSection, players: Sequence[str]) -> dict[str, Own]:
+def _given(market: MarketSection, players: Sequence[str]) -> dict[str, PrivateInput]:
     """From the table of players."""
     for key in ("consumers", "suppliers", "valuations", "costs"):
         if getattr(market, key):
@@ -175,7 +175,7 @@ def _given(market: MarketSection, players: Sequence[str]) -> dict[str, Own]:
             Problem("environment.players", f"nothing for {listed(missing)}", "a table for every agent")
         )
     rng = np.random.default_rng(0)  # nothing is drawn
-    found: dict[str, Own] = {}
+    found: dict[str, PrivateInput] = {}
     for i in players:
         one, key = market.players[i], f"environment.players.{i}"
         if (one.valuation is None) == (one.cost is None):
@@ -193,7 +193,7 @@ def _given(market: MarketSection, players: Sequence[str]) -> dict[str, Own]:
     return found
 
 
-def _drawn(market: MarketSection, players: Sequence[str], seed: int) -> dict[str, Own]:
+def _drawn(market: MarketSection, players: Sequence[str], seed: int) -> dict[str, PrivateInput]:
     """The first so many players are consumers. One draws after the other, first which curve, if there are
     several, then its numbers."""
     names = _names(market)

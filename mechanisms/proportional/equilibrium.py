@@ -14,12 +14,12 @@ from vicinal.mechanisms.proportional.roots import bracket
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
 
-    from vicinal.mechanisms.family import Game
+    from vicinal.interface.game import Game
     from vicinal.mechanisms.proportional.market import Side
 
 
 @dataclass(frozen=True, slots=True)
-class Cleared:
+class MarketClearing:
     """A price, and amounts that clear the market at it.
 
     Attributes:
@@ -48,17 +48,17 @@ class Players:
     @classmethod
     def of(cls, game: Game, agents: Iterable[str] | None = None) -> Players:
         """Of a game, or of those who are left of it."""
-        there = sorted(game.own if agents is None else agents)
-        own = {i: game.own[i] for i in there if game.own[i]["role"] != RESOURCE}
+        there = sorted(game.private if agents is None else agents)
+        own = {i: game.private[i] for i in there if game.private[i]["role"] != RESOURCE}
         capacities = [one.get("capacity", 1.0) for one in own.values() if "cost" in one]
         market = Market(len(capacities), game.rules.get("power", 1.0), math.fsum(capacities))
         return cls(market, {i: side_of(one, market) for i, one in own.items()})
 
-    def nash(self) -> Cleared:
+    def nash(self) -> MarketClearing:
         """The equilibrium with trade, or without any if nobody would gain."""
         return self._clear(lambda side, price: side.answer(price))
 
-    def optimum(self) -> Cleared:
+    def optimum(self) -> MarketClearing:
         """The planner's, which is what price takers come to."""
         return self._clear(lambda side, price: side.taking(price))
 
@@ -66,7 +66,7 @@ class Players:
         """Exactly rounded."""
         return math.fsum(side.value(amounts[i]) for i, side in self.sides.items())
 
-    def _clear(self, answer: Callable[[Side, float], float]) -> Cleared:
+    def _clear(self, answer: Callable[[Side, float], float]) -> MarketClearing:
         """The price at which as much is wanted as offered, to the last bits."""
 
         def amounts(price: float) -> dict[str, float]:
@@ -82,4 +82,4 @@ class Players:
         more, less = amounts(low), amounts(high)
         part = wanted / (wanted - offered) if wanted > offered else 1.0
         mixed = {i: more[i] + part * (less[i] - more[i]) for i in self.sides}
-        return Cleared(high, mixed, self.welfare(mixed))
+        return MarketClearing(high, mixed, self.welfare(mixed))

@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from vicinal.mechanisms.proportional._clearing import Clearing
-from vicinal.mechanisms.proportional.agent import Traded, check
+from vicinal.mechanisms.proportional.agent import MarketResult, check
 from vicinal.mechanisms.proportional.bidding import (
     ROUNDING,
     SUPPLIER,
@@ -34,14 +34,14 @@ if TYPE_CHECKING:
 
     from vicinal.mechanisms.proportional.bidding import Behave
     from vicinal.node.protocol import Protocol
-    from vicinal.node.protocol.part import Part
+    from vicinal.node.protocol.part import AgentConfig
     from vicinal.node.protocol.routes import Routes
 
 # Averages are not told apart below this, relative: rounding of the sums that are said.
 FINEST = 1e-12
 
 
-def gossiping(part: Part, resume: Any = None, behave: Behave | None = None) -> Protocol:
+def gossiping(part: AgentConfig, resume: Any = None, behave: Behave | None = None) -> Protocol:
     """The life of a player among players.
 
     Args:
@@ -49,7 +49,7 @@ def gossiping(part: Part, resume: Any = None, behave: Behave | None = None) -> P
         resume: never anything but None: there are no snapshots.
         behave: of a player that does not answer by the rule.
     """
-    rules, own = part.contract, part.utility
+    rules, own = part.rules, part.private
     limit, tolerance = rules["stopping"].get("max_rounds"), rules["stopping"]["tolerance"]
     routes = yield from survey(part.agent)
     players = len(routes.agents)
@@ -61,7 +61,7 @@ def gossiping(part: Part, resume: Any = None, behave: Behave | None = None) -> P
     side = side_of(own, market)
     bidder = bidder_of(rules, part.agent, side, behave)
     accuracy = min(1.0, tolerance * opening.smallest / (4.0 * players * market.supply))
-    adding = _Adding(part, routes, market, accuracy)
+    adding = _BidAggregator(part, routes, market, accuracy)
     noise = ROUNDING if rules["sums"] == "tree" else max(accuracy, FINEST)
     clearing = Clearing(rules, opening, routes.agents, noise)
     bid, rounds, quiet, measured = 0.0, 0, False, dict[str, float]()
@@ -84,7 +84,7 @@ def gossiping(part: Part, resume: Any = None, behave: Behave | None = None) -> P
         # ``restless`` refers to the round before; converged players have kept their bids since.
         if not restless or rounds == limit or clearing.answer.stalled:
             break
-    return Traded(
+    return MarketResult(
         role=own["role"],
         allocation=(amount,),
         price=price,
@@ -100,9 +100,9 @@ def gossiping(part: Part, resume: Any = None, behave: Behave | None = None) -> P
     )
 
 
-def _introductions(part: Part, routes: Routes) -> Generator[Say, Heard, Answer]:
+def _introductions(part: AgentConfig, routes: Routes) -> Generator[Say, Heard, Answer]:
     """Agree on the number of suppliers, their capacities and the largest marginal value."""
-    own, safeguarded = part.utility, part.contract.get("safeguarded", False)
+    own, safeguarded = part.private, part.rules.get("safeguarded", False)
     sells = own["role"] == SUPPLIER
     value = 0.0 if sells else build(own["valuation"]).slope(0.0)
     capacity, width = own.get("capacity", 1.0) if sells else 0.0, 2 if safeguarded else 1
@@ -113,7 +113,7 @@ def _introductions(part: Part, routes: Routes) -> Generator[Say, Heard, Answer]:
     return answer._replace(capacity=sums[1], smallest=-extremes[1]) if safeguarded else answer
 
 
-class _Adding:
+class _BidAggregator:
     """How a player finds the sum of all bids, the same bits as everybody.
 
     Args:
@@ -123,11 +123,11 @@ class _Adding:
         accuracy: of the sum, relative.
     """
 
-    def __init__(self, part: Part, routes: Routes, market: Market, accuracy: float) -> None:
+    def __init__(self, part: AgentConfig, routes: Routes, market: Market, accuracy: float) -> None:
         self._part, self._routes, self._market = part, routes, market
         self._accuracy = max(accuracy, FINEST)
-        self._exactly = part.contract["sums"] == "tree"
-        self._sells = float(part.utility["role"] == SUPPLIER)
+        self._exactly = part.rules["sums"] == "tree"
+        self._sells = float(part.private["role"] == SUPPLIER)
 
     def up(
         self, bid: float, restless: float, price: float, measured: Mapping[str, float]

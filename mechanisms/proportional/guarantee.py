@@ -9,7 +9,7 @@ from vicinal.mechanisms.proportional.curves import Linear, Power, Quadratic
 from vicinal.mechanisms.proportional.market import Supplier
 
 if TYPE_CHECKING:
-    from vicinal.mechanisms.family import Game
+    from vicinal.interface.game import Game
     from vicinal.mechanisms.proportional.curves import Curve
     from vicinal.mechanisms.proportional.equilibrium import Players
 

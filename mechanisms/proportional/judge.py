@@ -5,15 +5,15 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING, Any
 
-from vicinal.mechanisms._comparison import relative
-from vicinal.mechanisms.laws import (
+from vicinal.interface._comparison import relative
+from vicinal.interface.checks import (
     DEVIATION,
     EFFICIENCY,
     FEASIBILITY,
     NASH,
     RATIONALITY,
     TAXES,
-    Law,
+    Check,
     inapplicable,
     measured,
     shown,
@@ -26,7 +26,7 @@ from vicinal.mechanisms.proportional.planner import smallest_capacity
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-    from vicinal.mechanisms.family import Game, Played
+    from vicinal.interface.game import FinishedRun, Game
     from vicinal.runner.judge.components import Component
     from vicinal.runner.judge.result import Result
 
@@ -36,7 +36,7 @@ ROUNDING = 1e-12
 _NEGLIGIBLE = 1e-8
 
 
-def judge(run: Played) -> dict[str, Any]:
+def judge(run: FinishedRun) -> dict[str, Any]:
     """Recompute everything from the bids.
 
     Returns:
@@ -59,7 +59,7 @@ def judge(run: Played) -> dict[str, Any]:
         exact: whether all know the sum of the bids to the last bits. price_taking, tolerance: by the rules.
     """
     rules = run.game.rules
-    held = [_hold(run.game, rules, part, run.results) for part in run.parts]
+    held = [_hold(run.game, rules, part, run.results) for part in run.finished_components]
     whole: dict[str, Any] = {}
     for key in ("allocation", "target", "optimal_allocation", "taxes", "regrets", "payoffs"):
         whole[key] = {i: x for one in held for i, x in one[key].items()}
@@ -93,8 +93,8 @@ def _hold(
     players = Players.of(game, part.agents)
     best = players.optimum()
     target = best if rules["answers"] == "price-taking" else players.nash()
-    there = [i for i in players.sides if i in part.heard]
-    total = float(results[part.heard[0]]["total"])
+    there = [i for i in players.sides if i in part.reported]
+    total = float(results[part.reported[0]]["total"])
     # Of those that are gone before they had told their bid all others together are known.
     bids = {i: float(results[i]["bid"]) for i in there}
     price = players.market.price(total)
@@ -146,7 +146,7 @@ def _nearest_optimal(side: Side, price: float, amount: float) -> float:
     return min(max(amount, low), high)
 
 
-def laws(found: Result) -> Iterator[Law]:
+def laws(found: Result) -> Iterator[Check]:
     """The market is where it should be, and nobody would gain by another bid."""
     group, tolerance = "outcome", found.tolerance
     where = "the planner's optimum" if found.price_taking else "the equilibrium"
@@ -169,7 +169,7 @@ def laws(found: Result) -> Iterator[Law]:
     most = found.gain
     text = "most that another bid would pay a player more, relative to what the smallest capacity is worth"
     if found.price_taking:
-        yield Law(DEVIATION, "does not apply", most, None, f"{text}; not promised for price takers")
+        yield Check(DEVIATION, "does not apply", most, None, f"{text}; not promised for price takers")
     else:
         yield measured(DEVIATION, most, tolerance, text, group=group)
     yield from _welfare(found, group)
@@ -184,7 +184,7 @@ def laws(found: Result) -> Iterator[Law]:
     yield measured(RATIONALITY, found.loss, tolerance, text, group=group)
 
 
-def _welfare(found: Result, group: str) -> Iterator[Law]:
+def _welfare(found: Result, group: str) -> Iterator[Check]:
     """How much of what could be gained is gained."""
     yield shown("welfare", found.welfare, f"the planner's is {found.optimal_welfare:.9g}", group=group)
     if found.price_taking or found.ratio is None:

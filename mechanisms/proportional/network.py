@@ -24,7 +24,7 @@ from vicinal.mechanisms.proportional.bidding import CONSUMER, SUPPLIER, Answer
 from vicinal.mechanisms.proportional.curves import Curve, build
 from vicinal.mechanisms.proportional.flows import Sender
 from vicinal.mechanisms.proportional.market import LARGEST, Market, Supplier, payoff, regret
-from vicinal.mechanisms.proportional.posting import StepByStep
+from vicinal.mechanisms.proportional.posting import IncrementalPricing
 from vicinal.mechanisms.proportional.routing import loads_of
 from vicinal.node.consensus.counters import counters
 from vicinal.node.consensus.extremes import maximum, minimum
@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Generator, Mapping
 
     from vicinal.node.protocol import Protocol
-    from vicinal.node.protocol.part import AgentId, Part
+    from vicinal.node.protocol.part import AgentConfig, AgentId
     from vicinal.node.protocol.routes import Routes
 
 # What a supplier would hear of an edge whose agent is gone.
@@ -46,7 +46,7 @@ Claim = Callable[[Curve], Curve]  # from a player's curve to the one that it pla
 
 
 @dataclass(frozen=True, slots=True)
-class Sent:
+class NetworkMarketResult:
     """What an agent knows at the end.
 
     Attributes:
@@ -82,7 +82,7 @@ class _Trader:
     bids: dict[str, float] = field(default_factory=dict)
 
 
-def sending(part: Part, resume: Any = None, claim: Claim | None = None) -> Protocol:
+def sending(part: AgentConfig, resume: Any = None, claim: Claim | None = None) -> Protocol:
     """The life of any agent of such a market.
 
     Args:
@@ -91,7 +91,7 @@ def sending(part: Part, resume: Any = None, claim: Claim | None = None) -> Proto
         claim: from a player's curve to the one that it plays as if it were its own.
     """
     routes = yield from survey(part.agent)
-    own, stopping, safeguarded = part.utility, part.contract["stopping"], part.contract.get("safeguarded")
+    own, stopping, safeguarded = part.private, part.rules["stopping"], part.rules.get("safeguarded")
     accuracy = stopping["tolerance"]
     if safeguarded:
         capacity = own.get("capacity", 1.0) if own["role"] == SUPPLIER else LARGEST
@@ -109,26 +109,26 @@ def sending(part: Part, resume: Any = None, claim: Claim | None = None) -> Proto
     return result
 
 
-def _stall_detector(part: Part) -> Callable[[float], bool]:
+def _stall_detector(part: AgentConfig) -> Callable[[float], bool]:
     """Return a function that takes each round's residual and tells whether the agent gives up."""
-    return (
-        ProgressMonitor(_WINDOW, _PATIENCE).stalled if part.contract.get("safeguarded") else lambda _: False
-    )
+    return ProgressMonitor(_WINDOW, _PATIENCE).stalled if part.rules.get("safeguarded") else lambda _: False
 
 
-def _player(part: Part, routes: Routes, claim: Claim | None, accuracy: float) -> Generator[Say, Heard, Sent]:
-    own, stopping = part.utility, part.contract["stopping"]
+def _player(
+    part: AgentConfig, routes: Routes, claim: Claim | None, accuracy: float
+) -> Generator[Say, Heard, NetworkMarketResult]:
+    own, stopping = part.private, part.rules["stopping"]
     true = build(own["valuation" if own["role"] == CONSUMER else "cost"])
     played = true if claim is None else claim(true)
     announced = played.slope(0.0) if own["role"] == CONSUMER else own.get("capacity", 0.0)
-    gone = {e: NOBODY for e in [own.get("edge")] if e is not None and e not in part.hears}
-    yield Say(to=dict.fromkeys(part.hears, (own["role"], announced)), kind="bids", accepts=is_silence)
+    gone = {e: NOBODY for e in [own.get("edge")] if e is not None and e not in part.in_neighbours}
+    yield Say(to=dict.fromkeys(part.in_neighbours, (own["role"], announced)), kind="bids", accepts=is_silence)
     asked, settled, rounds, quiet = _Trader(), dict[str, float](), 0, False
     stalled, done = _stall_detector(part), False
     measured: dict[str, float] | None = None
     while True:
         heard = yield Say(None, kind="answers", accepts=is_answer, report=done, record=measured)
-        answers = {e: Answer(*heard.said[e]) for e in part.hears} | gone
+        answers = {e: Answer(*heard.messages[e]) for e in part.in_neighbours} | gone
         if not rounds:
             own = left_of(own, [e for e, answer in answers.items() if answer.trades])
             side = _side(own, played, answers)
@@ -142,16 +142,16 @@ def _player(part: Part, routes: Routes, claim: Claim | None, accuracy: float) ->
             done = stalled(residual) or quiet
             allocation, tax = side.outcome(amounts, settled, totals)
             measured = {"allocation": allocation, "tax": tax, "residual": residual}
-        if heard.verdict is not None or rounds == stopping.get("max_rounds"):
+        if heard.decision is not None or rounds == stopping.get("max_rounds"):
             break
         following = side.ask({e: answer.price for e, answer in answers.items()})
         to = {e: bid for e, bid in following.bids.items() if e not in gone}
         heard = yield Say(to=to, kind="bids", accepts=is_silence, report=done)
-        if heard.verdict is not None:
+        if heard.decision is not None:
             break
         asked, rounds = following, rounds + 1
     others = {e: max(0.0, totals[e] - b) for e, b in settled.items()}
-    return Sent(
+    return NetworkMarketResult(
         role=own["role"],
         allocation=(allocation,),
         tax=tax,
@@ -250,25 +250,25 @@ def _side(own: Mapping[str, Any], curve: Curve, answers: Mapping[AgentId, Answer
     return Seller(edge, curve, answers[edge].market(), own.get("capacity", 1.0), trades=answers[edge].trades)
 
 
-def _edge(part: Part, routes: Routes, accuracy: float) -> Generator[Say, Heard, Sent]:
-    stopping = part.contract["stopping"]
+def _edge(part: AgentConfig, routes: Routes, accuracy: float) -> Generator[Say, Heard, NetworkMarketResult]:
+    stopping = part.rules["stopping"]
     heard = yield Say(None, kind="bids", accepts=is_silence, accepts_told=is_introduction)
-    buyers = {i for i, (role, _) in heard.told.items() if role == CONSUMER}
-    opening = opening_answer(heard.told.values())
-    supply, posting = opening.market().supply, StepByStep(opening.price if buyers else 1.0)
+    buyers = {i for i, (role, _) in heard.direct.items() if role == CONSUMER}
+    opening = opening_answer(heard.direct.values())
+    supply, posting = opening.market().supply, IncrementalPricing(opening.price if buyers else 1.0)
     total, rounds, quiet = 0.0, 0, False
     stalled, done = _stall_detector(part), False
     measured: dict[str, float] | None = None
     while True:
         answer = opening._replace(total=total, price=posting.price)
         heard = yield Say(answer.message(), kind="answers", accepts=is_silence, report=done, record=measured)
-        if heard.verdict is not None or rounds == stopping.get("max_rounds"):
+        if heard.decision is not None or rounds == stopping.get("max_rounds"):
             break
         heard = yield Say(None, kind="bids", accepts=is_silence, accepts_told=is_money, report=done)
-        if heard.verdict is not None:
+        if heard.decision is not None:
             break
-        bids, rounds = math.fsum(heard.told.values()), rounds + 1
-        wanted = math.fsum(bid for i, bid in heard.told.items() if i in buyers)
+        bids, rounds = math.fsum(heard.direct.values()), rounds + 1
+        wanted = math.fsum(bid for i, bid in heard.direct.items() if i in buyers)
         excess = bids / posting.price - supply if answer.trades and posting.price else 0.0
         # Amounts are off by no more than this. A price that clears its edge stands, until others have moved.
         quiet = abs(excess) <= 0.45 * accuracy
@@ -277,7 +277,7 @@ def _edge(part: Part, routes: Routes, accuracy: float) -> Generator[Say, Heard, 
             posting.hear(excess)
         total = bids if wanted > 0.0 else 0.0  # closed
         measured = {"price": total / supply if supply else 0.0, "residual": abs(excess)}
-    return Sent(
+    return NetworkMarketResult(
         role=RESOURCE,
         allocation=(0.0,),
         tax=0.0,

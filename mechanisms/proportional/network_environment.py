@@ -7,7 +7,9 @@ from typing import TYPE_CHECKING, Any, ClassVar
 import networkx as nx
 import numpy as np
 
-from vicinal.mechanisms.family import Environment
+from vicinal.interface.environment import Environment
+from vicinal.interface.errors import Invalid, Problem, listed, shown
+from vicinal.interface.nearest import did_you_mean
 from vicinal.mechanisms.proportional.agent import RESOURCE
 from vicinal.mechanisms.proportional.bidding import CONSUMER, SUPPLIER
 from vicinal.mechanisms.proportional.curves import COSTS, VALUATIONS, build
@@ -21,18 +23,16 @@ from vicinal.mechanisms.proportional.drawing import (
     own_classes,
 )
 from vicinal.mechanisms.proportional.sections import NetworkSection
-from vicinal.topologies.errors import Invalid, Problem, listed, shown
 from vicinal.topologies.model import FromLinks
-from vicinal.topologies.nearest import did_you_mean
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
     from pathlib import Path
 
-    from vicinal.mechanisms.family import Amounts, Game, Own
-    from vicinal.mechanisms.legend import Legend
+    from vicinal.interface.game import Amounts, Game, PrivateInput
+    from vicinal.interface.legend import Legend
+    from vicinal.interface.section import Section
     from vicinal.mechanisms.proportional.sections import NetworkPlayerSection
-    from vicinal.topologies.generators import Section
     from vicinal.topologies.model import Scenario
 
 # Ways from a source to a sink; their number grows fast with the edges, and so does a consumer's work.
@@ -43,7 +43,7 @@ class TwoSidedNetwork(Environment):
     """Every edge is an agent, and so are its suppliers; consumers talk to the edges of their routes."""
 
     kind = "two-sided-network"
-    wants = "environment.players"
+    agent_table = "environment.players"
     all_want = False
     section: ClassVar[type[Section]] = NetworkSection
     mechanism = "proportional-network"
@@ -63,7 +63,7 @@ class TwoSidedNetwork(Environment):
             raise Invalid(Problem("environment.players", f"{apart} deal with nobody else", expected))
         return graph, False
 
-    def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, Own]:
+    def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
         """Everybody's curve, and the routes of consumers."""
         own = _told(spec)
         if set(graph) != set(own) or set(graph.edges) != set(around(own).edges):
@@ -85,7 +85,7 @@ class TwoSidedNetwork(Environment):
                 raise Invalid(Problem(f"environment.players.{i}.cost", got, expected))
         return {i: own[i] for i in graph}
 
-    def spelt(self, spec: Scenario, own: Mapping[str, Own]) -> dict[str, Any]:
+    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
         """Player by player, with what was drawn."""
         players: dict[str, Any] = {}
         for i, one in own.items():
@@ -109,7 +109,7 @@ class TwoSidedNetwork(Environment):
 
         return {i: [x] for i, x in plan(game).items()}
 
-    def value(self, own: Own, amounts: Sequence[float]) -> float:
+    def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
         """V(F) or -C(s)."""
         if own["role"] == RESOURCE:
             return 0.0
@@ -118,7 +118,7 @@ class TwoSidedNetwork(Environment):
             return build(own["valuation"]).value(amount)
         return -build(own["cost"]).value(amount) if amount > 0.0 else 0.0
 
-    def described(self, own: Own) -> tuple[str, Mapping[str, Any]]:
+    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
         """The curve, and where it belongs."""
         curve = own.get("valuation") or own.get("cost") or {}
         where = {key: own[key] for key in ("source", "sink", "edge", "capacity") if key in own}
@@ -130,12 +130,12 @@ class TwoSidedNetwork(Environment):
 
     def legend(self, game: Game) -> Legend:
         """Edges, who may use them, and where everybody belongs."""
-        from vicinal.mechanisms.legend import Legend, Link
+        from vicinal.interface.legend import Legend, Link
 
         roles: dict[str, str] = {}
         arcs: dict[str, Sequence[str]] = {}
-        users: dict[str, dict[str, float]] = {i: {} for i, o in game.own.items() if o["role"] == RESOURCE}
-        for i, own in game.own.items():
+        users: dict[str, dict[str, float]] = {i: {} for i, o in game.private.items() if o["role"] == RESOURCE}
+        for i, own in game.private.items():
             if own["role"] == CONSUMER:
                 roles[i] = f"consumer, from {own['source']} to {own['sink']}"
                 arcs.update(own["arcs"])
@@ -147,11 +147,11 @@ class TwoSidedNetwork(Environment):
         return Legend(
             links=[Link(e, None, users[e], (a, b)) for e, (a, b) in sorted(arcs.items())],
             roles=roles,
-            givers=frozenset(i for i, own in game.own.items() if own["role"] == SUPPLIER),
+            givers=frozenset(i for i, own in game.private.items() if own["role"] == SUPPLIER),
         )
 
 
-def around(own: Mapping[str, Own]) -> nx.DiGraph:
+def around(own: Mapping[str, PrivateInput]) -> nx.DiGraph:
     """Who talks to whom."""
     graph: nx.DiGraph = nx.DiGraph()
     graph.add_nodes_from(sorted(own))
@@ -175,14 +175,14 @@ def routes_of(arcs: Mapping[str, Sequence[str]], source: str, sink: str) -> list
     return sorted(found, key=lambda way: (len(way), way))
 
 
-def _told(spec: Scenario) -> dict[str, Own]:
+def _told(spec: Scenario) -> dict[str, PrivateInput]:
     """What each agent is told; numbers are drawn player by player, ids ascending.
 
     Raises:
         Invalid: naming the player and what is missing, superfluous or out of reach.
     """
     network, rng = spec.environment, np.random.default_rng(spec.seed)
-    own: dict[str, Own] = {e: {"role": RESOURCE} for e in network.edges}
+    own: dict[str, PrivateInput] = {e: {"role": RESOURCE} for e in network.edges}
     for i, player in sorted(network.players.items()):
         key = f"environment.players.{i}"
         if i in network.edges:
@@ -213,7 +213,7 @@ def _told(spec: Scenario) -> dict[str, Own]:
     return own
 
 
-def _way(key: str, player: NetworkPlayerSection, edges: Mapping[str, Sequence[str]]) -> Own:
+def _way(key: str, player: NetworkPlayerSection, edges: Mapping[str, Sequence[str]]) -> PrivateInput:
     places = sorted({place for ends in edges.values() for place in ends})
     for end in ("source", "sink"):
         _check_known(f"{key}.{end}", getattr(player, end), places)

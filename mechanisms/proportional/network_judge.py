@@ -5,8 +5,8 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING, Any
 
-from vicinal.mechanisms._comparison import relative
-from vicinal.mechanisms.laws import DEVIATION, FEASIBILITY, NASH, RATIONALITY, TAXES, Law, measured, shown
+from vicinal.interface._comparison import relative
+from vicinal.interface.checks import DEVIATION, FEASIBILITY, NASH, RATIONALITY, TAXES, Check, measured, shown
 from vicinal.mechanisms.proportional.guarantee import bends, worst_ratio
 from vicinal.mechanisms.proportional.judge import _NEGLIGIBLE
 from vicinal.mechanisms.proportional.network import Buyer, Seller
@@ -23,7 +23,7 @@ from vicinal.mechanisms.proportional.planner import (
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-    from vicinal.mechanisms.family import Game, Played, Results
+    from vicinal.interface.game import FinishedRun, Game, Results
     from vicinal.runner.judge.components import Component
     from vicinal.runner.judge.result import Result
 
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 ROUNDING = 1e-12
 
 
-def judge(run: Played) -> dict[str, Any]:
+def judge(run: FinishedRun) -> dict[str, Any]:
     """Recompute everything from the bids.
 
     Returns:
@@ -52,7 +52,7 @@ def judge(run: Played) -> dict[str, Any]:
         amount_scale: the smallest capacity. tax_scale: the worth of all capacity at the prices.
         tolerance: as the rules have it.
     """
-    held = [_hold(run.game.among(part.agents), part, run.results) for part in run.parts]
+    held = [_hold(run.game.among(part.agents), part, run.results) for part in run.finished_components]
     whole: dict[str, Any] = {}
     for key in (
         "allocation",
@@ -84,12 +84,12 @@ def judge(run: Played) -> dict[str, Any]:
 def _hold(game: Game, part: Component, results: Results) -> dict[str, Any]:
     """One part of the network, held against what all that took part in it would come to."""
     every, markets, supplies = sides_of(game), markets_of(game), supplies_of(game)
-    sides = {i: side for i, side in every.items() if i in part.heard}
+    sides = {i: side for i, side in every.items() if i in part.reported}
     bids = {i: {e: float(b) for e, b in results[i]["bids"].items()} for i in sides}
     complete = len(sides) == len(every)
     # Amounts follow from the sums that edges announced, so a wrong sum shows as an imbalance.
-    totals = {e: float(t) for i in part.heard for e, t in results[i]["totals"].items()}
-    totals |= {e: float(results[e]["totals"][e]) for e in totals if e in part.heard}
+    totals = {e: float(t) for i in part.reported for e, t in results[i]["totals"].items()}
+    totals |= {e: float(results[e]["totals"][e]) for e in totals if e in part.reported}
     amounts = {i: side.amounts(bids[i], {e: totals[e] for e in bids[i]}) for i, side in sides.items()}
     outcomes = {i: side.outcome(amounts[i], bids[i], totals) for i, side in sides.items()}
     allocation, taxes = ({i: one[k] for i, one in outcomes.items()} for k in (0, 1))
@@ -143,7 +143,7 @@ def _imbalance(
     )
 
 
-def laws(found: Result) -> Iterator[Law]:
+def laws(found: Result) -> Iterator[Check]:
     """Nobody would gain by other bids on open edges, and what is bought is supplied."""
     group, tolerance = "outcome", found.tolerance
     text = "most that other bids would pay a player more, by what a unit is worth"

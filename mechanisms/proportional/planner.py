@@ -5,19 +5,19 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING
 
-from vicinal.mechanisms._comparison import relative
+from vicinal.interface._comparison import relative
 from vicinal.mechanisms.proportional.bidding import CONSUMER, SUPPLIER
 from vicinal.mechanisms.proportional.curves import build
 from vicinal.mechanisms.proportional.market import Market
 from vicinal.mechanisms.proportional.network import Buyer, Seller, left_of
-from vicinal.mechanisms.proportional.posting import StepByStep
+from vicinal.mechanisms.proportional.posting import IncrementalPricing
 from vicinal.mechanisms.proportional.roots import crossing
 from vicinal.mechanisms.proportional.routing import best_flows, loads_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
-    from vicinal.mechanisms.family import Game
+    from vicinal.interface.game import Game
 
 # Excess demand in equilibrium, by the smallest capacity; rounds after which that is as good as it gets.
 _CLEARED, _MOST = 1e-10, 2000
@@ -91,7 +91,7 @@ def equilibrium(game: Game) -> dict[str, float]:
     sides = sides_of(game)
     smallest = smallest_capacity(game)
     slopes = [own.sender.curve.slope(0.0) for own in sides.values() if isinstance(own, Buyer)]
-    posting = {e: StepByStep(max(slopes)) for e in markets_of(game)}
+    posting = {e: IncrementalPricing(max(slopes)) for e in markets_of(game)}
     for _ in range(_MOST):
         prices = {e: one.price for e, one in posting.items()}
         asked = {i: side.ask(prices).wanted for i, side in sides.items()}
@@ -111,22 +111,22 @@ def equilibrium(game: Game) -> dict[str, float]:
 
 def markets_of(game: Game) -> dict[str, int]:
     """Edge -> how many suppliers it has, of those edges on which there is a market."""
-    sold = [own["edge"] for own in game.own.values() if own["role"] == SUPPLIER]
-    asked = {e for own in game.own.values() if own["role"] == CONSUMER for e in own["arcs"]}
-    return {e: sold.count(e) for e in game.own if e in asked and sold.count(e) >= 2}
+    sold = [own["edge"] for own in game.private.values() if own["role"] == SUPPLIER]
+    asked = {e for own in game.private.values() if own["role"] == CONSUMER for e in own["arcs"]}
+    return {e: sold.count(e) for e in game.private if e in asked and sold.count(e) >= 2}
 
 
 def supplies_of(game: Game) -> dict[str, float]:
     """Return the total capacity of every edge on which there is a market."""
     return {
-        e: math.fsum(own.get("capacity", 1.0) for own in game.own.values() if own.get("edge") == e)
+        e: math.fsum(own.get("capacity", 1.0) for own in game.private.values() if own.get("edge") == e)
         for e in markets_of(game)
     }
 
 
 def smallest_capacity(game: Game) -> float:
     """Return the smallest capacity of a supplier, which tolerances of amounts are relative to."""
-    capacities = (float(own.get("capacity", 1.0)) for own in game.own.values() if own["role"] == SUPPLIER)
+    capacities = (float(own.get("capacity", 1.0)) for own in game.private.values() if own["role"] == SUPPLIER)
     return min(capacities, default=1.0)
 
 
@@ -134,7 +134,7 @@ def sides_of(game: Game) -> dict[str, Buyer | Seller]:
     """Player -> its side, with its true curve."""
     markets, supplies = markets_of(game), supplies_of(game)
     found: dict[str, Buyer | Seller] = {}
-    for i, own in game.own.items():
+    for i, own in game.private.items():
         if own["role"] == CONSUMER:
             found[i] = Buyer(left_of(own, markets), build(own["valuation"]), supplies)
         elif own["role"] == SUPPLIER:
@@ -151,7 +151,7 @@ def welfare(game: Game, amounts: Mapping[str, float]) -> float:
     """The sum of valuations less that of costs."""
     found = []
     for i, x in amounts.items():
-        own = game.own[i]
+        own = game.private[i]
         buys = own["role"] == CONSUMER
         found.append(build(own["valuation"]).value(x) if buys else -build(own["cost"]).value(max(x, 0.0)))
     return math.fsum(found)

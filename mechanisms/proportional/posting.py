@@ -73,7 +73,7 @@ class FalsePosition:
 
 
 @dataclass(slots=True)
-class StepByStep:
+class IncrementalPricing:
     """Posts prices where other prices move, too, and the difference is not of this one alone.
 
     The price goes up while more is wanted than offered, and down otherwise. A step is longer than the last

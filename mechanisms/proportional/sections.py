@@ -6,7 +6,7 @@ from typing import Annotated, Literal
 
 from pydantic import Discriminator, Field, Tag
 
-from vicinal.topologies.generators import Section
+from vicinal.interface.section import Section
 from vicinal.topologies.values import ID_RULE, AgentId, Edge, Number, Parameter, Uniform, which_distribution
 
 One = Annotated[

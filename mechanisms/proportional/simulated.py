@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import networkx as nx
 
-from vicinal.mechanisms.family import Workload
+from vicinal.interface.game import Workload
 from vicinal.mechanisms.proportional.agent import RESOURCE
 from vicinal.mechanisms.proportional.bidding import CONSUMER, SUPPLIER
 from vicinal.mechanisms.proportional.network_environment import around, routes_of
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     import random
     from collections.abc import Sequence
 
-    from vicinal.mechanisms.family import Own, Rules
+    from vicinal.interface.game import PrivateInput, Rules
 
 
 def _around_the_first(graph: nx.DiGraph) -> nx.DiGraph:
@@ -35,7 +35,7 @@ def _near_the_first(graph: nx.DiGraph) -> nx.DiGraph:
     return graph.subgraph(sorted(near[:31])).copy()
 
 
-def market(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Own]]:
+def market(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, PrivateInput]]:
     """All dynamics; the slower ones in small markets only."""
     resource, *players = sorted(graph)
     small = len(players) <= 10
@@ -53,7 +53,7 @@ def market(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Own]
     return rules, {resource: {"role": RESOURCE}, **curves(players, rng)}
 
 
-def among_players(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Own]]:
+def among_players(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, PrivateInput]]:
     """To the end in small markets; in others a few rounds exercise the driver just as well."""
     players = sorted(graph)
     rules = {
@@ -75,7 +75,7 @@ def _diamond(graph: nx.DiGraph) -> nx.DiGraph:
     return around(_skeleton(min(len(graph), 31)))
 
 
-def network(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Own]]:
+def network(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, PrivateInput]]:
     """Curves for such a network."""
     own = _skeleton(len(graph))
     for one in own.values():
@@ -93,13 +93,13 @@ def network(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Own
     return rules, own
 
 
-def _skeleton(agents: int) -> dict[str, Own]:
+def _skeleton(agents: int) -> dict[str, PrivateInput]:
     """Two edges one after the other and, with enough agents, one beside both; at least 7 agents."""
     agents = max(agents, 7)
     arcs = {"e0": ("x", "y"), "e1": ("y", "z"), "e2": ("x", "z")}
     if agents < 10:
         del arcs["e2"]
-    own: dict[str, Own] = {e: {"role": RESOURCE} for e in arcs}
+    own: dict[str, PrivateInput] = {e: {"role": RESOURCE} for e in arcs}
     for k in range(agents - len(arcs)):
         if k < 2 * len(arcs):
             own[f"s{k:02d}"] = {"role": SUPPLIER, "edge": f"e{k // 2}"}
@@ -111,10 +111,10 @@ def _skeleton(agents: int) -> dict[str, Own]:
     return own
 
 
-def curves(players: Sequence[str], rng: random.Random) -> dict[str, Own]:
+def curves(players: Sequence[str], rng: random.Random) -> dict[str, PrivateInput]:
     """A third of the players supplies, and at least two if there are three."""
     suppliers = set(rng.sample(list(players), max(min(2, len(players) - 1), len(players) // 3)))
-    found: dict[str, Own] = {}
+    found: dict[str, PrivateInput] = {}
     for i in players:
         if i in suppliers:
             cost: dict[str, Any] = {"form": "quadratic", "slope": rng.uniform(0.3, 2.0)}

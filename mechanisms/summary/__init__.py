@@ -2,22 +2,28 @@
 
 from __future__ import annotations
 
-from vicinal.mechanisms.summary.contracts import Anchored, AnchoredPublic, Echoed, Summary, View
-from vicinal.mechanisms.summary.place import Layout, Place
-from vicinal.mechanisms.summary.weights import Contribution, Terms, contribution, terms
+from vicinal.mechanisms.summary.contracts import (
+    AnchoredContract,
+    AnchoredPublicContract,
+    EchoContract,
+    SummaryContract,
+    SummaryView,
+)
+from vicinal.mechanisms.summary.place import Layout, TreePosition
+from vicinal.mechanisms.summary.weights import Contribution, SummaryParameters, contribution, terms
 
-FAMILIES = {"summary": "family:OnTree"}
+FAMILIES = {"summary": "mechanism:TreeSummary"}
 
 __all__ = [
-    "Anchored",
-    "AnchoredPublic",
+    "AnchoredContract",
+    "AnchoredPublicContract",
     "Contribution",
-    "Echoed",
+    "EchoContract",
     "Layout",
-    "Place",
-    "Summary",
-    "Terms",
-    "View",
+    "SummaryContract",
+    "SummaryParameters",
+    "SummaryView",
+    "TreePosition",
     "contribution",
     "terms",
 ]

@@ -10,37 +10,37 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.mechanisms.game.block import Setting, bytes_of, play_together
+from vicinal.mechanisms.game.block import BlockSetup, bytes_of, play_together
 from vicinal.mechanisms.goods._search.protocol import reply_bytes, search_price
-from vicinal.mechanisms.goods.protocol import utility_of
-from vicinal.mechanisms.summary.protocol import agree, contract_of, facts_of, prepare, rest_of
+from vicinal.mechanisms.goods.agent import utility_of
+from vicinal.mechanisms.summary.agent import agree, contract_of, facts_of, prepare, rest_of
 from vicinal.mechanisms.summary.rows import Rows
 from vicinal.mechanisms.summary.weights import stacked
 from vicinal.node.consensus.counter_arrays import TreeCounters
 from vicinal.node.protocol.block import one_by_one
-from vicinal.node.utilities.many import Many
+from vicinal.node.utilities.many import UtilityBatch
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from vicinal.mechanisms.summary.contracts import Summary, View
-    from vicinal.node.protocol import AgentId, Part
+    from vicinal.mechanisms.summary.contracts import SummaryContract, SummaryView
+    from vicinal.node.protocol import AgentConfig, AgentId
     from vicinal.node.protocol.block import Block
     from vicinal.node.protocol.numbers import Matrix, Vector
 
 
-def fits(part: Part) -> bool:
+def fits(part: AgentConfig) -> bool:
     """Whether agents by these public rules can be played as arrays."""
-    rules = part.contract
+    rules = part.rules
     return rules["learning"] == "cournot" and not rules.get("bounded") and not rules.get("detect_stall")
 
 
-def longest(part: Part, agents: int) -> int:
-    """See ``vicinal.mechanisms.registry.longest``: a message tells of the neighbours."""
-    return bytes_of(part, len(part.hears)) + reply_bytes(part)
+def longest(part: AgentConfig, agents: int) -> int:
+    """See ``vicinal.interface.registry.longest``: a message tells of the neighbours."""
+    return bytes_of(part, len(part.in_neighbours)) + reply_bytes(part)
 
 
-def block(parts: Mapping[AgentId, Part]) -> Block:
+def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
     """Play agents as ``scalable`` would.
 
     Args:
@@ -67,7 +67,7 @@ def block(parts: Mapping[AgentId, Part]) -> Block:
         raise
     terms = list(agreed.values())
     rest = rest_of(terms[0], rules, tree.agents)
-    setting = Setting(
+    setting = BlockSetup(
         members,
         "play+tree-counters",
         rest,
@@ -77,7 +77,7 @@ def block(parts: Mapping[AgentId, Part]) -> Block:
     )
     kind, share = contract_of(rules, tree.agents)
     rows = Rows(members, [ground[i].place for i in members], terms)
-    contracts = kind.of_many(Many(utilities), stacked(terms), share)
+    contracts = kind.of_many(UtilityBatch(utilities), stacked(terms), share)
     if scales := first._scales(rules):
         contracts.penalty = scales.penalty
     crowd = _Summaries(rows, contracts)
@@ -86,9 +86,9 @@ def block(parts: Mapping[AgentId, Part]) -> Block:
 
 
 class _Summaries:
-    """All members' summary contracts. See ``vicinal.mechanisms.game.block.Crowd``."""
+    """All members' summary contracts. See ``vicinal.mechanisms.game.block.ContractBatch``."""
 
-    def __init__(self, rows: Rows, rules: Summary) -> None:
+    def __init__(self, rows: Rows, rules: SummaryContract) -> None:
         self._rows, self._rules = rows, rules
         self.of, self.accepts, self.view = rows.of, rows.accepts, rows.view
         self.residual, self.size = rows.residual, rows.size
@@ -97,14 +97,14 @@ class _Summaries:
         """Nothing is demanded."""
         return np.zeros(self._rows.shape)
 
-    def best_response(self, view: View) -> Matrix:
-        """See ``Summary.best_response``."""
+    def best_response(self, view: SummaryView) -> Matrix:
+        """See ``SummaryContract.best_response``."""
         reply = view.targets.copy()
         reply[self._rows.own] = self._rules.demand(view)
         return reply
 
-    def outcomes(self, said: Matrix, view: View) -> tuple[Matrix, Matrix, Vector]:
-        """See ``Summary.outcome``."""
+    def outcomes(self, said: Matrix, view: SummaryView) -> tuple[Matrix, Matrix, Vector]:
+        """See ``SummaryContract.outcome``."""
         rules, demand = self._rules, said[self._rows.own]
         allocation, price = rules.allocation(demand, view), rules.price(view)
         squares = self._rows.squares(said, view.targets, rules.penalty) + rules.anchor(demand, view)

@@ -11,12 +11,12 @@ that neighbour's demand. That is fewer than four rows on average, whatever N. Fr
 so A_i is what agent i makes of the sum of all other demands and q_i of its own. With weights w_i > 0 that
 sum to 1 and a price scale delta > 0, both fixed before play, D_i = delta (1 - w_i):
 
-    private goods (``Echoed``: plain and weighted; ``Anchored``)
+    private goods (``EchoContract``: plain and weighted; ``AnchoredContract``)
         allocation  x_i = (1 - w_i) y_i - w_i A_i + c/N
         price       p_i = (q_i + A_i) / delta                      no dependence on the own message
         tax         t_i = p_i.(x_i - c/N) + sum_j |n_i^j - B_i^j|^2 + sum_j |q_i^j - y_j|^2
                           (+ (1 - w_i)/(2 delta) |q_i - y_i|^2 if anchored)
-    public goods (``AnchoredPublic``)
+    public goods (``AnchoredPublicContract``)
         allocation  x_i = y_i + A_i
         price       p_i = delta ((1 - w_i) q_i - w_i A_i)
         tax         t_i = p_i.x_i + the same squares + D_i/2 |q_i - y_i|^2
@@ -35,22 +35,22 @@ from typing import TYPE_CHECKING, Any, Self, cast
 
 import numpy as np
 
-from vicinal.mechanisms.game.contract import OWN, Outcome
-from vicinal.node.utilities import Bounded
+from vicinal.interface.contract import OWN, Outcome
+from vicinal.node.utilities import BoundedUtility
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
-    from vicinal.mechanisms.summary.place import Place
-    from vicinal.mechanisms.summary.weights import Terms
+    from vicinal.mechanisms.summary.place import TreePosition
+    from vicinal.mechanisms.summary.weights import SummaryParameters
     from vicinal.node.protocol.numbers import Matrix, Vector
     from vicinal.node.protocol.part import AgentId
     from vicinal.node.utilities import Utility
-    from vicinal.node.utilities.many import Many
+    from vicinal.node.utilities.many import UtilityBatch
 
 
 @dataclass(slots=True)
-class View:
+class SummaryView:
     """What an agent reads out of its neighbours' messages.
 
     Attributes:
@@ -64,7 +64,7 @@ class View:
     targets: Matrix
 
 
-class Summary(ABC):
+class SummaryContract(ABC):
     """One agent's side of a summary contract; subclasses say what is allocated and at what price, and
     ``slope``, how much more of each good a unit more of the own demand brings, shape (K,).
 
@@ -80,7 +80,9 @@ class Summary(ABC):
     # The weight of the squared terms of the tax, in money per squared amount; the thesis has 1.
     penalty: Vector | float = 1.0
 
-    def __init__(self, place: Place, utility: Utility, terms: Terms, share: Vector) -> None:
+    def __init__(
+        self, place: TreePosition, utility: Utility, terms: SummaryParameters, share: Vector
+    ) -> None:
         goods = share.size
         if utility.goods != goods or terms.weight.size != goods:
             raise ValueError(
@@ -111,7 +113,7 @@ class Summary(ABC):
         self._together = not terms.by_good
 
     @classmethod
-    def of_many(cls, utilities: Many, terms: Terms, share: Vector) -> Self:
+    def of_many(cls, utilities: UtilityBatch, terms: SummaryParameters, share: Vector) -> Self:
         """The rules for n agents at once, numbers of ``terms`` having shapes (n, K).
 
         So have then what ``demand``, ``allocation``, ``price`` and ``anchor`` take and give. Nothing else can
@@ -121,7 +123,7 @@ class Summary(ABC):
         rules.settle(cast("Utility", utilities), terms, share)
         return rules
 
-    def settle(self, utility: Utility, terms: Terms, share: Vector) -> None:
+    def settle(self, utility: Utility, terms: SummaryParameters, share: Vector) -> None:
         """Fix the numbers of the rules."""
         self.utility = utility
         self.weight, self.rest, self.delta, self.share = terms.weight, terms.rest, terms.delta, share
@@ -135,22 +137,22 @@ class Summary(ABC):
         """Whether a neighbour's body is a float64 array of the shape that its place on the tree gives."""
         return type(body) is np.ndarray and body.shape == self._shapes.get(src) and body.dtype == np.float64
 
-    def view(self, said: Mapping[AgentId, Matrix]) -> View:
+    def view(self, said: Mapping[AgentId, Matrix]) -> SummaryView:
         """B, A and the echo; nothing of the own message enters."""
         taken = np.concatenate([said[j] for j in self._neighbours])[self._taken]
         targets = np.zeros(self.shape)
         behind = targets[1 : self._last]
         np.add.reduceat(taken[: self._added], self._segments, axis=0, out=behind)
         targets[self._last :] = taken[self._added : -1]
-        return View(np.add.reduce(behind, axis=0), taken[-1], targets)
+        return SummaryView(np.add.reduce(behind, axis=0), taken[-1], targets)
 
-    def best_response(self, view: View) -> Matrix:
+    def best_response(self, view: SummaryView) -> Matrix:
         """The unique message that maximises v_i(x_i) - t_i against the neighbours'."""
         reply = view.targets.copy()
         reply[0] = self.demand(view)
         return reply
 
-    def outcome(self, message: Matrix, view: View) -> Outcome:
+    def outcome(self, message: Matrix, view: SummaryView) -> Outcome:
         """Allocation, price and tax when this agent says ``message`` against the neighbours' messages."""
         allocation, price = self.allocation(message[0], view), self.price(view)
         off = message[1:] - view.targets[1:]
@@ -158,7 +160,7 @@ class Summary(ABC):
         # Not `@`: libraries for linear algebra add up in orders of their own.
         return Outcome(allocation, price, float((price * (allocation - self.share)).sum()) + squares)
 
-    def residual(self, reply: Matrix, message: Matrix, view: View) -> float:
+    def residual(self, reply: Matrix, message: Matrix, view: SummaryView) -> float:
         """How far the message is from the best response, in the norm of the certificate; see ``weights``.
 
         Its rows y and n are this agent's to look after, and of the neighbour's message the echo of its own
@@ -191,23 +193,23 @@ class Summary(ABC):
         return float(np.maximum.reduce(np.abs(scaled), axis=None))
 
     @abstractmethod
-    def demand(self, view: View) -> Vector:
+    def demand(self, view: SummaryView) -> Vector:
         """y_i of the best response, shape (K,)."""
 
     @abstractmethod
-    def allocation(self, demand: Vector, view: View) -> Vector:
+    def allocation(self, demand: Vector, view: SummaryView) -> Vector:
         """x_i for the own demand, shape (K,)."""
 
     @abstractmethod
-    def price(self, view: View) -> Vector:
+    def price(self, view: SummaryView) -> Vector:
         """p_i, shape (K,)."""
 
-    def anchor(self, demand: Vector, view: View) -> Vector | float:
+    def anchor(self, demand: Vector, view: SummaryView) -> Vector | float:
         """The tax's term that removes the echo; nothing unless anchored."""
         return 0.0
 
 
-class Echoed(Summary):
+class EchoContract(SummaryContract):
     """Private goods, plain or weighted: the price contains the own echo, which comes back two rounds later.
 
     Best response y_i = [(grad v_i)^{-1}(p_i) - c/N + w_i A_i] / (1 - w_i); at equilibrium
@@ -215,27 +217,27 @@ class Echoed(Summary):
     w_i = 1/N it is the plain contract, whose coefficients of y and A are 1 and 1/(N-1).
     """
 
-    def settle(self, utility: Utility, terms: Terms, share: Vector) -> None:
-        """See ``Summary``."""
+    def settle(self, utility: Utility, terms: SummaryParameters, share: Vector) -> None:
+        """See ``SummaryContract``."""
         super().settle(utility, terms, share)
         self._own, self._other = terms.stretch * self.rest, terms.stretch * self.weight
         self.slope = self._own
 
-    def demand(self, view: View) -> Vector:
+    def demand(self, view: SummaryView) -> Vector:
         """See the class."""
         wanted = self.utility.demand(self.price(view))
         return (wanted - self.share + self._other * view.others) / self._own
 
-    def allocation(self, demand: Vector, view: View) -> Vector:
+    def allocation(self, demand: Vector, view: SummaryView) -> Vector:
         """x_i = (1 - w_i) y_i - w_i A_i + c/N."""
         return self._own * demand - self._other * view.others + self.share
 
-    def price(self, view: View) -> Vector:
+    def price(self, view: SummaryView) -> Vector:
         """p_i = (q_i + A_i) / delta."""
         return (view.own + view.others) / self.delta
 
 
-class Anchored(Summary):
+class AnchoredContract(SummaryContract):
     """Private goods, anchored: a tax on the distance to the own echo takes the echo out of the best response.
 
     x_i = argmax v_i(x) - |x|^2 / (2 D) - x.(A_i - c/N) / D with D = D_i, and then y_i follows from the
@@ -244,39 +246,39 @@ class Anchored(Summary):
     y_i = x_i* - c/N + w_i delta lambda*, p_i = lambda*.
     """
 
-    def settle(self, utility: Utility, terms: Terms, share: Vector) -> None:
-        """See ``Summary``."""
+    def settle(self, utility: Utility, terms: SummaryParameters, share: Vector) -> None:
+        """See ``SummaryContract``."""
         super().settle(utility, terms, share)
         self._span = self.delta * self.rest  # D_i
         self._ridge = 1.0 / self._span
         self.slope = self.rest
         self._slope = self.weight * self.delta
 
-    def demand(self, view: View) -> Vector:
+    def demand(self, view: SummaryView) -> Vector:
         """See the class."""
         x = self.utility.demand((view.others - self.share) / self._span, self._ridge)
         slope = self.utility.gradient(x)
-        if isinstance(self.utility, Bounded):
+        if isinstance(self.utility, BoundedUtility):
             # At a bound the slope and what the bound adds to it are what the equation asks for.
             needed = (x + view.others - self.share) / self._span
             slope = np.where(self.utility.bound(x), needed, slope)
         return x - self.share + self._slope * slope
 
-    def allocation(self, demand: Vector, view: View) -> Vector:
+    def allocation(self, demand: Vector, view: SummaryView) -> Vector:
         """x_i = (1 - w_i) y_i - w_i A_i + c/N."""
         return self.rest * demand - self.weight * view.others + self.share
 
-    def price(self, view: View) -> Vector:
+    def price(self, view: SummaryView) -> Vector:
         """p_i = (q_i + A_i) / delta."""
         return (view.own + view.others) / self.delta
 
-    def anchor(self, demand: Vector, view: View) -> Vector | float:
+    def anchor(self, demand: Vector, view: SummaryView) -> Vector | float:
         """(1 - w_i) / (2 delta) |q_i - y_i|^2."""
         off = view.own - demand
         return np.asarray(0.5 * ((self.rest / self.delta) * (off * off)).sum(axis=-1))
 
 
-class AnchoredPublic(Summary):
+class AnchoredPublicContract(SummaryContract):
     """Public goods, anchored: all agents get the same x, and the prices of all of them sum to zero.
 
     x_i = argmax v_i(x) - D/2 |x|^2 + delta A_i.x with D = D_i, and y_i = x_i - A_i. There
@@ -284,26 +286,26 @@ class AnchoredPublic(Summary):
     At equilibrium y_i = w_i x* + mu_i*/delta, p_i = mu_i* = grad v_i(x*).
     """
 
-    def settle(self, utility: Utility, terms: Terms, share: Vector) -> None:
-        """See ``Summary``."""
+    def settle(self, utility: Utility, terms: SummaryParameters, share: Vector) -> None:
+        """See ``SummaryContract``."""
         super().settle(utility, terms, share)
         self._span = self.delta * self.rest  # D_i
         self.slope = np.ones_like(self.rest)
 
-    def demand(self, view: View) -> Vector:
+    def demand(self, view: SummaryView) -> Vector:
         """See the class."""
         x = self.utility.demand(-self.delta * view.others, self._span)
         return self.weight * x + self.utility.gradient(x) / self.delta
 
-    def allocation(self, demand: Vector, view: View) -> Vector:
+    def allocation(self, demand: Vector, view: SummaryView) -> Vector:
         """x_i = y_i + A_i."""
         return demand + view.others
 
-    def price(self, view: View) -> Vector:
+    def price(self, view: SummaryView) -> Vector:
         """p_i = delta ((1 - w_i) q_i - w_i A_i)."""
         return self.delta * (self.rest * view.own - self.weight * view.others)
 
-    def anchor(self, demand: Vector, view: View) -> Vector | float:
+    def anchor(self, demand: Vector, view: SummaryView) -> Vector | float:
         """D_i/2 |q_i - y_i|^2."""
         off = view.own - demand
         return np.asarray(0.5 * (self._span * (off * off)).sum(axis=-1))

@@ -13,7 +13,7 @@ from vicinal.node.protocol.shapes import IDS
 if TYPE_CHECKING:
     from collections.abc import Generator, Mapping
 
-    from vicinal.node.consensus.spanning_tree import Gathered
+    from vicinal.node.consensus.spanning_tree import ConvergecastResult
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,7 +38,7 @@ class Layout:
         return 1 + len(self.neighbours) + self.carried.index(k)
 
 
-class Reads(NamedTuple):
+class RowSelection(NamedTuple):
     """Which rows of the neighbours' messages an agent reads.
 
     Attributes:
@@ -55,7 +55,7 @@ class Reads(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class TreePosition:
     """One agent on the tree.
 
     Attributes:
@@ -72,7 +72,7 @@ class Place:
     own: Layout
     layouts: Mapping[AgentId, Layout]
 
-    def reads(self, start: Mapping[AgentId, int]) -> Reads:
+    def reads(self, start: Mapping[AgentId, int]) -> RowSelection:
         """The rows to read of an array that holds the neighbours' messages.
 
         Args:
@@ -87,7 +87,7 @@ class Place:
             added.extend(range(first, mine))
             added.extend(range(mine + 1, first + 1 + len(theirs)))
         echo = start[self.echo] + self.layouts[self.echo].q(self.me)
-        return Reads(added, segments, [start[j] for j in self.own.carried], echo)
+        return RowSelection(added, segments, [start[j] for j in self.own.carried], echo)
 
     def pack(self) -> tuple[Any, ...]:
         """As plain values; ``unpack`` is the inverse."""
@@ -95,18 +95,18 @@ class Place:
         return (self.me, self.echo, self.own.neighbours, self.own.carried, theirs)
 
     @classmethod
-    def unpack(cls, values: tuple[Any, ...]) -> Place:
+    def unpack(cls, values: tuple[Any, ...]) -> TreePosition:
         """Inverse of ``pack``."""
         me, echo, neighbours, carried, theirs = values
         return cls(me, echo, Layout(neighbours, carried), {j: Layout(n, i) for j, n, i in theirs})
 
 
-def echo_of(tree: Gathered) -> AgentId:
+def echo_of(tree: ConvergecastResult) -> AgentId:
     """phi(i): the parent; for the root its smallest child."""
     return tree.parent if tree.parent is not None else tree.first
 
 
-def layout_of(me: AgentId, tree: Gathered) -> Layout:
+def layout_of(me: AgentId, tree: ConvergecastResult) -> Layout:
     """Layout of an agent's own messages: it carries its children's echoes, and the root's if it is the
     root's smallest child."""
     carried = tree.children
@@ -115,7 +115,7 @@ def layout_of(me: AgentId, tree: Gathered) -> Layout:
     return Layout(tuple(tree.behind), carried)
 
 
-def roles(me: AgentId, tree: Gathered) -> Generator[Say, Heard, Place]:
+def roles(me: AgentId, tree: ConvergecastResult) -> Generator[Say, Heard, TreePosition]:
     """Say who the own neighbours on the tree are and whose echo is carried; hear the same of all neighbours.
 
     One round. What is said is (N(i), I_i), both ascending. A body that contradicts what the tree's wave has
@@ -140,7 +140,7 @@ def roles(me: AgentId, tree: Gathered) -> Generator[Say, Heard, Place]:
         )
 
     heard = yield Say((own.neighbours, own.carried), kind="roles", accepts=accepts)
-    return Place(me, echo, own, {j: Layout(*body) for j, body in heard.said.items()})
+    return TreePosition(me, echo, own, {j: Layout(*body) for j, body in heard.messages.items()})
 
 
 def _ascending(ids: Any) -> bool:

@@ -6,15 +6,15 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.mechanisms.summary.contracts import View
+from vicinal.mechanisms.summary.contracts import SummaryView
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from numpy.typing import NDArray
 
-    from vicinal.mechanisms.summary.place import Place
-    from vicinal.mechanisms.summary.weights import Terms
+    from vicinal.mechanisms.summary.place import TreePosition
+    from vicinal.mechanisms.summary.weights import SummaryParameters
     from vicinal.node.protocol import Accepts, AgentId
     from vicinal.node.protocol.numbers import Matrix, Vector
 
@@ -25,7 +25,9 @@ class Rows:
     After the members' rows come those of agents outside that members hear on the tree.
     """
 
-    def __init__(self, members: Sequence[AgentId], places: Sequence[Place], agreed: Sequence[Terms]) -> None:
+    def __init__(
+        self, members: Sequence[AgentId], places: Sequence[TreePosition], agreed: Sequence[SummaryParameters]
+    ) -> None:
         self._places = places
         start: dict[AgentId, int] = {}
         row = 0
@@ -95,7 +97,7 @@ class Rows:
 
         return accepts
 
-    def view(self, said: Matrix, outside: Mapping[AgentId, Matrix]) -> View:
+    def view(self, said: Matrix, outside: Mapping[AgentId, Matrix]) -> SummaryView:
         """``Summary.view`` of every member: shapes (n, K), and all targets, in the rows of the messages."""
         messages = said
         if self._outside:
@@ -104,7 +106,7 @@ class Rows:
         targets[self._behind] = np.add.reduceat(messages[self._added], self._segments, axis=0)
         others = self._total(targets)
         targets[self._carried] = messages[self._repeated]
-        return View(others, messages[self._echoes], targets[:-1])
+        return SummaryView(others, messages[self._echoes], targets[:-1])
 
     def _total(self, targets: Matrix) -> Matrix:
         """The sum of the rows n of every member, in the order of ``np.add.reduce`` over each one's own."""
@@ -125,7 +127,7 @@ class Rows:
         places[::2] -= 1
         return np.asarray(np.add.reduceat(off.ravel(), places)[::2])
 
-    def residual(self, reply: Matrix, said: Matrix, view: View) -> Vector:
+    def residual(self, reply: Matrix, said: Matrix, view: SummaryView) -> Vector:
         """``Summary.residual`` of every member, shape (n,)."""
         echoes = (view.own - said[self.own]) * self._inverse[self.own]
         return np.asarray(np.maximum(self._norm((reply - said) * self._inverse), self._lengths(echoes)))

@@ -6,20 +6,20 @@ from typing import TYPE_CHECKING, Any
 
 import networkx as nx
 
-from vicinal.mechanisms.family import Workload
+from vicinal.interface.game import Workload
 from vicinal.mechanisms.goods.simulated import accurate, freely, nobody_early, share_of
-from vicinal.runner.commands.simulate.promises import graph_of
+from vicinal.runner.judge.simulated_run import graph_of
 
 if TYPE_CHECKING:
     import random
     from collections.abc import Iterator, Mapping
 
-    from vicinal.mechanisms.family import Own, Rules
+    from vicinal.interface.game import PrivateInput, Rules
     from vicinal.mechanisms.goods.simulated import Records
-    from vicinal.node.protocol.part import AgentId, Part
+    from vicinal.node.protocol.part import AgentConfig, AgentId
 
 
-def _summary(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Own]]:
+def _summary(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, PrivateInput]]:
     n = len(graph)
     public = rng.random() < 0.3
     variant = "anchored" if public or n > 31 else rng.choice(("anchored", "anchored", "weighted", "plain"))
@@ -56,7 +56,9 @@ def _summary(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Ow
     }
 
 
-def summary(parts: Mapping[AgentId, Part], results: Mapping[AgentId, Any], records: Records) -> Iterator[str]:
+def summary(
+    parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
+) -> Iterator[str]:
     """The same on a spanning tree, on which the depth is what counts for stopping."""
     rules, first = next(iter(parts.values())).contract, next(iter(results.values()))
     depth = tree_depth(parts)
@@ -70,7 +72,7 @@ def summary(parts: Mapping[AgentId, Part], results: Mapping[AgentId, Any], recor
 
 
 def free_summary(
-    parts: Mapping[AgentId, Part], results: Mapping[AgentId, Any], records: Records
+    parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
 ) -> Iterator[str]:
     """The same in free mode."""
     first, depth = next(iter(results.values())), tree_depth(parts)
@@ -79,7 +81,7 @@ def free_summary(
     yield from accurate(parts, results, free=True)
 
 
-def tree_depth(parts: Mapping[AgentId, Part]) -> int:
+def tree_depth(parts: Mapping[AgentId, AgentConfig]) -> int:
     """Of the breadth-first tree of the smallest id."""
     graph = graph_of(parts)
     return int(max(nx.single_source_shortest_path_length(graph, min(parts)).values()))

@@ -24,7 +24,7 @@ def most_capped(cap: float) -> int:
 
 
 @dataclass(frozen=True, slots=True)
-class Column:
+class GoodStatistics:
     """Everything about one column (a good, or all goods) that the variants need; numbers of all agents."""
 
     agents: int
@@ -40,7 +40,7 @@ class Column:
 
 
 @dataclass(frozen=True, slots=True)
-class Chosen:
+class VariantParameters:
     """What a variant makes of a column."""
 
     weight: float
@@ -53,13 +53,13 @@ class Chosen:
     stretch: float = 1.0
 
 
-def anchored(column: Column, contract: Mapping[str, Any], scalar: bool) -> Chosen:
+def anchored(column: GoodStatistics, contract: Mapping[str, Any], scalar: bool) -> VariantParameters:
     """w_i = mid_i / delta, delta the sum of all mid_j unless given; L <= max |1-G|."""
     total = column.mid_sum
     delta = float(contract.get("delta", total))
     ends = [total / delta * (1.0 - column.ratio), total / delta * (1.0 + column.ratio)]
     spread = max(abs(1.0 - g) for g in ends)
-    return Chosen(
+    return VariantParameters(
         weight=column.mid / total,
         # Not 1 - w_i, which is inexact where one agent holds nearly all.
         rest=column.others / total,
@@ -71,7 +71,7 @@ def anchored(column: Column, contract: Mapping[str, Any], scalar: bool) -> Chose
     )
 
 
-def plain(column: Column, contract: Mapping[str, Any], scalar: bool) -> Chosen:
+def plain(column: GoodStatistics, contract: Mapping[str, Any], scalar: bool) -> VariantParameters:
     """w_i = 1/N and another unit of demand, delta = 1.02 N max hi / 2 unless given.
 
     Raises:
@@ -83,7 +83,7 @@ def plain(column: Column, contract: Mapping[str, Any], scalar: bool) -> Chosen:
     delta = float(contract.get("delta", (1.0 + MARGIN) * n * column.high_max / 2.0))
     stretch = n / (n - 1)
     ends = (n * column.low_min / (stretch * delta), n * column.high_max / (stretch * delta))
-    return Chosen(
+    return VariantParameters(
         weight=1.0 / n,
         rest=(n - 1) / n,
         delta=delta,
@@ -95,7 +95,7 @@ def plain(column: Column, contract: Mapping[str, Any], scalar: bool) -> Chosen:
     )
 
 
-def weighted(column: Column, contract: Mapping[str, Any], scalar: bool) -> Chosen:
+def weighted(column: GoodStatistics, contract: Mapping[str, Any], scalar: bool) -> VariantParameters:
     """w_i = min(cap, s mid_i), delta = max hi_i/w_i unless given.
 
     Raises:
@@ -120,7 +120,7 @@ def weighted(column: Column, contract: Mapping[str, Any], scalar: bool) -> Chose
     def behind(middles: float, largest: tuple[float, ...]) -> float:
         return scale * middles - math.fsum(max(0.0, scale * mid - cap) for mid in largest)
 
-    return Chosen(
+    return VariantParameters(
         weight=weight,
         rest=1.0 - weight,
         delta=delta,

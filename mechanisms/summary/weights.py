@@ -35,10 +35,10 @@ with m = max |1-G| over all agents
     private:  |x_i - x_i*| <= (k_i/delta) (|U| + |E_i|) + (1 - w_i + w_i G_i) w_i r
     public:   |x_i - x_i*| <= |U| + |E_i|.
 
-The factor of r is ``Terms.amplification``. It contains neither N nor L. Likewise all messages are then
-within r (m (|U| + |E_i|)/r + 1 + m + D) of the equilibrium in the norm (``Terms.distance``; |u_i| as above,
+The factor of r is ``SummaryParameters.amplification``. It contains neither N nor L. Likewise all messages are then
+within r (m (|U| + |E_i|)/r + 1 + m + D) of the equilibrium in the norm (``SummaryParameters.distance``; |u_i| as above,
 and n_i^j adds up the demands behind j and at most D residuals), and messages within R of it give
-allocations within 2 w_i R (private) or R (public) of the optimum (``Terms.sensitivity``): for dynamics that
+allocations within 2 w_i R (private) or R (public) of the optimum (``SummaryParameters.sensitivity``): for dynamics that
 remember. With K > 1 goods and utilities that are not separable k_i is a symmetric matrix, and all of this
 holds with Euclidean norms of the K numbers: the mean of the slopes is the slope that belongs to some matrix
 with eigenvalues in the same interval.
@@ -64,13 +64,13 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.mechanisms.summary.variants import CAP, VARIANTS, Column, most_capped
-from vicinal.node.consensus.spanning_tree import Gathered
+from vicinal.mechanisms.summary.variants import CAP, VARIANTS, GoodStatistics, most_capped
+from vicinal.node.consensus.spanning_tree import ConvergecastResult
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from vicinal.mechanisms.summary.variants import Chosen
+    from vicinal.mechanisms.summary.variants import VariantParameters
     from vicinal.node.protocol.numbers import Vector
     from vicinal.node.protocol.part import AgentId
     from vicinal.node.utilities import Utility
@@ -150,13 +150,13 @@ def contribution(low: Vector, high: Vector, separable: bool) -> Contribution:
 
 
 @dataclass(frozen=True, slots=True)
-class Terms:
+class SummaryParameters:
     """The fixed numbers of a summary contract, for one agent.
 
     Attributes:
         weight, rest: w_i and 1 - w_i, shape (K,).
         delta: the price scale, shape (K,), the same at every agent.
-        stretch: N/(N-1) for plain, 1 otherwise; see ``Echoed``.
+        stretch: N/(N-1) for plain, 1 otherwise; see ``EchoContract``.
         norm: the weights of y_i and of n_i^j for every neighbour j in the norm at kappa = 1, shape (K,) each.
         by_good: whether every good is a mechanism of its own, because all utilities are separable.
         limit: a bound on L, the same at every agent.
@@ -191,7 +191,9 @@ class Terms:
         return self.limit ** (1.0 / diameter) if self.limit < 1.0 else self.limit
 
 
-def terms(tree: Gathered, own: Contribution, contract: Mapping[str, Any], public: bool) -> Terms:
+def terms(
+    tree: ConvergecastResult, own: Contribution, contract: Mapping[str, Any], public: bool
+) -> SummaryParameters:
     """Weights, price scale and certificate; the numbers that must be are the same bits at every agent.
 
     Args:
@@ -226,7 +228,7 @@ def terms(tree: Gathered, own: Contribution, contract: Mapping[str, Any], public
         return np.array(values if by_good else values * goods)
 
     stretch = chosen[0].stretch
-    return Terms(
+    return SummaryParameters(
         weight=over_goods([one.weight for one in chosen]),
         rest=over_goods([one.rest for one in chosen]),
         delta=over_goods([one.delta for one in chosen]),
@@ -245,13 +247,15 @@ def terms(tree: Gathered, own: Contribution, contract: Mapping[str, Any], public
     )
 
 
-def stacked(agreed: Sequence[Terms]) -> Terms:
+def stacked(agreed: Sequence[SummaryParameters]) -> SummaryParameters:
     """The terms of n agents as those of one, with weights of shape (n, K) and without a norm."""
     weight, rest = np.stack([one.weight for one in agreed]), np.stack([one.rest for one in agreed])
     return replace(agreed[0], weight=weight, rest=rest, norm=(np.empty(0), {}))
 
 
-def foreseen(everybody: Sequence[Contribution], contract: Mapping[str, Any], public: bool) -> Terms:
+def foreseen(
+    everybody: Sequence[Contribution], contract: Mapping[str, Any], public: bool
+) -> SummaryParameters:
     """The terms of the first of some agents, as far as they are equal at all: for whoever knows everybody.
 
     Args: ``everybody``: all agents' contributions; the others as for ``terms``.
@@ -259,7 +263,7 @@ def foreseen(everybody: Sequence[Contribution], contract: Mapping[str, Any], pub
         ValueError: as ``terms``.
     """
     middles = list(zip(*(one.middles for one in everybody), strict=True))
-    tree = Gathered(
+    tree = ConvergecastResult(
         total=tuple(map(math.fsum, zip(*(one.sums for one in everybody), strict=True))),
         maxima=tuple(map(max, zip(*(one.maxima for one in everybody), strict=True))),
         largest=tuple(
@@ -281,14 +285,14 @@ def foreseen(everybody: Sequence[Contribution], contract: Mapping[str, Any], pub
     return terms(tree, everybody[0], contract, public)
 
 
-def _column(tree: Gathered, own: Contribution, k: int) -> Column:
+def _column(tree: ConvergecastResult, own: Contribution, k: int) -> GoodStatistics:
     columns = own.low.size
     low, high = tree.total[k], tree.total[columns + k]
     behind = {
         j: (0.5 * (part.total[k] + part.total[columns + k]), part.agents, part.largest[k])
         for j, part in tree.behind.items()
     }
-    return Column(
+    return GoodStatistics(
         agents=tree.agents,
         mid=own.middles[k],
         low_sum=low,
@@ -302,7 +306,9 @@ def _column(tree: Gathered, own: Contribution, k: int) -> Column:
     )
 
 
-def _reach(column: Column, chosen: Chosen, diameter: int, public: bool) -> tuple[float, float]:
+def _reach(
+    column: GoodStatistics, chosen: VariantParameters, diameter: int, public: bool
+) -> tuple[float, float]:
     """Amplification and distance; see the top of this module."""
     delta, spread = chosen.delta * chosen.stretch, chosen.spread
     demands = (spread * diameter + 1.0) / (column.low_sum / delta) + diameter - 1  # (|U| + |E_i|) / r
@@ -312,7 +318,9 @@ def _reach(column: Column, chosen: Chosen, diameter: int, public: bool) -> tuple
     return column.high_max / delta * demands + chosen.largest * (1.0 + spread), distance
 
 
-def _bounded_reach(column: Column, chosen: Chosen, diameter: int, public: bool) -> tuple[float, float]:
+def _bounded_reach(
+    column: GoodStatistics, chosen: VariantParameters, diameter: int, public: bool
+) -> tuple[float, float]:
     """The same where shares have floors and ceilings."""
     delta, spread = chosen.delta * chosen.stretch, max(1.0, chosen.spread)
     amplification = (

@@ -14,12 +14,12 @@ from __future__ import annotations
 from vicinal.mechanisms.testing.alterations import Alteration, undetected_alterations
 from vicinal.mechanisms.testing.cases import Case, check_case
 from vicinal.mechanisms.testing.dynamics import check_learning
-from vicinal.mechanisms.testing.families import check_family
 from vicinal.mechanisms.testing.mechanisms import check_mechanism
 from vicinal.mechanisms.testing.norms import Contraction
 from vicinal.mechanisms.testing.problems import Common, Problem, Shares
 from vicinal.mechanisms.testing.report import BrokenLaw, Finding, Report
 from vicinal.mechanisms.testing.round_numbers import SHAPES, round_number_case
+from vicinal.mechanisms.testing.scenarios import check_scenario
 from vicinal.mechanisms.testing.valuations import check_utility
 
 __all__ = [
@@ -34,9 +34,9 @@ __all__ = [
     "Report",
     "Shares",
     "check_case",
-    "check_family",
     "check_learning",
     "check_mechanism",
+    "check_scenario",
     "check_utility",
     "round_number_case",
     "undetected_alterations",

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping
 
-    from vicinal.mechanisms.family import Results
-    from vicinal.runner.commands.check.evidence import Evidence
+    from vicinal.interface.game import Results
+    from vicinal.runner.judge.recorded_run import RecordedRun
 
 # A field whose numbers are all below this fraction of the outcome's largest number holds rounding errors.
 _NEGLIGIBLE = 1e-6
@@ -51,12 +51,12 @@ def undetected_alterations(
     Args:
         directory: a run that passes ``vicinal check``, with amounts and money of order 1.
         fields: the fields to alter. By default, all but ``diameter``, ``play_rounds`` and those in
-            ``Family.diagnostics``.
+            ``Mechanism.diagnostics``.
         shift: the change of a float, as a fraction of the field's largest value. Integers change by 1.
     Raises:
         ValueError: if the unaltered run fails, or no agent reports one of ``fields``.
     """
-    from vicinal.runner.commands.check.evidence import gather
+    from vicinal.runner.judge.recorded_run import gather
 
     evidence = gather(Path(directory))
     if failed := _first_failure(evidence):
@@ -75,7 +75,7 @@ def undetected_alterations(
     return [one for one in alterations if not _first_failure(_apply(one, evidence))]
 
 
-def _first_failure(evidence: Evidence) -> str | None:
+def _first_failure(evidence: RecordedRun) -> str | None:
     """Return why ``vicinal check`` rejects these accounts, or None if it accepts them."""
     from vicinal.runner.commands.check._consistency import check_accounts
     from vicinal.runner.commands.check.judging import _account_lines
@@ -139,7 +139,7 @@ def _shift(value: Any, step: float) -> Any:
     return value + step
 
 
-def _apply(alteration: Alteration, evidence: Evidence) -> Evidence:
+def _apply(alteration: Alteration, evidence: RecordedRun) -> RecordedRun:
     accounts = copy.deepcopy(evidence.accounts)
     for agent, value in alteration.values.items():
         container = accounts[agent]["result"]

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.mechanisms._comparison import relative_difference
-from vicinal.mechanisms.testing.report import Finding, Report, Worst
+from vicinal.interface._comparison import relative_difference
+from vicinal.mechanisms.testing.report import Finding, Report, WorstCase
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -59,7 +59,7 @@ def check_case(case: Case, *, overrides: Overrides = ()) -> Report:
 
     limits = {"run passes": 0.0, "check passes": 0.0, "correct answer": case.tolerance}
     limits |= {"same taxes": case.tolerance, "same verdicts": 0.0, "similar rounds": _ROUNDS_FACTOR}
-    worst = {name: Worst() for name in limits}
+    worst = {name: WorstCase() for name in limits}
     runs = []
     for amount, money in ((1.0, 1.0), *case.units):
         units = f"amounts x {amount:g}, money x {money:g}"
@@ -73,14 +73,14 @@ def check_case(case: Case, *, overrides: Overrides = ()) -> Report:
                 worst["run passes"].count(f"{units}: {error}")
                 continue
             lines = judge(out).lines
-        if not result.kept_promise:
+        if not result.passed:
             worst["run passes"].count(f"{units}: {result.verdict}")
         for line in lines:
             if line.verdict == "fail":
                 worst["check passes"].count(f"{units}: {line.name} {line.flaw or line.text}")
         for agent, error_, amounts in _errors(case, result, amount):
             worst["correct answer"].see(error_, f"{units}: {agent} has {amounts}, not {case.answer[agent]}")
-        verdicts = {f"run: {law.name}: {law.verdict}" for law in result.laws if law.verdict != "shown"}
+        verdicts = {f"run: {law.name}: {law.verdict}" for law in result.checks if law.verdict != "shown"}
         verdicts |= {f"check: {line.name}: {line.verdict}" for line in lines}
         taxes = [tax / money for _, tax in sorted(result.numbers.get("taxes", {}).items())]
         runs.append(_Run(units, taxes, verdicts, result.rounds))
@@ -115,7 +115,7 @@ def _errors(case: Case, result: Result, amount: float) -> list[tuple[str, float,
     return errors
 
 
-def _compare(first: _Run, other: _Run, worst: Mapping[str, Worst]) -> None:
+def _compare(first: _Run, other: _Run, worst: Mapping[str, WorstCase]) -> None:
     error = relative_difference(other.taxes, first.taxes, 1.0)
     worst["same taxes"].see(error, f"{other.units}: {other.taxes}, not {first.taxes}")
     if changed := other.verdicts ^ first.verdicts:

@@ -12,19 +12,19 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.broker import codec
+from vicinal.interface.learning.dynamics import OWN
 from vicinal.mechanisms.goods.private_goods import PrivateGoods
-from vicinal.mechanisms.learning.dynamics import OWN
 from vicinal.mechanisms.testing import samples
 from vicinal.mechanisms.testing.equilibrium import find_nash
 from vicinal.mechanisms.testing.instance import Instance, flat, same_bits
-from vicinal.mechanisms.testing.report import Finding, Report, Worst
+from vicinal.mechanisms.testing.report import Finding, Report, WorstCase
 from vicinal.node.utilities import Quadratic
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping
 
-    from vicinal.mechanisms.game.contract import Contract
-    from vicinal.mechanisms.learning import Learning
+    from vicinal.interface.contract import Contract
+    from vicinal.interface.learning import Learning
     from vicinal.mechanisms.testing.instance import Build, Hears
     from vicinal.node.protocol.numbers import Matrix
     from vicinal.node.protocol.part import AgentId
@@ -60,7 +60,7 @@ def _beliefs(learning: Learning, history: list[Said]) -> list[Said]:
 
 def well_formed(make: Callable[[], Learning], seed: int) -> Finding:
     """A belief has a message for each agent heard, float64, finite, of the shape that was heard."""
-    worst, learning = Worst(), make()
+    worst, learning = WorstCase(), make()
     for k, said in enumerate(_draws(seed, _BURN_IN)):
         belief = learning.update(_copied(said))
         if sorted(belief) != sorted(said):
@@ -77,7 +77,7 @@ def well_formed(make: Callable[[], Learning], seed: int) -> Finding:
 
 def deterministic(make: Callable[[], Learning], seed: int) -> Finding:
     """Beliefs are a function of what was heard: the same bits for a second one, with others about."""
-    worst, history = Worst(), _draws(seed, _BURN_IN)
+    worst, history = WorstCase(), _draws(seed, _BURN_IN)
     expected = _beliefs(make(), history)
     one, other = make(), make()
     for k, (said, noise) in enumerate(zip(history, _draws(seed + 1, _BURN_IN), strict=True)):
@@ -90,7 +90,7 @@ def deterministic(make: Callable[[], Learning], seed: int) -> Finding:
 
 def untouched(make: Callable[[], Learning], seed: int) -> Finding:
     """What is heard is read, never written, in this round or a later one."""
-    worst, learning, history = Worst(), make(), _draws(seed, _BURN_IN)
+    worst, learning, history = WorstCase(), make(), _draws(seed, _BURN_IN)
     handed = [_copied(said) for said in history]
     for said in handed:
         learning.update(said)
@@ -102,7 +102,7 @@ def untouched(make: Callable[[], Learning], seed: int) -> Finding:
 
 def within_hull(make: Callable[[], Learning], seed: int) -> Finding:
     """The belief about a neighbour is in the convex hull of its messages so far, along 300 directions."""
-    worst, learning, history = Worst(), make(), _draws(seed, _BURN_IN)
+    worst, learning, history = WorstCase(), make(), _draws(seed, _BURN_IN)
     rng = np.random.default_rng([seed, 6])
     for k, said in enumerate(history):
         belief = learning.update(_copied(said))
@@ -120,7 +120,7 @@ def within_hull(make: Callable[[], Learning], seed: int) -> Finding:
 
 def adaptive(make: Callable[[], Learning], seed: int, rounds: int) -> Finding:
     """When a neighbour says the same again and again, it is believed in the end."""
-    worst, learning = Worst(), make()
+    worst, learning = WorstCase(), make()
     for said in _draws(seed, _BURN_IN):
         belief = learning.update(said)
     constant = _draws(seed + 2, 1)[0]
@@ -135,7 +135,7 @@ def adaptive(make: Callable[[], Learning], seed: int, rounds: int) -> Finding:
 
 def bounds_memory(make: Callable[[], Learning], seed: int, rounds: int) -> Finding:
     """``spread`` bounds how far beliefs get from what an agent said last, if it says that ever after."""
-    worst, history = Worst(), _draws(seed, 2 * _BURN_IN)
+    worst, history = WorstCase(), _draws(seed, 2 * _BURN_IN)
     for k in range(1, len(history) + 1):
         learning = make()
         for said in history[:k]:
@@ -156,7 +156,7 @@ def bounds_memory(make: Callable[[], Learning], seed: int, rounds: int) -> Findi
 
 def restores(make: Callable[[], Learning], seed: int) -> Finding:
     """A state is plain values, and a fresh dynamic that is given it goes on with the same bits."""
-    worst, history = Worst(), _draws(seed, 3 * _BURN_IN)
+    worst, history = WorstCase(), _draws(seed, 3 * _BURN_IN)
     expected = _beliefs(make(), history)
     learning = make()
     for k, said in enumerate(history):
@@ -188,7 +188,7 @@ def converges(make: Callable[[], Learning], play: Instance, rounds: int) -> Find
         }
         distance = float(np.abs(flat(profile) - flat(play.nash)).max())
     left = distance / start
-    worst = Worst()
+    worst = WorstCase()
     worst.see(left, f"after {rounds} rounds of play {left:.3g} of the distance to the Nash message is left")
     return worst.finding("converges", _LEFT)
 

@@ -8,7 +8,7 @@ import numpy as np
 
 from vicinal.mechanisms.testing.equilibrium import jacobian, residual
 from vicinal.mechanisms.testing.instance import flat, unflat
-from vicinal.mechanisms.testing.report import Finding, Worst
+from vicinal.mechanisms.testing.report import Finding, WorstCase
 from vicinal.mechanisms.testing.search import Deviations, best_deviation
 
 if TYPE_CHECKING:
@@ -30,7 +30,7 @@ _SMALL = 40
 
 def concave(instance: Instance) -> Finding:
     """u_i is concave in the own message: nowhere below its chords."""
-    worst = Worst()
+    worst = WorstCase()
     for salt in range(2):
         profile = instance.random(100 + salt)
         for i in instance.some:
@@ -74,7 +74,7 @@ def _segments(search: Deviations, message: Matrix) -> Iterator[tuple[Matrix, Mat
 
 def best_response(instance: Instance) -> Finding:
     """No message pays an agent more than its best response, whatever the others say."""
-    worst = Worst()
+    worst = WorstCase()
     for salt, scale in ((110, 1.0), (111, 0.1)):
         profile = instance.random(salt, scale)
         for i in instance.some:
@@ -87,7 +87,7 @@ def fixed_point(instance: Instance) -> Finding:
     """At the Nash message everybody's best response is its message."""
     if instance.nash is None:
         return Finding("fixed point", float("nan"), REST, instance.found)
-    worst = Worst()
+    worst = WorstCase()
     worst.see(residual(instance, instance.nash), f"{instance.found}: {_farthest(instance, instance.nash)}")
     return worst.finding("fixed point", REST)
 
@@ -101,7 +101,7 @@ def _farthest(instance: Instance, profile: Profile) -> str:
 def no_deviation(instance: Instance) -> Finding:
     """At the Nash message nobody gains by any other message."""
     assert instance.nash is not None
-    worst = Worst()
+    worst = WorstCase()
     for i in instance.some:
         gain, reason = best_deviation(instance, i, instance.nash, 120)
         worst.see(gain, f"{reason}, at the Nash message")
@@ -114,7 +114,7 @@ def contracts(instance: Instance) -> Finding:
     assert claim is not None
     if not claim.bound < 1:
         return Finding("contraction", claim.bound, 1 - 1e-15, "a bound of 1 or more is no contraction")
-    worst = Worst()
+    worst = WorstCase()
     for salt, scale in ((130, 1.0), (131, 0.1), (132, 5.0)):
         profile = instance.random(salt, scale)
         replies = instance.replies(profile)

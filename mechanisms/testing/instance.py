@@ -12,7 +12,7 @@ from vicinal.node.protocol.numbers import Matrix
 from vicinal.node.protocol.part import AgentId
 
 if TYPE_CHECKING:
-    from vicinal.mechanisms.game.contract import Contract, Outcome
+    from vicinal.interface.contract import Contract, Outcome
     from vicinal.mechanisms.testing.norms import Contraction
     from vicinal.mechanisms.testing.problems import Problem
     from vicinal.node.protocol.numbers import Vector
@@ -24,7 +24,7 @@ Build = Callable[[Hears, "Mapping[AgentId, Utility]"], "Mapping[AgentId, Contrac
 Draw = Callable[[AgentId, np.random.Generator], Matrix]
 
 
-class Heard(Mapping[AgentId, Matrix]):
+class TrackedMessages(Mapping[AgentId, Matrix]):
     """The neighbours' messages as an agent is handed them; remembers if anybody else's was asked for.
 
     A contract that asks for a stranger's message is given it, so that only the law of distributedness
@@ -133,7 +133,7 @@ class Instance:
 
     def view(self, agent: AgentId, profile: Profile) -> Any:
         """What an agent reads out of its neighbours' messages."""
-        return self.contracts[agent].view(Heard(profile, self.hears[agent]))
+        return self.contracts[agent].view(TrackedMessages(profile, self.hears[agent]))
 
     def reply(self, agent: AgentId, profile: Profile) -> Matrix:
         """An agent's best response to a profile."""

@@ -7,14 +7,14 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.broker import codec
-from vicinal.mechanisms.registry import protocol_of
-from vicinal.mechanisms.testing.report import Finding, Worst
+from vicinal.interface.registry import protocol_of
+from vicinal.mechanisms.testing.report import Finding, WorstCase
 from vicinal.node.protocol.block import one_by_one
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-    from vicinal.node.protocol import Accepts, AgentId, Part
+    from vicinal.node.protocol import Accepts, AgentConfig, AgentId
 
 LAW = "checks of words answer"
 ROUNDS = 150
@@ -24,9 +24,9 @@ PIECES = 8
 ODD: tuple[Any, ...] = (None, True, -1, 2**63, -1.0, 0.0, 1e308, "", "?" * 65, b"", (), {}, np.zeros(2))
 
 
-def answered(parts: Mapping[AgentId, Part]) -> Finding:
+def answered(parts: Mapping[AgentId, AgentConfig]) -> Finding:
     """No ``accepts`` raises, which would let a neighbour end its agent with one message."""
-    worst = Worst()
+    worst = WorstCase()
     for where, accepts, word, src in _words(parts):
         for wrong in changed(word):
             try:
@@ -36,9 +36,9 @@ def answered(parts: Mapping[AgentId, Part]) -> Finding:
     return worst.finding(LAW, 0.0)
 
 
-def _words(parts: Mapping[AgentId, Part]) -> Iterator[tuple[str, Accepts, Any, AgentId]]:
+def _words(parts: Mapping[AgentId, AgentConfig]) -> Iterator[tuple[str, Accepts, Any, AgentId]]:
     """The first word of each kind and form: who reads it when and by which check, and who says it."""
-    hears = {i: part.hears for i, part in parts.items()}
+    hears = {i: part.in_neighbours for i, part in parts.items()}
     block = one_by_one({i: protocol_of(part) for i, part in parts.items()}, hears)
     spoken, seen = next(block), set()
     for round_ in range(ROUNDS):

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.mechanisms.testing.instance import Heard, same_bits
-from vicinal.mechanisms.testing.report import Finding, Worst
+from vicinal.mechanisms.testing.instance import TrackedMessages, same_bits
+from vicinal.mechanisms.testing.report import Finding, WorstCase
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -29,7 +29,7 @@ def _equal(one: tuple[Any, ...], other: tuple[Any, ...]) -> bool:
 
 def deterministic(instance: Instance) -> Finding:
     """The same messages give the same bits: asked again, after other messages, and built a second time."""
-    worst = Worst()
+    worst = WorstCase()
     profile, other = instance.random(0), instance.random(1)
     for i in instance.some:
         # Built for this agent, and no other one asked: what others do is for the law "distributed".
@@ -48,10 +48,14 @@ def deterministic(instance: Instance) -> Finding:
 
 def untouched(instance: Instance) -> Finding:
     """Messages and views are read, never written."""
-    worst = Worst()
+    worst = WorstCase()
     profile = instance.random(20)
     for i in instance.agents:
-        contract, heard, own = instance.contracts[i], Heard(profile, instance.hears[i]), profile[i].copy()
+        contract, heard, own = (
+            instance.contracts[i],
+            TrackedMessages(profile, instance.hears[i]),
+            profile[i].copy(),
+        )
         view = contract.view(heard)
         steady = same_bits(contract.outcome(own, view), before := contract.outcome(own, view))
         contract.best_response(view)
@@ -68,7 +72,7 @@ def untouched(instance: Instance) -> Finding:
 
 def well_formed(instance: Instance) -> Finding:
     """Messages are finite float64 (rows, K), shaped like the opening; outcomes are (K,), (K,), float."""
-    worst = Worst()
+    worst = WorstCase()
     for salt, scale in ((30, 1.0), (31, 1e-3), (32, 1e3)):
         profile = instance.random(salt, scale)
         for i in instance.agents:
@@ -104,7 +108,7 @@ def _shown(value: Any) -> str:
 
 def accepts_its_own(instance: Instance) -> Finding:
     """Everybody who hears an agent accepts its opening and its best responses."""
-    worst = Worst()
+    worst = WorstCase()
     profiles = [instance.opening(), *([] if instance.nash is None else [instance.nash])]
     profiles += [instance.replies(profile) for profile in (*profiles, instance.random(40))]
     for profile in profiles:
@@ -117,7 +121,7 @@ def accepts_its_own(instance: Instance) -> Finding:
 
 def refuses_others(instance: Instance) -> Finding:
     """What has another type, number type or shape is refused, without raising."""
-    worst = Worst()
+    worst = WorstCase()
     for i in instance.agents:
         for j in instance.hears[i]:
             for words, body in _no_messages(instance.contracts[j].opening()):
@@ -154,10 +158,10 @@ def _no_messages(message: Matrix) -> Iterator[tuple[str, Any]]:
 
 def distributed(instance: Instance) -> Finding:
     """Response and outcome depend on the neighbours' messages only, and the response not on the own one."""
-    worst = Worst()
+    worst = WorstCase()
     profile, noise, more = instance.random(50), instance.random(51), instance.random(52)
     for i in instance.agents:
-        contract, heard = instance.contracts[i], Heard(profile, instance.hears[i])
+        contract, heard = instance.contracts[i], TrackedMessages(profile, instance.hears[i])
         view = contract.view(heard)
         first = contract.best_response(view), contract.outcome(profile[i].copy(), view)
         for j in heard.strangers:
@@ -181,7 +185,7 @@ def distributed(instance: Instance) -> Finding:
 
 def own_price(instance: Instance) -> Finding:
     """The price that an agent faces does not depend on its own message: equal bit for bit."""
-    worst = Worst()
+    worst = WorstCase()
     profile = instance.random(60)
     for i in instance.agents:
         contract, view = instance.contracts[i], instance.view(i, profile)

@@ -107,7 +107,7 @@ class Report:
         return "\n".join([head, *(str(finding) for finding in self.findings)])
 
 
-class Worst:
+class WorstCase:
     """The largest number seen so far, with what it was seen at; NaN is larger than all."""
 
     def __init__(self) -> None:

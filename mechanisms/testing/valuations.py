@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, cast
 import numpy as np
 
 from vicinal.mechanisms.testing.instance import same_bits
-from vicinal.mechanisms.testing.report import Finding, Report, Worst
+from vicinal.mechanisms.testing.report import Finding, Report, WorstCase
 from vicinal.node.utilities import UtilityError
 from vicinal.node.utilities.custom import Custom
 
@@ -65,7 +65,7 @@ class Domain:
 
 def well_formed(domain: Domain) -> Finding:
     """K >= 1; curvature is two positive arrays (K,), the lower first; values are floats, gradients (K,)."""
-    worst, u = Worst(), domain.utility
+    worst, u = WorstCase(), domain.utility
     if not (isinstance(u.goods, int) and u.goods >= 1):
         worst.count(f"goods is {u.goods!r}, expected an int of at least 1")
         return worst.finding("well formed", 0)
@@ -96,7 +96,7 @@ def _is_vector(value: object, goods: int) -> bool:
 
 def deterministic(domain: Domain) -> Finding:
     """The same question gives the same bits, and arguments are left as they were."""
-    worst, u, points = Worst(), domain.utility, domain.points(6, 1)
+    worst, u, points = WorstCase(), domain.utility, domain.points(6, 1)
 
     def answers(x: Vector) -> Vector:
         try:
@@ -117,7 +117,7 @@ def deterministic(domain: Domain) -> Finding:
 
 def gradient(domain: Domain) -> Finding:
     """``gradient`` is the derivative of ``value``: its integral along a line is the difference of values."""
-    worst, u = Worst(), domain.utility
+    worst, u = WorstCase(), domain.utility
     for x, y in domain.pairs(20, 2):
         step = y - x
 
@@ -155,7 +155,7 @@ def _integral(function: Callable[[float], float]) -> tuple[float, float]:
 
 def curvature(domain: Domain) -> Finding:
     """-Hess v lies between the declared bounds: measured as slopes of the gradient, by good if separable."""
-    worst, u = Worst(), domain.utility
+    worst, u = WorstCase(), domain.utility
     low, high = u.curvature
     for x, y in domain.pairs(200, 3):
         d, fall = y - x, u.gradient(x) - u.gradient(y)
@@ -177,7 +177,7 @@ def curvature(domain: Domain) -> Finding:
 def concave(domain: Domain) -> Finding:
     """v is strictly concave: half way between two allocations above the chord, by half of what the lowest
     curvature asks for at least."""
-    worst, u = Worst(), domain.utility
+    worst, u = WorstCase(), domain.utility
     for x, y in domain.pairs(100, 4):
         middle, chord = u.value(0.5 * (x + y)), 0.5 * (u.value(x) + u.value(y))
         scale = max(1.0, abs(u.value(x)), abs(u.value(y)))
@@ -190,7 +190,7 @@ def concave(domain: Domain) -> Finding:
 
 def separable(domain: Domain) -> Finding:
     """Where a utility says that it is a sum over goods, each marginal value depends on its own good only."""
-    worst, u = Worst(), domain.utility
+    worst, u = WorstCase(), domain.utility
     if not u.separable or u.goods == 1:
         return Finding("separable", None, 0, "it is not claimed" if not u.separable else "there is one good")
     for x in domain.points(20, 5):
@@ -207,7 +207,7 @@ def separable(domain: Domain) -> Finding:
 
 def demand(domain: Domain) -> Finding:
     """``demand`` solves grad v(x) - ridge x = price to 1e-12, at prices of both signs, for any ridge."""
-    worst, u = Worst(), domain.utility
+    worst, u = WorstCase(), domain.utility
     high = float(u.curvature[1].max())
     rng = np.random.default_rng([domain.seed, 9])
     for k, x in enumerate(domain.points(60, 7)):

@@ -11,12 +11,12 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.mechanisms.learning.dynamics import OWN
+from vicinal.interface.learning.dynamics import OWN
 from vicinal.mechanisms.testing.incentives import REST
-from vicinal.mechanisms.testing.report import Finding, Worst
+from vicinal.mechanisms.testing.report import Finding, WorstCase
 
 if TYPE_CHECKING:
-    from vicinal.mechanisms.game.contract import Outcome
+    from vicinal.interface.contract import Outcome
     from vicinal.mechanisms.testing.instance import Instance, Profile
     from vicinal.node.protocol.part import AgentId
 
@@ -59,7 +59,7 @@ def balanced(instance: Instance) -> Finding:
     paid = math.fsum(float(np.abs(o.price * o.allocation).sum()) for o in got.values())
     scale = max(1.0, paid, math.fsum(abs(tax) for tax in taxes))
     total = math.fsum(taxes)
-    worst = Worst()
+    worst = WorstCase()
     worst.see(abs(total) / scale, f"taxes sum to {total:.6g}, {scale:.3g} being paid in all")
     return worst.finding("budget balance", ACCURACY)
 
@@ -67,7 +67,7 @@ def balanced(instance: Instance) -> Finding:
 def rational(instance: Instance) -> Finding:
     """Nobody is worse off at the Nash message than without the mechanism."""
     assert instance.problem is not None
-    worst = Worst()
+    worst = WorstCase()
     for i, outcome in outcomes(instance).items():
         alone = instance.utilities[i].value(instance.problem.outside(i, len(instance.agents)))
         got = instance.utility(i, outcome)
@@ -87,7 +87,7 @@ def residuals(instance: Instance) -> Finding:
     if missing := _without(instance, "residual", "size"):
         return Finding("residual", float("inf"), REST, missing)
     assert instance.nash is not None
-    worst, nash = Worst(), instance.nash
+    worst, nash = WorstCase(), instance.nash
     size = max(instance.contracts[i].size(message) for i, message in nash.items())
     # The sizes of messages may all be 0 at rest; then those of a message of ones are the measure.
     ones = max(instance.contracts[i].size(np.ones(message.shape)) for i, message in nash.items())
@@ -119,7 +119,7 @@ def spreads(instance: Instance) -> Finding:
     asks for what this agent can remember only."""
     if missing := _without(instance, "spread"):
         return Finding("spread", float("inf"), 0, missing)
-    worst = Worst()
+    worst = WorstCase()
     for who in instance.agents:
         totals = []
         for amount in (1.0, 2.0):

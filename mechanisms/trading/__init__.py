@@ -4,6 +4,6 @@
 somebody sees it who knows all bids, and ``optimum`` what it is to come to. ``arrays`` plays many at once.
 """
 
-FAMILIES = {"trading-post": "family:TradingPost"}
+FAMILIES = {"trading-post": "mechanism:TradingPost"}
 ENVIRONMENTS = {"bandwidth": "environment:Bandwidth"}
-REPRODUCTIONS = {"trading-post": "reproduction:Plaut"}
+REPRODUCTIONS = {"trading-post": "reproduction.reproduction:Plaut"}

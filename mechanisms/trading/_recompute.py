@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING
 
-from vicinal.mechanisms._comparison import relative, relative_difference
+from vicinal.interface._comparison import relative, relative_difference
 from vicinal.mechanisms._result_fields import ExpectedField
 from vicinal.mechanisms.trading.bids import most, raised
 from vicinal.mechanisms.trading.judge import SPENT
@@ -15,10 +15,10 @@ from vicinal.mechanisms.trading.post import Post
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from vicinal.runner.commands.check.evidence import Evidence
+    from vicinal.runner.judge.recorded_run import RecordedRun
 
 
-def recompute(evidence: Evidence) -> Iterator[ExpectedField]:
+def recompute(evidence: RecordedRun) -> Iterator[ExpectedField]:
     """Yield the fields that differ from what the mechanism gives for the reported bids.
 
     In free mode each agent reports a slightly different moment, so the limit there is the square root of the
@@ -34,7 +34,7 @@ def recompute(evidence: Evidence) -> Iterator[ExpectedField]:
             yield ExpectedField(i, "costs", "one budget, spent on the links that it needs")
             return  # nothing else can be recomputed from such bids
     limit = math.sqrt(game.rules["stopping"]["tolerance"]) if evidence.free else SPENT
-    post = Post(links_of(game.own), served, game.rules["rho"], demands)
+    post = Post(links_of(game.private), served, game.rules["rho"], demands)
     bids = {i: dict(results[i]["costs"]) for i in served}
     amounts, prices = post.utilities(bids), post.prices(bids)
     for i, result in results.items():
@@ -45,7 +45,7 @@ def recompute(evidence: Evidence) -> Iterator[ExpectedField]:
         for name, value in expected.items():
             if relative_difference(result[name], value) > limit:
                 yield ExpectedField(i, name, value)
-        due = {j: prices[j] for j in game.own[i]["holds"]}
+        due = {j: prices[j] for j in game.private[i]["holds"]}
         # A vanishing price still changes in free mode. Its scale is the price that takes a whole budget.
         scales = {
             j: min(

@@ -10,8 +10,8 @@ from collections import deque
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
-from vicinal.mechanisms.trading.bidder import Bidder
-from vicinal.mechanisms.trading.link import Held
+from vicinal.mechanisms.trading.bidder import LinkBidder
+from vicinal.mechanisms.trading.link import HostedLinks
 from vicinal.node.consensus._progress import ProgressMonitor
 from vicinal.node.consensus.counters import counters
 from vicinal.node.consensus.survey import survey
@@ -20,12 +20,12 @@ from vicinal.node.protocol import Heard, Say, together
 if TYPE_CHECKING:
     from collections.abc import Generator, Mapping
 
-    from vicinal.mechanisms.strategies import Strategy
-    from vicinal.node.protocol.part import Part
+    from vicinal.interface.strategies import Strategy
+    from vicinal.node.protocol.part import AgentConfig
 
 
 @dataclass(frozen=True, slots=True)
-class Traded:
+class TradingPostResult:
     """What an agent knows at the end.
 
     Attributes:
@@ -60,16 +60,16 @@ class Profile:
     prices: Mapping[str, float]
     could: float
 
-    def traded(self, agents: int, diameter: int, rounds: int, *, satisfied: bool) -> Traded:
+    def traded(self, agents: int, diameter: int, rounds: int, *, satisfied: bool) -> TradingPostResult:
         """The outcome, if this is the round that counts."""
-        return Traded(
+        return TradingPostResult(
             self.allocation, self.costs, self.prices, self.could, agents, diameter, rounds, satisfied
         )
 
 
 def trading(
-    part: Part, resume: Any = None, strategy: Strategy | None = None
-) -> Generator[Say, Heard, Traded]:
+    part: AgentConfig, resume: Any = None, strategy: Strategy | None = None
+) -> Generator[Say, Heard, TradingPostResult]:
     """Survey, then bid.
 
     Raises:
@@ -82,11 +82,11 @@ def trading(
 
 
 def surveyed(
-    part: Part, agents: int, diameter: int, strategy: Strategy | None = None
-) -> Generator[Say, Heard, Traded]:
+    part: AgentConfig, agents: int, diameter: int, strategy: Strategy | None = None
+) -> Generator[Say, Heard, TradingPostResult]:
     """The rest of ``trading``, once N and D are known."""
-    monitor = ProgressMonitor(enabled="detect_stall" in part.contract)
-    traded: Traded = yield from together(
+    monitor = ProgressMonitor(enabled="detect_stall" in part.rules)
+    traded: TradingPostResult = yield from together(
         lambda resume: _bidding(part, agents, diameter, strategy, monitor),
         lambda resume: monitor.watch(lambda state: counters(diameter, state), diameter, resume),
     )
@@ -94,26 +94,26 @@ def surveyed(
 
 
 def _bidding(
-    part: Part, agents: int, diameter: int, strategy: Strategy | None, monitor: ProgressMonitor
-) -> Generator[Say, Heard, Traded]:
+    part: AgentConfig, agents: int, diameter: int, strategy: Strategy | None, monitor: ProgressMonitor
+) -> Generator[Say, Heard, TradingPostResult]:
     """Rounds of bids and of prices in turn.
 
     What came of the bids of a round is known a round later: whoever asks for a link for free learns only then
     whether it has enough for all that do. So agents say in round k whether they were satisfied with round
     k - 2, and the outcome is the profile of the round with which all were.
     """
-    stopping, me = part.contract["stopping"], part.agent
-    bidder, links = Bidder(part, strategy), Held(part)
+    stopping, me = part.rules["stopping"], part.agent
+    bidder, links = LinkBidder(part, strategy), HostedLinks(part)
     # Enough to go back to the round with which all were satisfied: 2 D messages before they know.
     profiles: deque[Profile] = deque(maxlen=diameter + 3)
     measured: dict[str, float] = {"N": float(agents), "diameter": float(diameter)}
     quiet, limit, round_, closed = False, stopping.get("max_rounds"), 0, 0
 
-    def ended(index: int, satisfied: bool) -> Traded:
+    def ended(index: int, satisfied: bool) -> TradingPostResult:
         """The profile of a round, out of the last ones of those that are closed."""
         return profiles[index - closed].traded(agents, diameter, round_ + 1, satisfied=satisfied)
 
-    def stop(verdict: int) -> Traded:
+    def stop(verdict: int) -> TradingPostResult:
         if monitor.progress.stalled:
             return replace(ended(closed - 1, False), stalled=monitor.progress.stalled)
         return ended(satisfying_round(verdict, diameter), True)
@@ -129,18 +129,18 @@ def _bidding(
             report=quiet,
             record=measured,
         )
-        if heard.verdict is not None:
-            return stop(heard.verdict)
+        if heard.decision is not None:
+            return stop(heard.decision)
         if monitor.progress.faltered:
             links._fall_back()
-        links.hear(heard.told, bids.get(me, ()))
+        links.hear(heard.direct, bids.get(me, ()))
         grants = links.grants
         heard = yield Say(
             grants, kind="prices", accepts=bidder.accepts, accepts_told=lambda told, src: False, report=quiet
         )
-        if heard.verdict is not None:
-            return stop(heard.verdict)
-        bidder.hear({**heard.said, me: grants})
+        if heard.decision is not None:
+            return stop(heard.decision)
+        bidder.hear({**heard.messages, me: grants})
         quiet = False
         if round_:
             profiles.append(Profile(bidder.allocation, bidder.costs, links.prices, bidder.could))

@@ -22,8 +22,8 @@ from vicinal.node.protocol.shapes import AMOUNT, FLAG, POSITIVE, TEXT, many, row
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping
 
-    from vicinal.mechanisms.strategies import Strategy
-    from vicinal.node.protocol.part import Part
+    from vicinal.interface.strategies import Strategy
+    from vicinal.node.protocol.part import AgentConfig
 
 # Next price, price paid, the bids below the highest as one, supply, whether all had what they asked for free.
 Grant = tuple[float, float, float, float, bool]
@@ -54,7 +54,7 @@ class _Round(NamedTuple):
         return min([*paid, *(self.offers[j].supply for j, amount in self.got.items() if amount is None)])
 
 
-class Bidder:
+class LinkBidder:
     """One agent's bids, round by round.
 
     Attributes:
@@ -64,14 +64,14 @@ class Bidder:
         satisfied: whether that round could be the outcome, as far as this agent can tell.
     """
 
-    def __init__(self, part: Part, strategy: Strategy | None = None) -> None:
-        own, rules = part.utility, part.contract
+    def __init__(self, part: AgentConfig, strategy: Strategy | None = None) -> None:
+        own, rules = part.private, part.rules
         self._power, self._best = 1.0 - rules["rho"], rules["response"] == "best"
         self._tolerance = rules["stopping"]["tolerance"]
         self._needs = tuple(own["needs"])
         played = claimed(own, strategy)
         # A link whose holder is gone carries nothing, and whoever needs it has no use for the others either.
-        there = all(holder in (part.agent, *part.hears) for holder in played.values())
+        there = all(holder in (part.agent, *part.in_neighbours) for holder in played.values())
         self._links: dict[str, str] = dict(sorted(played.items())) if there else {}
         self._costs: Costs = _opening(self._links, own.get("opening", {}), self._power)
         given = own.get("coefficients", {})

@@ -118,7 +118,7 @@ def _bought(offers: list[Offer], power: float) -> tuple[float, list[float]]:
 
 
 @dataclass(frozen=True, slots=True)
-class Best:
+class BestBids:
     """A best response.
 
     Attributes:
@@ -136,7 +136,7 @@ def best_response(
     offers: Mapping[Link, Offer],
     power: float,
     fits: Callable[[Link, Costs], bool] = lambda link, costs: False,
-) -> Best:
+) -> BestBids:
     """The best bids against those of the others.
 
     An agent that cannot get more than the whole supply of a link that nobody else bids on is thrifty: it bids
@@ -167,4 +167,4 @@ def best_response(
         spent = math.fsum(costs[j] or 0.0 for j in payers)
         kept = max(1.0 - TOKEN * len(tokens) / spent, 0.5)
         costs |= {j: (costs[j] or 0.0) * kept for j in payers} | dict.fromkeys(tokens, TOKEN)
-    return Best(min(cap, bought), costs, attained=not tokens or bool(capped))
+    return BestBids(min(cap, bought), costs, attained=not tokens or bool(capped))

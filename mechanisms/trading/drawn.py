@@ -9,7 +9,7 @@ import numpy as np
 from vicinal.mechanisms.trading.optimum import links_of
 
 if TYPE_CHECKING:
-    from vicinal.mechanisms.family import Game
+    from vicinal.interface.game import Game
     from vicinal.runner.judge.components import Component
     from vicinal.runner.record.parquet import Record
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 def link_prices(record: Record, game: Game, part: Component | None) -> Lines:
     """The factor q of every link's price curve."""
     found = {}
-    for i, own in game.own.items():
+    for i, own in game.private.items():
         for link in own["holds"]:
             rounds, values, agents = record.series(f"link_price.{link}")
             if rounds.size and i in agents:
@@ -35,17 +35,17 @@ def link_prices(record: Record, game: Game, part: Component | None) -> Lines:
 
 def loads(record: Record, game: Game, part: Component | None) -> Lines:
     """The part of every supply that is used in a round, where the amounts of all users are known."""
-    there = part.agents if part is not None else tuple(game.own)
+    there = part.agents if part is not None else tuple(game.private)
     rounds, amounts, agents = record.series("allocation", part.epoch if part is not None else None)
-    users = [i for i in there if game.own[i]["needs"]]
+    users = [i for i in there if game.private[i]["needs"]]
     if not rounds.size or not set(users) <= set(agents):
         return None
     amounts = amounts[:, [agents.index(i) for i in users]]
     known = ~np.isnan(amounts).any(axis=1)
-    links = links_of({i: game.own[i] for i in there})
+    links = links_of({i: game.private[i] for i in there})
     at = {j: k for k, j in enumerate(links)}
     uses = np.zeros((len(users), len(links)))
     for row, i in zip(uses, users, strict=True):
-        for j in game.own[i]["needs"].keys() & at:
-            row[at[j]] = game.own[i].get("coefficients", {}).get(j, 1.0)
+        for j in game.private[i]["needs"].keys() & at:
+            row[at[j]] = game.private[i].get("coefficients", {}).get(j, 1.0)
     return rounds[known], amounts[known] @ uses / np.array([*links.values()]), tuple(links)

@@ -10,21 +10,22 @@ import networkx as nx
 import numpy as np
 from pydantic import Discriminator, Field, Tag, model_validator
 
-from vicinal.mechanisms.family import Environment
+from vicinal.interface.environment import Environment
+from vicinal.interface.errors import Invalid, Problem, listed, shown
+from vicinal.interface.nearest import did_you_mean
+from vicinal.interface.section import Section
 from vicinal.mechanisms.trading.sections import TradingMechanism
-from vicinal.topologies.errors import Invalid, Problem, listed, shown
-from vicinal.topologies.generators import Section, agent_ids
+from vicinal.topologies.generators import agent_ids
 from vicinal.topologies.graphs import build_graph
 from vicinal.topologies.model import FromLinks
-from vicinal.topologies.nearest import did_you_mean
 from vicinal.topologies.values import ID_RULE, AgentId, Number, crossed
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
     from pathlib import Path
 
-    from vicinal.mechanisms.family import Amounts, Game, Own, Results
-    from vicinal.mechanisms.legend import Legend
+    from vicinal.interface.game import Amounts, Game, PrivateInput, Results
+    from vicinal.interface.legend import Legend
     from vicinal.topologies._named_values import NamedValues
     from vicinal.topologies.model import Scenario
 
@@ -182,7 +183,7 @@ class Bandwidth(Environment):
     """Links that agents need in fixed proportions, by default equal ones."""
 
     kind = "bandwidth"
-    wants = "environment.needs"
+    agent_table = "environment.needs"
     all_want = False
     section: ClassVar[type[Section]] = BandwidthSection
 
@@ -196,11 +197,11 @@ class Bandwidth(Environment):
 
     def capacity_use(self, game: Game, results: Results) -> dict[str, tuple[float, float]]:
         """Return link -> (the load of these agents, its supply)."""
-        supplies = {j: supply for own in game.own.values() for j, supply in own["holds"].items()}
+        supplies = {j: supply for own in game.private.values() for j, supply in own["holds"].items()}
         loads = dict.fromkeys(supplies, 0.0)
         for i, result in results.items():
-            for j in game.own[i]["needs"]:
-                loads[j] += game.own[i].get("coefficients", {}).get(j, 1.0) * result["allocation"][0]
+            for j in game.private[i]["needs"]:
+                loads[j] += game.private[i].get("coefficients", {}).get(j, 1.0) * result["allocation"][0]
         return {j: (loads[j], supply) for j, supply in supplies.items()}
 
     def match_names(self, section: dict[str, Any], table: NamedValues) -> dict[str, Any]:
@@ -225,14 +226,14 @@ class Bandwidth(Environment):
         _check(graph, needs, holders, directed=directed)
         return graph, directed
 
-    def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, Own]:
+    def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
         """What everybody needs and whom to ask for it, and what it holds."""
         links, needs = resolve(spec.environment, spec.seed)
         holders = holders_of(needs, hosted=spec.environment.hosted)
         held: dict[str, list[str]] = {}
         for j, holder in holders.items():
             held.setdefault(holder, []).append(j)
-        own: dict[str, Own] = {}
+        own: dict[str, PrivateInput] = {}
         for i in graph:
             wanted = needs.get(i, ())
             reach = sorted(j for near in graph.successors(i) for j in held.get(near, ()) if j not in wanted)
@@ -253,7 +254,7 @@ class Bandwidth(Environment):
             _open(own, [*needs], [*links], spec.environment.opening)
         return own
 
-    def spelt(self, spec: Scenario, own: Mapping[str, Own]) -> dict[str, Any]:
+    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
         """Link by link, agent by agent."""
         section = spec.environment
         links, needs = resolve(section, spec.seed)
@@ -271,7 +272,7 @@ class Bandwidth(Environment):
 
         return {i: [u] for i, u in optimum.best(game, game.rules.get("rho", -math.inf)).items()}
 
-    def value(self, own: Own, amounts: Sequence[float]) -> float:
+    def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
         """The amount itself; nothing to a link."""
         return float(amounts[0]) if len(amounts) else 0.0
 
@@ -284,13 +285,13 @@ class Bandwidth(Environment):
         from vicinal.mechanisms.trading.judge import power_mean
         from vicinal.mechanisms.trading.optimum import _demands, links_of
 
-        rho, links, demands = game.rules.get("rho", -math.inf), links_of(game.own), _demands(game)
+        rho, links, demands = game.rules.get("rho", -math.inf), links_of(game.private), _demands(game)
         values = {i: float(amounts[i][0]) for i, demand in demands.items() if demand and i in amounts}
         if rho == -math.inf and "coefficients" in game.rules:
             values = {i: jobs * share_per_job(links, demands[i]) for i, jobs in values.items()}
         return power_mean([*values.values()], rho) if values else 0.0
 
-    def described(self, own: Own) -> tuple[str, Mapping[str, Any]]:
+    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
         """Needs, and what it holds."""
         table = own.get("coefficients")
         told = {
@@ -303,10 +304,10 @@ class Bandwidth(Environment):
 
     def legend(self, game: Game) -> Legend:
         """Links with their supplies, and who holds them. Who needs them is private."""
-        from vicinal.mechanisms.legend import Legend, Link
+        from vicinal.interface.legend import Legend, Link
 
-        supplies = {j: supply for own in game.own.values() for j, supply in own["holds"].items()}
-        roles = {i: f"holds {', '.join(own['holds'])}" for i, own in game.own.items() if own["holds"]}
+        supplies = {j: supply for own in game.private.values() for j, supply in own["holds"].items()}
+        roles = {i: f"holds {', '.join(own['holds'])}" for i, own in game.private.items() if own["holds"]}
         return Legend(links=[Link(j, supplies[j], {}) for j in sorted(supplies)], roles=roles)
 
 
@@ -346,7 +347,7 @@ def _check(graph: nx.DiGraph, needs: Needs, holders: Mapping[str, str], *, direc
                 raise Invalid(Problem("topology", got, "one between every agent and each link that it needs"))
 
 
-def _open(own: dict[str, Own], agents: list[str], links: list[str], seed: int) -> None:
+def _open(own: dict[str, PrivateInput], agents: list[str], links: list[str], seed: int) -> None:
     """First bids exp(z), z normal, a row for every agent and a column for every link, scaled to the budget.
 
     They are kept as logarithms of b, since what they cost depends on the mechanism.

@@ -5,31 +5,31 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from vicinal.mechanisms.trading.agent import Traded, measurements
-from vicinal.mechanisms.trading.bidder import Bidder
-from vicinal.mechanisms.trading.link import Held
+from vicinal.mechanisms.trading.agent import TradingPostResult, measurements
+from vicinal.mechanisms.trading.bidder import LinkBidder
+from vicinal.mechanisms.trading.link import HostedLinks
 from vicinal.node.consensus._progress import ProgressMonitor
 from vicinal.node.consensus.counters import counters
 from vicinal.node.consensus.survey import survey
 from vicinal.node.protocol import Heard, Protocol, Say
-from vicinal.node.protocol.free_run import Plan, free_run
+from vicinal.node.protocol.free_run import AsynchronousPlan, free_run
 from vicinal.node.protocol.in_rounds import throughout
 from vicinal.node.protocol.routes import Routes
 
 if TYPE_CHECKING:
     from collections.abc import Generator
 
-    from vicinal.node.protocol.part import Part
+    from vicinal.node.protocol.part import AgentConfig
 
 
-def trading_freely(part: Part, resume: Any = None) -> Protocol:
+def trading_freely(part: AgentConfig, resume: Any = None) -> Protocol:
     """Survey and stopping rule keep rounds; bids and prices do not.
 
     Nothing is proved of prices that answer old bids. All stop only if every agent and every link was
     satisfied with what it had heard, for two rounds of the stopping rule at least.
     """
-    monitor = ProgressMonitor(enabled="detect_stall" in part.contract)
-    plan = Plan(
+    monitor = ProgressMonitor(enabled="detect_stall" in part.rules)
+    plan = AsynchronousPlan(
         set_up=lambda: survey(part.agent),
         rule=lambda routes, state: monitor.watch(
             lambda inner: counters(routes.diameter + 1, inner), routes.diameter, state
@@ -44,11 +44,11 @@ def trading_freely(part: Part, resume: Any = None) -> Protocol:
 
 
 def _bidding(
-    part: Part, routes: Routes, resume: Any, monitor: ProgressMonitor
-) -> Generator[Say, Heard, Traded]:
+    part: AgentConfig, routes: Routes, resume: Any, monitor: ProgressMonitor
+) -> Generator[Say, Heard, TradingPostResult]:
     """Bids and prices in the same messages, at every tick."""
-    bidder, links, me = Bidder(part), Held(part), part.agent
-    limit, ticks, quiet = part.contract["stopping"].get("max_rounds"), 0, False
+    bidder, links, me = LinkBidder(part), HostedLinks(part), part.agent
+    limit, ticks, quiet = part.rules["stopping"].get("max_rounds"), 0, False
     priced = False
     measured: dict[str, float] = {"N": float(len(routes.agents)), "diameter": float(routes.diameter)}
     if resume is not None:
@@ -66,16 +66,16 @@ def _bidding(
             record=measured,
             snapshot=(bidder.state, links.state, (ticks, quiet, priced)),
         )
-        if heard.told or me in bids:
-            links.hear(heard.told, bids.get(me, ()))
+        if heard.direct or me in bids:
+            links.hear(heard.direct, bids.get(me, ()))
             priced = True
         # A neighbour may have heard no bid yet, and have no price to say.
-        said = {src: grants for src, grants in heard.said.items() if grants is not None}
+        said = {src: grants for src, grants in heard.messages.items() if grants is not None}
         if all(holder in said or holder == me for holder in bids):
             bidder.hear({**said, me: links.grants if priced else ()})
             ticks += 1
-        if heard.verdict is not None or ticks == limit:
-            return Traded(
+        if heard.decision is not None or ticks == limit:
+            return TradingPostResult(
                 bidder.allocation,
                 bidder.costs,
                 links.prices,
@@ -83,7 +83,7 @@ def _bidding(
                 len(routes.agents),
                 routes.diameter,
                 ticks,
-                heard.verdict is not None and not monitor.progress.stalled,
+                heard.decision is not None and not monitor.progress.stalled,
                 stalled=monitor.progress.stalled,
             )
         quiet, measured = (

@@ -5,8 +5,8 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING, Any
 
-from vicinal.mechanisms._comparison import relative
-from vicinal.mechanisms.laws import (
+from vicinal.interface._comparison import relative
+from vicinal.interface.checks import (
     CONTRACTION,
     DEVIATION,
     EFFICIENCY,
@@ -14,7 +14,7 @@ from vicinal.mechanisms.laws import (
     NASH,
     RATIONALITY,
     TAXES,
-    Law,
+    Check,
     inapplicable,
     measured,
     shown,
@@ -26,7 +26,7 @@ from vicinal.mechanisms.trading.post import Post
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from vicinal.mechanisms.family import Played
+    from vicinal.interface.game import FinishedRun
     from vicinal.runner.judge.result import Result
 
 # Costs are quotients that add up to 1.
@@ -37,7 +37,7 @@ ROUNDING = 1e-12
 ENDLESS = 1e300
 
 
-def judge(run: Played) -> dict[str, Any]:
+def judge(run: FinishedRun) -> dict[str, Any]:
     """Judge each part of the network by itself.
 
     Returns:
@@ -64,11 +64,11 @@ def judge(run: Played) -> dict[str, Any]:
         key: {} for key in ("allocation", "optimal_allocation", "bids", "prices", "used")
     }
     worst = dict.fromkeys(("missing", "regret", "misreport", "budget", "overshoot"), 0.0)
-    for part in run.parts:
+    for part in run.finished_components:
         game = run.game.among(part.agents)
-        ideal, links, needs = optimum.best(game, rho), optimum.links_of(game.own), optimum.needs_of(game)
-        served = {i: own for i, own in needs.items() if own and i in part.heard}
-        amounts = {i: float(results[i]["allocation"][0]) for i in needs if i in part.heard}
+        ideal, links, needs = optimum.best(game, rho), optimum.links_of(game.private), optimum.needs_of(game)
+        served = {i: own for i, own in needs.items() if own and i in part.reported}
+        amounts = {i: float(results[i]["allocation"][0]) for i in needs if i in part.reported}
         bids = {i: dict(results[i]["costs"]) for i in served}
         demands = optimum._demands(game)
         post = Post(links, served, rho, demands)
@@ -77,7 +77,7 @@ def judge(run: Played) -> dict[str, Any]:
         found["allocation"] |= {i: [u] for i, u in amounts.items()}
         found["optimal_allocation"] |= {i: [ideal[i]] for i in amounts}
         found["bids"] |= bids
-        found["prices"] |= {j: q for i in part.heard for j, q in results[i]["prices"].items()}
+        found["prices"] |= {j: q for i in part.reported for j, q in results[i]["prices"].items()}
         load = {
             j: math.fsum(demands[i][j] * amounts[i] for i, own in served.items() if j in own) / s
             for j, s in links.items()
@@ -99,7 +99,7 @@ def judge(run: Played) -> dict[str, Any]:
         worst = {key: max(value, numbers.get(key, 0.0)) for key, value in worst.items()}
     best = {i: x for i, (x,) in found["optimal_allocation"].items()}
     off = max((abs(found["allocation"][i][0] - x) for i, x in best.items()), default=0.0)
-    if run.record is not None and run.parts and not run.free:
+    if run.record is not None and run.finished_components and not run.free:
         worst["overshoot"] = max(worst["overshoot"], _overshoot(run))
     # Whoever is cut off from a link has nothing, whatever the others do.
     there = [i for i, x in best.items() if x]
@@ -121,9 +121,9 @@ def _gain(more: float, amount: float) -> float:
     return more / amount - 1.0 if amount else (ENDLESS if more else 0.0)
 
 
-def _overshoot(run: Played) -> float:
+def _overshoot(run: FinishedRun) -> float:
     assert run.record is not None
-    found = drawn.loads(run.record, run.game, run.parts[0])
+    found = drawn.loads(run.record, run.game, run.finished_components[0])
     return float(found[1].max()) - 1.0 if found is not None and found[1].size else 0.0
 
 
@@ -143,7 +143,7 @@ def power_mean(amounts: list[float], rho: float) -> float:
     return float(scale * (math.fsum((u / scale) ** rho for u in amounts) / len(amounts)) ** (1.0 / rho))
 
 
-def laws(found: Result) -> Iterator[Law]:
+def laws(found: Result) -> Iterator[Check]:
     """Welfare and equilibrium as accurate as was asked for; budgets and supplies kept but for rounding."""
     tolerance = found.tolerance
     group = "outcome against the planner's optimum"
@@ -190,11 +190,11 @@ def laws(found: Result) -> Iterator[Law]:
     )
 
 
-def _unproved(name: str, number: float, text: str, group: str) -> Law:
+def _unproved(name: str, number: float, text: str, group: str) -> Check:
     return shown(name, number, f"{text}; nothing is proved in free mode", value=f"{number:.1e}", group=group)
 
 
-def absent() -> Iterator[Law]:
+def absent() -> Iterator[Check]:
     """What this mechanism has no law of."""
     yield inapplicable(NASH, "prices need not be unique, nor are bids then; see best-deviation")
     yield inapplicable(TAXES, "bids are of money that is worth nothing elsewhere; nobody pays anything")

@@ -6,13 +6,13 @@ import math
 from typing import TYPE_CHECKING, Any
 
 from vicinal.mechanisms.trading.bids import pooled, raised
-from vicinal.mechanisms.trading.prices import FITS, WORTHLESS, Curvature, Response, Wanted
+from vicinal.mechanisms.trading.prices import FITS, WORTHLESS, BidderDemand, Curvature, Response
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from vicinal.mechanisms.trading.prices import Rule
-    from vicinal.node.protocol.part import Part
+    from vicinal.node.protocol.part import AgentConfig
 
 # Rounding of costs that add up to 1.
 BUDGET = 1e-9
@@ -29,7 +29,7 @@ def rule_of(contract: Mapping[str, Any], supply: float) -> Rule:
     return Response(supply, power, contract.get("relaxation", 1.0))
 
 
-class Link:
+class LinkMarket:
     """One link.
 
     Args:
@@ -122,10 +122,10 @@ class Link:
                 least = min(raised(one.amount, -self._power) / one.factor for one in wanted)
                 self._price = max(self._price, WORTHLESS * least)
 
-    def _read(self, bid: Sequence[Any]) -> Wanted:
+    def _read(self, bid: Sequence[Any]) -> BidderDemand:
         """Convert a bid to the unit of this link."""
         coefficient = _coefficient(bid)
-        return Wanted(coefficient * bid[1], bid[2], bid[0] or 0.0, raised(coefficient, self._rho))
+        return BidderDemand(coefficient * bid[1], bid[2], bid[0] or 0.0, raised(coefficient, self._rho))
 
     @property
     def grant(self) -> tuple[float, float, float, float, bool]:
@@ -162,14 +162,14 @@ def _coefficient(bid: Sequence[Any]) -> float:
     return float(bid[4]) if len(bid) > 4 else 1.0
 
 
-class Held:
+class HostedLinks:
     """All links that one agent holds; none for most."""
 
-    def __init__(self, part: Part) -> None:
-        self._me, self._fields = part.agent, 6 if "coefficients" in part.contract else 5
+    def __init__(self, part: AgentConfig) -> None:
+        self._me, self._fields = part.agent, 6 if "coefficients" in part.rules else 5
         self._links = {
-            name: Link(part.contract, supply, lasting=part.free)
-            for name, supply in part.utility["holds"].items()
+            name: LinkMarket(part.rules, supply, lasting=part.free)
+            for name, supply in part.private["holds"].items()
         }
 
     @property

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
     from numpy.typing import NDArray
 
-    from vicinal.mechanisms.family import Game, Own
+    from vicinal.interface.game import Game, PrivateInput
 
     Vector = NDArray[np.float64]
     Index = NDArray[np.int64]
@@ -29,7 +29,7 @@ STEPS = 500
 ACCURACY = 1e-13
 
 
-def links_of(own: Mapping[str, Own]) -> dict[str, float]:
+def links_of(own: Mapping[str, PrivateInput]) -> dict[str, float]:
     """Every link that is there, and its supply; names ascending."""
     return dict(sorted((j, float(s)) for each in own.values() for j, s in each["holds"].items()))
 
@@ -41,7 +41,7 @@ def needs_of(game: Game) -> dict[str, tuple[str, ...]]:
         i: tuple(own["needs"])
         if all(h == i or game.graph.has_edge(i, h) for h in own["needs"].values())
         else ()
-        for i, own in sorted(game.own.items())
+        for i, own in sorted(game.private.items())
         if own["needs"] or "idle" in own
     }
 
@@ -49,14 +49,14 @@ def needs_of(game: Game) -> dict[str, tuple[str, ...]]:
 def _demands(game: Game) -> dict[str, dict[str, float]]:
     """Return agent -> link -> how much of it one job needs, for the agents and links of ``needs_of``."""
     return {
-        i: {j: game.own[i].get("coefficients", {}).get(j, 1.0) for j in links}
+        i: {j: game.private[i].get("coefficients", {}).get(j, 1.0) for j in links}
         for i, links in needs_of(game).items()
     }
 
 
 def best(game: Game, rho: float) -> dict[str, float]:
     """Agent -> its amount in the optimum; 0 if it is cut off from a link."""
-    links, needs = links_of(game.own), needs_of(game)
+    links, needs = links_of(game.private), needs_of(game)
     served = {i: own for i, own in needs.items() if own}
     if not served:
         return dict.fromkeys(needs, 0.0)

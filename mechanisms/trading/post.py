@@ -17,7 +17,7 @@ from vicinal.mechanisms.trading.prices import FITS
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from vicinal.mechanisms.trading.bids import Best
+    from vicinal.mechanisms.trading.bids import BestBids
 
 Bids = dict[str, Costs]
 
@@ -100,7 +100,7 @@ class Post:
             for j in sorted(self.needs[agent])
         }
 
-    def best(self, bids: Bids, agent: str) -> Best:
+    def best(self, bids: Bids, agent: str) -> BestBids:
         """An agent's exact best response."""
 
         def fits(link: str, costs: Costs) -> bool:

@@ -28,7 +28,7 @@ ROUNDING = 1e-12
 
 
 @dataclass(frozen=True, slots=True)
-class Wanted:
+class BidderDemand:
     """What a link knows of one of its bidders.
 
     Attributes:
@@ -53,7 +53,7 @@ class Rule(Protocol):
 
     memory: tuple[float, ...]
 
-    def next(self, price: float, paid: float, wanted: Sequence[Wanted]) -> float:
+    def next(self, price: float, paid: float, wanted: Sequence[BidderDemand]) -> float:
         """The next price; 0: the link is free.
 
         Args:
@@ -76,7 +76,7 @@ class Response:
         self._supply, self._relaxation = supply, relaxation
         self.memory: tuple[float, ...] = (0.0,)  # the price that it had before it was free
 
-    def next(self, price: float, paid: float, wanted: Sequence[Wanted]) -> float:
+    def next(self, price: float, paid: float, wanted: Sequence[BidderDemand]) -> float:
         """See ``Rule``."""
         demand, (last,) = math.fsum(one.amount for one in wanted), self.memory
         if not price and not last:
@@ -108,7 +108,7 @@ class Curvature:
         # What it came to last without momentum, and how much of that there is.
         self.memory: tuple[float, ...] = (math.nan, 1.0)
 
-    def next(self, price: float, paid: float, wanted: Sequence[Wanted]) -> float:
+    def next(self, price: float, paid: float, wanted: Sequence[BidderDemand]) -> float:
         """See ``Rule``."""
         new = self._minimum(price, wanted)
         if not self._momentum:
@@ -121,7 +121,7 @@ class Curvature:
         self.memory = (new, theta)
         return max(new + push * moved, 0.25 * new)
 
-    def _minimum(self, price: float, wanted: Sequence[Wanted]) -> float:
+    def _minimum(self, price: float, wanted: Sequence[BidderDemand]) -> float:
         """The x >= 0 at which sum_i (P_i + (x - q) / w_i)^(-1/power) is the supply, q the last price; 0 if it
         is less there.
 

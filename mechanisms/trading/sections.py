@@ -6,7 +6,7 @@ from typing import Literal
 
 from pydantic import Field, model_validator
 
-from vicinal.topologies.generators import Section
+from vicinal.interface.section import Section
 from vicinal.topologies.values import crossed
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from vicinal.mechanisms.family import Workload
+from vicinal.interface.game import Workload
 
 if TYPE_CHECKING:
     import random
@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
     import networkx as nx
 
-    from vicinal.mechanisms.family import Own, Rules
+    from vicinal.interface.game import PrivateInput, Rules
 
 
 def workload(rules: Mapping[str, Any], **choices: tuple[Any, ...]) -> Workload:
@@ -23,8 +23,8 @@ def workload(rules: Mapping[str, Any], **choices: tuple[Any, ...]) -> Workload:
         choices: further rules, each drawn from the values given.
     """
 
-    def draw(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Own]]:
-        own: dict[str, Own] = {}
+    def draw(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, PrivateInput]]:
+        own: dict[str, PrivateInput] = {}
         for i in sorted(graph):
             near = sorted([i, *graph.successors(i)])
             needs = sorted(rng.sample(near, rng.randint(1, min(4, len(near)))))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from vicinal.mechanisms.strategies import Strategy
+from vicinal.interface.strategies import Strategy
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

@@ -15,13 +15,13 @@ from vicinal.node.consensus.extremes import maximum
 if TYPE_CHECKING:
     from collections.abc import Generator
 
-    from vicinal.node.protocol import Heard, Part, Say
+    from vicinal.node.protocol import AgentConfig, Heard, Say
 
 # The smallest and the largest input; empty if the tolerance is absolute.
 Bounds = tuple[float, ...]
 
 
-def agree_on_bounds(part: Part, diameter: int) -> Generator[Say, Heard, Bounds]:
+def agree_on_bounds(part: AgentConfig, diameter: int) -> Generator[Say, Heard, Bounds]:
     """Find the range of the inputs in D rounds, or in none if the tolerance is absolute."""
     if not part.contract["stopping"].get("relative"):
         return ()
@@ -30,7 +30,7 @@ def agree_on_bounds(part: Part, diameter: int) -> Generator[Say, Heard, Bounds]:
     return -negated, high
 
 
-def centre(part: Part, bounds: Bounds) -> Part:
+def centre(part: AgentConfig, bounds: Bounds) -> AgentConfig:
     """Return the part with its input as an offset from the middle, and with an absolute tolerance."""
     if not bounds:
         return part

@@ -21,7 +21,7 @@ VETO = math.inf
 
 
 @dataclass(frozen=True, slots=True)
-class Averaged:
+class AverageResult:
     """How averaging ended for one agent.
 
     Attributes:

@@ -14,7 +14,7 @@ import numpy as np
 
 from vicinal.node.consensus.survey import MOST_AGENTS
 from vicinal.node.protocol import Say
-from vicinal.node.protocol.block import Says, Spoken, all_or_none
+from vicinal.node.protocol.block import BlockMessages, MemberMessages, all_or_none
 from vicinal.node.protocol.shapes import IDS
 
 if TYPE_CHECKING:
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.segments import Edges
 
 
-def census(edges: Edges) -> Generator[Spoken, Outside, tuple[int, int]]:
+def census(edges: Edges) -> Generator[BlockMessages, Outside, tuple[int, int]]:
     """Find how many agents there are, and the diameter. A body is (ids, (bits, largest eccentricity)).
 
     Raises:
@@ -42,8 +42,8 @@ def census(edges: Edges) -> Generator[Spoken, Outside, tuple[int, int]]:
     round_ = 0
     while not all_or_none(complete & (round_ >= 2 * largest + 2), round_):
         round_ += 1
-        says = Says(edges.members, partial(_say, roll, roll.begin(), fresh, largest))
-        outside = yield Spoken("survey", says, shared=True)
+        says = MemberMessages(edges.members, partial(_say, roll, roll.begin(), fresh, largest))
+        outside = yield BlockMessages("survey", says, shared=True)
         said, theirs = list(fresh), []
         for j in edges.outside:
             ids, (bits, eccentricity) = outside[j].body

@@ -12,7 +12,7 @@ from vicinal.node.protocol.block import all_or_none
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from vicinal.node.consensus.spanning_tree import Gathered
+    from vicinal.node.consensus.spanning_tree import ConvergecastResult
     from vicinal.node.protocol import AgentId
     from vicinal.node.protocol.numbers import Flags, Vector
     from vicinal.node.protocol.segments import Edges
@@ -25,7 +25,7 @@ class TreeCounters:
         trees: member -> its place on the tree, in the order that all arrays have.
     """
 
-    def __init__(self, trees: Mapping[AgentId, Gathered]) -> None:
+    def __init__(self, trees: Mapping[AgentId, ConvergecastResult]) -> None:
         index = {i: k for k, i in enumerate(trees)}
         outside = {j: None for tree in trees.values() for j in tree.behind if j not in index}
         self._outside = tuple(outside)

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 Numbers = tuple[float, ...]
 
 
-class ConsensusEnvironment:
+class ConsensusProblem:
     """Everybody's private values, and what they amount to.
 
     Args:

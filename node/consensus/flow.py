@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING
 
-from vicinal.node.consensus.average import VETO, Averaged, finite_input, measured, plausible
+from vicinal.node.consensus.average import VETO, AverageResult, finite_input, measured, plausible
 from vicinal.node.protocol import AgentId, Heard, Say
 
 if TYPE_CHECKING:
@@ -24,7 +24,7 @@ def flow_updating(
     max_rounds: int | None = None,
     facts: Mapping[str, float] | None = None,
     resume: Snapshot | None = None,
-) -> Generator[Say, Heard, Averaged]:
+) -> Generator[Say, Heard, AverageResult]:
     """Average by flows on the links: my estimate is my input less all that flows out of me.
 
     Section 3.3. Each message holds a link's whole flow, and its reader adopts the negative; so whatever went
@@ -92,7 +92,7 @@ def flow_updating(
         residual = max((abs(theirs - average) for _, theirs in heard.said.values()), default=math.inf)
         quiet = tolerance is not None and residual <= tolerance
         if heard.verdict is not None or tick == max_rounds:
-            return Averaged(average, tick, heard.verdict is not None)
+            return AverageResult(average, tick, heard.verdict is not None)
 
 
 def accepts(body: object, src: AgentId) -> bool:

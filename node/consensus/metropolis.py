@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING
 
-from vicinal.node.consensus.average import Averaged, finite_input, measured, plausible
+from vicinal.node.consensus.average import AverageResult, finite_input, measured, plausible
 from vicinal.node.protocol import AgentId, Heard, Say
 
 if TYPE_CHECKING:
@@ -23,7 +23,7 @@ def metropolis(
     max_rounds: int | None = None,
     facts: Mapping[str, float] | None = None,
     resume: Snapshot | None = None,
-) -> Generator[Say, Heard, Averaged]:
+) -> Generator[Say, Heard, AverageResult]:
     """Average with the weights ``1 / (1 + max(d_i, d_j))``; one round of degrees comes first.
 
     Section 3.2. With ``rho``, a bound on the second largest absolute eigenvalue of the weights, the
@@ -90,7 +90,7 @@ def metropolis(
             omega = next_omega(omega, squared, rounds)
         rounds += 1
         if heard.verdict is not None or rounds == max_rounds:
-            return Averaged(now, rounds, heard.verdict is not None)
+            return AverageResult(now, rounds, heard.verdict is not None)
 
 
 def square_of(rho: float | None) -> float | None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING
 
-from vicinal.node.consensus.average import VETO, Averaged, finite_input, measured, plausible
+from vicinal.node.consensus.average import VETO, AverageResult, finite_input, measured, plausible
 from vicinal.node.protocol import AgentId, Heard, Say
 
 if TYPE_CHECKING:
@@ -28,7 +28,7 @@ def ratio(
     max_rounds: int | None = None,
     facts: Mapping[str, float] | None = None,
     resume: Snapshot | None = None,
-) -> Generator[Say, Heard, Averaged]:
+) -> Generator[Say, Heard, AverageResult]:
     """Average by handing out shares of (y, z) and saying, on each link, all that was ever offered there.
 
     Section 3.1. Mass is never sent, only the running sums (S, T) of what was offered; the reader takes the
@@ -117,7 +117,7 @@ def ratio(
         if tolerance is not None:
             report = residual <= tolerance
         if heard.verdict is not None or rounds == max_rounds:
-            return Averaged(estimate, rounds, heard.verdict is not None)
+            return AverageResult(estimate, rounds, heard.verdict is not None)
 
 
 def accepts(body: object, src: AgentId) -> bool:

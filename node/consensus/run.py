@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.node.consensus._progress import ProgressMonitor
 from vicinal.node.consensus._scale import Bounds, agree_on_bounds, centre, restore
-from vicinal.node.consensus.average import Averaged
+from vicinal.node.consensus.average import AverageResult
 from vicinal.node.consensus.counters import counters
 from vicinal.node.consensus.diameter import confirm_diameter
 from vicinal.node.consensus.extremes import maximum, minimum
@@ -19,7 +19,7 @@ from vicinal.node.consensus.spanning_tree import tree_sum
 from vicinal.node.consensus.survey import survey
 from vicinal.node.consensus.trimmed import degree_condition, trimmed
 from vicinal.node.consensus.windows import windows
-from vicinal.node.protocol import Heard, Part, Protocol, Say, together
+from vicinal.node.protocol import AgentConfig, Heard, Protocol, Say, together
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Mapping
@@ -32,7 +32,7 @@ FREE = ("ratio", "flow", "set")
 
 
 @dataclass(frozen=True, slots=True)
-class Agreed:
+class ConsensusAgentResult:
     """What an agent knows at the end of a consensus run.
 
     Attributes:
@@ -64,7 +64,7 @@ class Agreed:
     stalled: str | None = None
 
 
-def consensus(part: Part) -> Generator[Say, Heard, Agreed]:
+def consensus(part: AgentConfig) -> Generator[Say, Heard, ConsensusAgentResult]:
     """Learn what the run's primitive gives from everybody's private values, in rounds.
 
     The contract: ``primitive`` (one of ``EXACT`` and ``AVERAGES``); ``stopping`` for averages: ``rule``
@@ -92,21 +92,23 @@ def consensus(part: Part) -> Generator[Say, Heard, Agreed]:
     return (yield from surveyed(part, agents, diameter))
 
 
-def surveyed(part: Part, agents: int, diameter: int) -> Generator[Say, Heard, Agreed]:
+def surveyed(part: AgentConfig, agents: int, diameter: int) -> Generator[Say, Heard, ConsensusAgentResult]:
     """The rest of ``consensus``, once N and D are known."""
     primitive, values = primitive_of(part)
     facts = facts_of(agents, diameter)
     match primitive:
         case "diameter":
             # The survey is all there is to it.
-            return Agreed(primitive, (float(diameter),), agents, diameter, 2 * diameter + 2, True, True)
+            return ConsensusAgentResult(
+                primitive, (float(diameter),), agents, diameter, 2 * diameter + 2, True, True
+            )
         case "minimum" | "maximum":
             flood = minimum if primitive == "minimum" else maximum
             found = yield from recording(flood(values, diameter), extremum_so_far, facts)
-            return Agreed(primitive, found, agents, diameter, diameter, True, True)
+            return ConsensusAgentResult(primitive, found, agents, diameter, diameter, True, True)
         case "tree":
             summed = yield from recording(tree_sum(part.agent, values), _summed_so_far, facts)
-            return Agreed(
+            return ConsensusAgentResult(
                 primitive,
                 summed.total,
                 agents,
@@ -121,9 +123,11 @@ def surveyed(part: Part, agents: int, diameter: int) -> Generator[Say, Heard, Ag
         case "set":
             flooding = set_flooding(part.agent, values, part.hears, diameter)
             everything = yield from recording(flooding, known_so_far, facts)
-            return Agreed(primitive, exact_sum(everything), agents, diameter, diameter, True, True)
+            return ConsensusAgentResult(
+                primitive, exact_sum(everything), agents, diameter, diameter, True, True
+            )
         case "trimmed":
-            averaged: Averaged = yield from _trimmed(part, values[0], diameter, facts)
+            averaged: AverageResult = yield from _trimmed(part, values[0], diameter, facts)
         case _:
             bounds = yield from agree_on_bounds(part, diameter)
             averaging = _Averaging(part)
@@ -137,7 +141,7 @@ def surveyed(part: Part, agents: int, diameter: int) -> Generator[Say, Heard, Ag
 class _Averaging:
     """An average and its stopping rule, with the agreed scale and with stall detection."""
 
-    def __init__(self, part: Part) -> None:
+    def __init__(self, part: AgentConfig) -> None:
         self._part = part
         self._monitor = ProgressMonitor(enabled="detect_stall" in part.contract["stopping"], proved=True)
 
@@ -154,7 +158,7 @@ class _Averaging:
                         say.record = {**say.record, "estimate": restore(offset, bounds)}
                 say = protocol.send((yield say))
         except StopIteration as end:
-            result: Averaged = end.value
+            result: AverageResult = end.value
         estimate = None if result.estimate is None else restore(result.estimate, bounds)
         stalled = self._monitor.progress.stalled
         return replace(result, estimate=estimate, agreed=result.agreed and not stalled, stalled=stalled)
@@ -204,7 +208,7 @@ def _summed_so_far(say: Say) -> dict[str, float]:
     return {"known": float(down[0][3] if down is not None else ready[3] if ready is not None else 1)}
 
 
-def primitive_of(part: Part) -> tuple[str, tuple[float, ...]]:
+def primitive_of(part: AgentConfig) -> tuple[str, tuple[float, ...]]:
     """Which primitive is to be played, and this agent's values.
 
     Raises:
@@ -221,7 +225,7 @@ def primitive_of(part: Part) -> tuple[str, tuple[float, ...]]:
     return primitive, values
 
 
-def average(part: Part, agents: int, diameter: int, resume: Any) -> Protocol:
+def average(part: AgentConfig, agents: int, diameter: int, resume: Any) -> Protocol:
     """The averaging protocol of the contract but trimmed averaging, to run beside ``stopping_rule``."""
     rules, hears = part.contract, part.hears
     (x,), stopping = part.utility["value"], rules["stopping"]
@@ -237,7 +241,7 @@ def average(part: Part, agents: int, diameter: int, resume: Any) -> Protocol:
             return flow_updating(x, hears, local, limit, facts, resume)
 
 
-def stopping_rule(part: Part, diameter: int, resume: Any) -> Protocol:
+def stopping_rule(part: AgentConfig, diameter: int, resume: Any) -> Protocol:
     """The side that ends an average.
 
     Raises:
@@ -248,7 +252,7 @@ def stopping_rule(part: Part, diameter: int, resume: Any) -> Protocol:
     return counters(diameter, resume)
 
 
-def rule_of(part: Part) -> str:
+def rule_of(part: AgentConfig) -> str:
     """The name of the stopping rule; raises as ``stopping_rule``."""
     rule = part.contract["stopping"].get("rule", "windows")
     if rule not in ("windows", "counters"):
@@ -262,11 +266,11 @@ def facts_of(agents: int, diameter: int) -> dict[str, float]:
 
 
 def agreed(
-    primitive: str, averaged: Averaged, agents: int, diameter: int, stopped: int | None = None
-) -> Agreed:
+    primitive: str, averaged: AverageResult, agents: int, diameter: int, stopped: int | None = None
+) -> ConsensusAgentResult:
     """The result of an average."""
     value = () if averaged.estimate is None else (averaged.estimate,)
-    return Agreed(
+    return ConsensusAgentResult(
         primitive,
         value,
         agents,
@@ -279,12 +283,12 @@ def agreed(
     )
 
 
-def _trimmed(part: Part, x: float, diameter: int, facts: dict[str, float]) -> Protocol:
+def _trimmed(part: AgentConfig, x: float, diameter: int, facts: dict[str, float]) -> Protocol:
     limit = part.contract.get("stopping", {}).get("max_rounds")
     if limit is None:
         # A liar can hold up or hurry any rule that asks the agents.
         raise ValueError("trimmed averaging leaves after stopping.max_rounds, which is missing")
     liars = int(part.contract["f"])
     yield from degree_condition(part.agent, part.hears, liars, diameter)
-    averaged: Averaged = yield from trimmed(x, liars, None, limit, facts)
-    return Averaged(averaged.estimate, averaged.rounds, True)
+    averaged: AverageResult = yield from trimmed(x, liars, None, limit, facts)
+    return AverageResult(averaged.estimate, averaged.rounds, True)

@@ -9,7 +9,7 @@ from vicinal.node.consensus.counters import counters
 from vicinal.node.consensus.flooding import exact_sum, set_flooding
 from vicinal.node.consensus.run import (
     FREE,
-    Agreed,
+    ConsensusAgentResult,
     _Averaging,
     agreed,
     facts_of,
@@ -18,17 +18,17 @@ from vicinal.node.consensus.run import (
     recording,
 )
 from vicinal.node.consensus.survey import survey
-from vicinal.node.protocol.free_run import Plan, free_run
+from vicinal.node.protocol.free_run import AsynchronousPlan, free_run
 from vicinal.node.protocol.in_rounds import newest, throughout
 
 if TYPE_CHECKING:
-    from vicinal.node.protocol import Part, Protocol
+    from vicinal.node.protocol import AgentConfig, Protocol
 
 # N and D, as surveyed.
 Size = tuple[int, int]
 
 
-def consensus_freely(part: Part, resume: Any = None) -> Protocol:
+def consensus_freely(part: AgentConfig, resume: Any = None) -> Protocol:
     """Learn what the run's primitive gives from everybody's private values, with no barrier between agents.
 
     The contract is that of ``vicinal.node.consensus.run``. The survey and the stopping rule keep
@@ -39,7 +39,7 @@ def consensus_freely(part: Part, resume: Any = None) -> Protocol:
         part: what this agent knows.
         resume: a snapshot taken once the survey was over, or None.
     Returns:
-        (as a generator) ``Agreed``; its ``rounds`` are this agent's ticks of the primitive.
+        (as a generator) ``ConsensusAgentResult``; its ``rounds`` are this agent's ticks of the primitive.
     Raises:
         ValueError: for a primitive that is not right in free mode, or as
         ``vicinal.node.consensus.run``.
@@ -53,9 +53,9 @@ def consensus_freely(part: Part, resume: Any = None) -> Protocol:
         bounds = () if primitive == "set" else (yield from agree_on_bounds(part, routes.diameter))
         return len(routes.agents), routes.diameter, *bounds
 
-    plan: Plan[Any]  # a Size, followed by the bounds of the inputs if the tolerance is relative
+    plan: AsynchronousPlan[Any]  # a Size, followed by the bounds of the inputs if the tolerance is relative
     if primitive == "set":
-        plan = Plan(
+        plan = AsynchronousPlan(
             set_up=surveyed,
             rule=lambda size, state: counters(size[1], state),
             fold=throughout,
@@ -64,7 +64,7 @@ def consensus_freely(part: Part, resume: Any = None) -> Protocol:
                 known_so_far,
                 facts_of(*size) if state is None else None,
             ),
-            result=lambda size, everything, stopped, ticks: Agreed(
+            result=lambda size, everything, stopped, ticks: ConsensusAgentResult(
                 primitive, exact_sum(everything), size[0], size[1], ticks, True, True, stopped=stopped
             ),
             pack=tuple,
@@ -73,7 +73,7 @@ def consensus_freely(part: Part, resume: Any = None) -> Protocol:
     else:
         averaging = _Averaging(part)
         windowed = part.contract["stopping"].get("rule", "windows") == "windows"
-        plan = Plan(
+        plan = AsynchronousPlan(
             set_up=surveyed,
             rule=lambda size, state: averaging.stop(size[1], size[2:], state),
             fold=newest if windowed else throughout,

@@ -24,7 +24,7 @@ DIGEST = hashlib.sha256().digest_size
 
 
 @dataclass(frozen=True, slots=True)
-class Opened:
+class RevealedValues:
     """What came out of the seals, the same at every agent.
 
     Attributes:
@@ -44,7 +44,7 @@ def sealed(
     secret: str,
     context: str,
     accepts: Callable[[Any], bool] | None = None,
-) -> Generator[Say, Heard, Opened]:
+) -> Generator[Say, Heard, RevealedValues]:
     """Commit to a value, hold everybody's commitment, then open, and learn all values.
 
     First the SHA-256 of id, context, nonce and value is flooded, then nonce and value. The nonce follows from
@@ -53,7 +53,7 @@ def sealed(
     copied from somebody else worthless.
 
     Guarantee, on every strongly connected graph: all leave in the same round, after 2 ``rounds`` of them;
-    nobody says a value before everybody is bound to its own; all honest agents end with the same ``Opened``,
+    nobody says a value before everybody is bound to its own; all honest agents end with the same ``RevealedValues``,
     bit for bit. An agent is believed about itself in the first round of each half only, so second thoughts
     come too late. One that tells neighbours different things is named by all if ``rounds`` is more than the
     diameter of the graph without it (N - 1 is, if that is connected). What others have said must be handed on
@@ -67,7 +67,7 @@ def sealed(
         agents: all ids, as ``survey`` finds them.
         rounds: the diameter or any larger number, the same at every agent.
         secret: known to this agent alone; whoever guesses it can read the value too early.
-        context: of ``Part.context``, the same at every agent. Where a computation starts again it is another
+        context: of ``AgentConfig.context``, the same at every agent. Where a computation starts again it is another
             one; two exchanges that share one would show who says the same in both.
         accepts: whether somebody's value is well formed; one that is not is named in ``broken``.
     Raises:
@@ -85,7 +85,7 @@ def surveyed(
     secret: str,
     context: str,
     accepts: Callable[[Any], bool] | None = None,
-) -> Generator[Say, Heard, tuple[Routes, Generator[Say, Heard, Opened]]]:
+) -> Generator[Say, Heard, tuple[Routes, Generator[Say, Heard, RevealedValues]]]:
     """``sealed`` for those who do not know one another yet: commitments travel with the survey.
 
     Returns:
@@ -100,7 +100,7 @@ def surveyed(
 
 
 @dataclass(frozen=True, slots=True)
-class _Bound:
+class _CommittedAgent:
     """An agent that has made up its mind."""
 
     me: AgentId
@@ -119,17 +119,19 @@ class _Bound:
         agents: Sequence[AgentId],
         rounds: int,
         accepts: Callable[[Any], bool] | None,
-    ) -> Generator[Say, Heard, Opened]:
+    ) -> Generator[Say, Heard, RevealedValues]:
         """Open when all commitments are held, and see who keeps to its own."""
         openings: Records = {}
         yield from _flood(self.me, (self.nonce, self.value), openings, rounds, "opening")
         return _judged(self.context, agents, seals, openings, accepts)
 
 
-def _bound(me: AgentId, value: Any, secret: str, context: str) -> _Bound:
+def _bound(me: AgentId, value: Any, secret: str, context: str) -> _CommittedAgent:
     if not _plain(value):
         raise TypeError(f"expected None, a bool, number, text, bytes or a tuple of them, got {value!r:.100}")
-    return _Bound(me, value, hmac.digest(secret.encode(), _text(me, context, value), "sha256"), context)
+    return _CommittedAgent(
+        me, value, hmac.digest(secret.encode(), _text(me, context, value), "sha256"), context
+    )
 
 
 def _judged(
@@ -138,7 +140,7 @@ def _judged(
     seals: Records,
     openings: Records,
     accepts: Callable[[Any], bool] | None,
-) -> Opened:
+) -> RevealedValues:
     values: dict[AgentId, Any] = {}
     broken: dict[AgentId, str] = {}
     for i in sorted(agents):
@@ -150,7 +152,7 @@ def _judged(
             values[i] = told[0][1]
         else:
             broken[i] = fault
-    return Opened(values, broken)
+    return RevealedValues(values, broken)
 
 
 def seal(agent: AgentId, context: str, nonce: bytes, value: Any) -> bytes:

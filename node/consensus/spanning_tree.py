@@ -31,7 +31,7 @@ _LONG = 2**62
 
 
 @dataclass(frozen=True, slots=True)
-class Behind:
+class SubtreeSummary:
     """What an agent knows of all agents that it reaches through one neighbour on the tree.
 
     Attributes:
@@ -46,7 +46,7 @@ class Behind:
 
 
 @dataclass(frozen=True, slots=True)
-class Gathered:
+class ConvergecastResult:
     """What an agent knows after a convergecast. All but the last six attributes are equal at every agent.
 
     Attributes:
@@ -79,7 +79,7 @@ class Gathered:
     children: tuple[AgentId, ...]
     hops: int
     height: int
-    behind: Mapping[AgentId, Behind]
+    behind: Mapping[AgentId, SubtreeSummary]
 
     def pack(self) -> tuple[Any, ...]:
         """As plain values; ``unpack`` is the inverse."""
@@ -88,15 +88,15 @@ class Gathered:
         return (*values[:-1], behind)
 
     @classmethod
-    def unpack(cls, values: tuple[Any, ...]) -> Gathered:
+    def unpack(cls, values: tuple[Any, ...]) -> ConvergecastResult:
         """Inverse of ``pack``."""
         *plain, behind = values
-        return cls(*plain, {j: Behind(*one) for j, *one in behind})  # type: ignore[call-arg]
+        return cls(*plain, {j: SubtreeSummary(*one) for j, *one in behind})  # type: ignore[call-arg]
 
 
 def tree_sum(
     me: AgentId, values: Sequence[float], resume: Snapshot | None = None
-) -> Generator[Say, Heard, Gathered]:
+) -> Generator[Say, Heard, ConvergecastResult]:
     """Sum every component over all agents, exactly: ``convergecast`` of nothing but sums."""
     return convergecast(me, values, resume=resume)
 
@@ -108,7 +108,7 @@ def convergecast(
     largest: Sequence[float] = (),
     most: int = 1,
     resume: Snapshot | None = None,
-) -> Generator[Say, Heard, Gathered]:
+) -> Generator[Say, Heard, ConvergecastResult]:
     """Gather sums, maxima and largest values over all agents; the root is whoever has the smallest id.
 
     Section 2.3, election and aggregation in one wave. Every agent says (root, hops, parent, account of its
@@ -222,16 +222,16 @@ def _gathered(
     children: Children,
     down: Down,
     rounds: int,
-) -> Gathered:
+) -> ConvergecastResult:
     (sums, maxima, largest, agents, depth, diameter), first, _ = down
-    behind = {j: Behind(_rounded(theirs[0]), theirs[2], theirs[3]) for j, theirs in children}
+    behind = {j: SubtreeSummary(_rounded(theirs[0]), theirs[2], theirs[3]) for j, theirs in children}
     if parent != me:
         # The difference of exact sums: rounded totals would leave nothing of a small rest beside a large own.
         rest = tuple(whole + tuple(-v for v in own) for whole, own in zip(sums, account[0], strict=True))
-        behind[parent] = Behind(
+        behind[parent] = SubtreeSummary(
             _rounded(rest), tuple(map(_without, largest, account[2])), agents - account[3]
         )
-    return Gathered(
+    return ConvergecastResult(
         total=_rounded(sums),
         maxima=maxima,
         largest=largest,

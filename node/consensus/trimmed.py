@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING
 
-from vicinal.node.consensus.average import Averaged, finite_input, measured
+from vicinal.node.consensus.average import AverageResult, finite_input, measured
 from vicinal.node.protocol import AgentId, Heard, Say
 from vicinal.node.protocol.errors import AgentError
 from vicinal.node.protocol.shapes import COUNT, ID, REAL, row
@@ -60,7 +60,7 @@ def trimmed(
     max_rounds: int | None = None,
     facts: Mapping[str, float] | None = None,
     resume: Snapshot | None = None,
-) -> Generator[Say, Heard, Averaged]:
+) -> Generator[Say, Heard, AverageResult]:
     """Drop up to ``f`` heard values above and up to ``f`` below the own one; average the rest with it.
 
     Section 8. Guarantee, in rounds mode, if the graph is (2f+1)-robust and at most ``f`` agents lie, to each
@@ -103,7 +103,7 @@ def trimmed(
         now = min(max(mean, lowest), highest)
         rounds += 1
         if heard.verdict is not None or rounds == max_rounds:
-            return Averaged(now, rounds, heard.verdict is not None)
+            return AverageResult(now, rounds, heard.verdict is not None)
 
 
 def trim(own: float, heard: Iterable[float], liars: int) -> list[float]:

@@ -7,7 +7,7 @@ The order of things, from the inside out:
 
 **Rounds.** In rounds mode an agent goes on when it has this round's message of every neighbour that it plays
 with (``rounds``); freely running, at every tick with the newest message of each (``ticks``). Both are a
-``Timekeeper``. A message is resent until the neighbour's next one shows that it has arrived; a receipt by the
+``Synchroniser``. A message is resent until the neighbour's next one shows that it has arrived; a receipt by the
 broker counts for nothing.
 
 **Lives.** Every process that plays an agent is a life of it, numbered by ``incarnation``. With a store what
@@ -45,28 +45,28 @@ from typing import Protocol as Interface
 from vicinal.broker import topics
 from vicinal.broker.codec import COUNT_LIMIT, Malformed, Message
 from vicinal.node.driver import status
-from vicinal.node.driver.conversation import Conversation, Links, Outgoing
+from vicinal.node.driver.conversation import LinkTopics, Outgoing, ProtocolInstance
 from vicinal.node.driver.durability import Memory
 from vicinal.node.driver.membership import Membership
 from vicinal.node.driver.neighbours import Neighbours
 from vicinal.node.driver.pacing import pace_of
-from vicinal.node.driver.presence import Announcer
+from vicinal.node.driver.presence import Presence
 from vicinal.node.driver.restarts import FAR, Restarts
-from vicinal.node.driver.rounds import Rounds
+from vicinal.node.driver.rounds import RoundSynchroniser
 from vicinal.node.driver.states import GONE, JOINING, LINGERING, PLAYING
-from vicinal.node.driver.store import Saved, Store
+from vicinal.node.driver.store import Store, StoredState
 from vicinal.node.driver.telemetry import Telemetry
-from vicinal.node.driver.ticks import Free
+from vicinal.node.driver.ticks import TickSynchroniser
 from vicinal.node.driver.traffic import Traffic
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from vicinal.node.driver.timekeeper import Timekeeper
+    from vicinal.node.driver.timekeeper import Synchroniser
     from vicinal.node.protocol import Protocol
-    from vicinal.node.protocol.part import AgentId, Part
+    from vicinal.node.protocol.part import AgentConfig, AgentId
 
-    ProtocolOf = Callable[[Part, Any], Protocol]
+    ProtocolOf = Callable[[AgentConfig, Any], Protocol]
 
 # How long to stay for neighbours that do not confirm the last round and are silent. The result is final by
 # then; all that is left is to resend a last message that some neighbour may have lost with every copy of it.
@@ -121,7 +121,7 @@ class Agent:
 
     def __init__(
         self,
-        part: Part,
+        part: AgentConfig,
         factory: ProtocolOf,
         publish: Publish,
         clock: Callable[[], float],
@@ -155,9 +155,9 @@ class Agent:
         self.telemetry = Telemetry(part.run, part.agent, self.incarnation, part.record_every)
 
         digest = status.sealed(part.digest(), part.seal)
-        self.announcer = Announcer(self, publish, digest, nonce)
+        self.announcer = Presence(self, publish, digest, nonce)
         self.membership = Membership(self, digest, ask)
-        self.keeper: Timekeeper = self.make_keeper()
+        self.keeper: Synchroniser = self.make_keeper()
         try:
             if left is not None:
                 self.telemetry.restore(left.telemetry, left.round)
@@ -172,22 +172,22 @@ class Agent:
             self.amnesic = self.forgot = True
             self._start_afresh(0)
 
-    def make_keeper(self) -> Timekeeper:
+    def make_keeper(self) -> Synchroniser:
         """How this agent keeps time."""
-        return Rounds(self) if self._part.tick is None else Free(self, self._part.tick)
+        return RoundSynchroniser(self) if self._part.tick is None else TickSynchroniser(self, self._part.tick)
 
-    def _converse(self, epoch: int, left: Saved | None = None) -> Conversation:
+    def _converse(self, epoch: int, left: StoredState | None = None) -> ProtocolInstance:
         """A conversation with those that are there to be played with."""
         links = self._relink()
         factory = partial(self._factory, replace(self.neighbours.part, epoch=epoch))
-        return Conversation(self.id, links, factory, epoch, left, free=self.free)
+        return ProtocolInstance(self.id, links, factory, epoch, left, free=self.free)
 
-    def _relink(self) -> Links:
+    def _relink(self) -> LinkTopics:
         """Speak to those that are there to be played with, and to nobody else."""
         neighbours = self.neighbours
         self.hears, self.peers = neighbours.hears, neighbours.peers
         exclusive = bool(neighbours.absent)
-        return Links(neighbours.part, self.incarnation, self._since, exclusive=exclusive)
+        return LinkTopics(neighbours.part, self.incarnation, self._since, exclusive=exclusive)
 
     def _start_afresh(self, epoch: int) -> None:
         """A computation from the inputs, as if nothing had ever been said in this epoch."""
@@ -419,7 +419,7 @@ class Agent:
     def _remember_afresh(self) -> None:
         """Put the computation, of which nothing has been heard yet, in the place of what the store holds."""
         absent = tuple(self.neighbours.absent)
-        self.memory.reset(Saved(self.epoch, telemetry=self.telemetry.state(), absent=absent))
+        self.memory.reset(StoredState(self.epoch, telemetry=self.telemetry.state(), absent=absent))
 
     # -- the computation, from its first word to its end ---------------------------------------------
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from vicinal.broker import codec, topics
-from vicinal.node.driver.store import ENTRY_LIMIT, Saved
+from vicinal.node.driver.store import ENTRY_LIMIT, StoredState
 from vicinal.node.protocol import Factory, Heard, Protocol, Say
 from vicinal.node.protocol.errors import AgentError, TooFew
 
@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from vicinal.broker.codec import Message
-    from vicinal.node.protocol.part import AgentId, Part
+    from vicinal.node.protocol.part import AgentConfig, AgentId
 
 Outgoing = list[tuple[str, bytes]]
 # No agent that plays says a larger number: it gives up before (``vicinal.mechanisms.game.play.DIVERGED``).
@@ -22,7 +22,7 @@ HUGE = 1e100
 LONG = codec.SIZE_LIMIT // 4
 
 
-class Links:
+class LinkTopics:
     """The topics of one agent's links, and how its words are spread over them.
 
     Args:
@@ -36,7 +36,9 @@ class Links:
         peers: these and the agents that listen to it, ascending.
     """
 
-    def __init__(self, part: Part, incarnation: int, since: int = 0, *, exclusive: bool = False) -> None:
+    def __init__(
+        self, part: AgentConfig, incarnation: int, since: int = 0, *, exclusive: bool = False
+    ) -> None:
         self._exclusive = exclusive
         self.hears = tuple(sorted(part.hears))
         self.peers = tuple(sorted({*part.hears, *part.heard_by}))
@@ -65,7 +67,7 @@ class Links:
         return messages
 
 
-class Conversation:
+class ProtocolInstance:
     """A protocol under way. Knows rounds and words; publishes nothing.
 
     Args:
@@ -92,10 +94,10 @@ class Conversation:
     def __init__(
         self,
         agent: AgentId,
-        links: Links,
+        links: LinkTopics,
         factory: Factory,
         epoch: int,
-        left: Saved | None = None,
+        left: StoredState | None = None,
         *,
         free: bool = False,
     ) -> None:
@@ -132,11 +134,11 @@ class Conversation:
         """Which protocol is being spoken."""
         return self.saying.kind if self.saying is not None else ""
 
-    def relink(self, links: Links) -> None:
+    def relink(self, links: LinkTopics) -> None:
         """From now on speak to, and hear, others."""
         self._links, self._told_by = links, links.peers if self._keeps == 1 else links.hears
 
-    def renew(self, links: Links) -> None:
+    def renew(self, links: LinkTopics) -> None:
         """Speak in another life, and have what neighbours may still need in its name."""
         self.relink(links)
         said = [(self._previous, self.round - 1), (self.saying, self.round)][-self._keeps :]
@@ -221,7 +223,7 @@ class Conversation:
         # A broadcast's payload is what it would have read; whoever does not listen has messages of its own.
         return topic, [dict(outgoing).get(topic, outgoing[0][1]) for outgoing in self.kept if outgoing]
 
-    def snapshot(self, every: int) -> Saved | None:
+    def snapshot(self, every: int) -> StoredState | None:
         """What a store needs to resume here, if so many rounds have passed since the last one.
 
         Only a snapshot of the outermost generator describes everything; one that came up through ``yield
@@ -239,7 +241,7 @@ class Conversation:
         needed = previous is not None and self._keeps > 1
         words = codec.pack((previous.kind, previous.body, dict(previous.to))) if needed and previous else None
         try:
-            return Saved(self.epoch, self.round, codec.pack(say.snapshot), words)
+            return StoredState(self.epoch, self.round, codec.pack(say.snapshot), words)
         except TypeError as error:
             raise self._failed(error) from error
 
@@ -247,7 +249,7 @@ class Conversation:
         """End the protocol."""
         self._protocol.close()
 
-    def _restore(self, left: Saved) -> None:
+    def _restore(self, left: StoredState) -> None:
         self.round = self._saved_round = left.round
         if left.previous is not None:
             kind, body, to = codec.unpack(left.previous, ENTRY_LIMIT)

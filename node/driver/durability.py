@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from vicinal.node.driver.store import Saved, Store
+from vicinal.node.driver.store import Store, StoredState
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -32,7 +32,7 @@ class Memory:
         """Whether there is anything to remember with."""
         return self.kept
 
-    def begin(self, incarnation: int, forgotten: int) -> tuple[int, Saved | None]:
+    def begin(self, incarnation: int, forgotten: int) -> tuple[int, StoredState | None]:
         """A life begins.
 
         Args:
@@ -53,14 +53,14 @@ class Memory:
         if not life:
             # Now, and not when the first word is said: a later life must be able to tell that nothing
             # had been said from having forgotten it.
-            self.reset(Saved())
+            self.reset(StoredState())
         return life, left
 
     def live(self, life: int) -> None:
         """Keep which life it is."""
         self._durably(lambda store: store.begin(life))
 
-    def reset(self, saved: Saved) -> None:
+    def reset(self, saved: StoredState) -> None:
         """Replace everything by this."""
         self._durably(lambda store: store.reset(saved))
 

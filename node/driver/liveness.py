@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from vicinal.node.driver.usual import Usual
+from vicinal.node.driver.usual import DurationEstimate
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -66,7 +66,7 @@ class Liveness:
         self._looked = self._myself = now
         self._longest = 0.0  # silence that has ended since the last look
         self._mates: frozenset[AgentId] = frozenset()
-        self._silences = Usual()
+        self._silences = DurationEstimate()
         self.sheltered = not self._peers
 
     def live_with(self, names: frozenset[AgentId], now: float) -> None:

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
     from vicinal.node.driver.status import Status
-    from vicinal.node.protocol.part import AgentId, Part
+    from vicinal.node.protocol.part import AgentConfig, AgentId
 
 
 class Neighbours:
@@ -71,7 +71,9 @@ class Neighbours:
         "peers",
     )
 
-    def __init__(self, part: Part, now: float, pace: float = 1.0, absent: Iterable[AgentId] = ()) -> None:
+    def __init__(
+        self, part: AgentConfig, now: float, pace: float = 1.0, absent: Iterable[AgentId] = ()
+    ) -> None:
         self._part, self._me, self._pace = part, part.agent, pace
         self.everybody: tuple[AgentId, ...] = tuple(sorted({*part.hears, *part.heard_by}))
         self.lives = dict.fromkeys(self.everybody, 0)
@@ -92,7 +94,7 @@ class Neighbours:
         self.hears = tuple(j for j in sorted(self._part.hears) if j not in absent)
 
     @property
-    def part(self) -> Part:
+    def part(self) -> AgentConfig:
         """The agent's part as far as its neighbours are present, and who is not."""
         if not self.absent:
             return self._part

@@ -12,7 +12,7 @@ from __future__ import annotations
 import math
 import random
 
-from vicinal.node.driver.usual import Usual
+from vicinal.node.driver.usual import DurationEstimate
 
 # The least eager pause: ten times what a timer of the event loop resolves.
 EAGER = 0.01
@@ -56,7 +56,7 @@ class Pacer:
     def __init__(self, seed: str, pace: float = 1.0) -> None:
         self._seed, self._pace = seed, pace
         self._jitter: random.Random | None = None  # made when it is needed: it takes 2.5 kB
-        self._answers = Usual()
+        self._answers = DurationEstimate()
         self._eager_rounds = 0
         self.answer = self.pause = QUESTION * pace
         self.deadline = math.inf

@@ -27,7 +27,7 @@ QUIET = 16.0
 _SAYS = {JOINING: JOIN, PLAYING: UP, LINGERING: DONE, GONE: LEFT}
 
 
-class Announcer:
+class Presence:
     """Says that an agent is there, and what it is doing.
 
     Args:

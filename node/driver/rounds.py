@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING
 from vicinal.broker import codec
 from vicinal.node.driver.pacing import Pacer
 from vicinal.node.driver.states import PLAYING
-from vicinal.node.driver.timekeeper import Timekeeper
+from vicinal.node.driver.timekeeper import Synchroniser
 from vicinal.node.protocol.errors import Misaligned
 
 if TYPE_CHECKING:
@@ -27,12 +27,12 @@ if TYPE_CHECKING:
 
     from vicinal.broker.codec import Message
     from vicinal.node.driver.agent import Agent
-    from vicinal.node.driver.store import Saved
+    from vicinal.node.driver.store import StoredState
     from vicinal.node.protocol.part import AgentId
 
 
-class Rounds(Timekeeper):
-    """The synchroniser of one agent. See ``Timekeeper``."""
+class RoundSynchroniser(Synchroniser):
+    """The synchroniser of one agent. See ``Synchroniser``."""
 
     barrier = True
 
@@ -54,21 +54,21 @@ class Rounds(Timekeeper):
 
     @property
     def eager(self) -> bool:
-        """See ``Timekeeper``: while messages get lost."""
+        """See ``Synchroniser``: while messages get lost."""
         return self._pacer.deadline < math.inf
 
     def clear(self) -> None:
-        """See ``Timekeeper``."""
+        """See ``Synchroniser``."""
         self._now, self._next = {}, {}
 
-    def replay(self, left: Saved) -> None:
-        """See ``Timekeeper``."""
+    def replay(self, left: StoredState) -> None:
+        """See ``Synchroniser``."""
         for payloads in left.log:
             messages = [codec.decode(payload) for payload in payloads]
             self.agent.conversation.replay({message.src: message for message in messages})
 
     def said(self, now: float) -> None:
-        """See ``Timekeeper``."""
+        """See ``Synchroniser``."""
         self._said_at = now
         if self._asked or self._overdue:
             self._asked.clear()
@@ -76,14 +76,14 @@ class Rounds(Timekeeper):
         self._pacer.begin(now)
 
     def resume(self, now: float) -> None:
-        """See ``Timekeeper``."""
+        """See ``Synchroniser``."""
         if self.agent.joined:
             self.again()
             self._pacer.lost(now)
             self._pacer.restart(now)
 
     def told(self, src: AgentId, words: int) -> None:
-        """See ``Timekeeper``."""
+        """See ``Synchroniser``."""
         if words > self.agent.round and src not in self._now:
             self._overdue.add(src)
             self._pacer.overtaken(self.agent.clock())
@@ -164,14 +164,14 @@ class Rounds(Timekeeper):
             self._repeat(j, now, asks=True)
 
     def asked(self, newest: Message) -> None:
-        """See ``Timekeeper``. What is older was said long ago; but one that has been started again may be so
+        """See ``Synchroniser``. What is older was said long ago; but one that has been started again may be so
         far behind: it has forgotten what it said, and learns it from what it cannot have the answer to."""
         behind = self.agent.round - newest.round
         if 0 <= behind <= 1 or (behind > 1 and newest.incarnation):
             self._answer(newest.src)
 
     def answered(self, src: AgentId) -> None:
-        """See ``Timekeeper``."""
+        """See ``Synchroniser``."""
         if src in self._asked:
             self._pacer.answered(self.agent.clock() - self._asked.pop(src))
 

@@ -52,7 +52,7 @@ class Status:
 
     @property
     def seal(self) -> str:
-        """Of the run; see ``vicinal.node.protocol.part.Part``."""
+        """Of the run; see ``vicinal.node.protocol.part.AgentConfig``."""
         return self.digest.partition("~")[2]
 
     def pack(self) -> bytes:

@@ -36,7 +36,7 @@ class StoreMismatch(OSError):
 
 
 @dataclass(slots=True)
-class Saved:
+class StoredState:
     """What a store gave back.
 
     Attributes:
@@ -67,13 +67,13 @@ class Store(Protocol):
     Raises (every method): OSError if it cannot be; the driver then says so and goes on without.
     """
 
-    def load(self) -> tuple[int, Saved | None]:
+    def load(self) -> tuple[int, StoredState | None]:
         """(incarnation of the last life or -1, what it left or None if nothing, or nothing readable)."""
 
     def begin(self, incarnation: int) -> None:
         """A life begins; a later ``load`` tells which."""
 
-    def reset(self, saved: Saved) -> None:
+    def reset(self, saved: StoredState) -> None:
         """Replace everything by a snapshot with an empty log."""
 
     def append(self, heard: Sequence[bytes]) -> None:
@@ -85,9 +85,9 @@ class MemoryStore:
 
     def __init__(self) -> None:
         self.incarnation = -1
-        self.saved: Saved | None = None
+        self.saved: StoredState | None = None
 
-    def load(self) -> tuple[int, Saved | None]:
+    def load(self) -> tuple[int, StoredState | None]:
         """See ``Store``."""
         return self.incarnation, self.saved
 
@@ -95,7 +95,7 @@ class MemoryStore:
         """See ``Store``."""
         self.incarnation = incarnation
 
-    def reset(self, saved: Saved) -> None:
+    def reset(self, saved: StoredState) -> None:
         """See ``Store``."""
         self.saved = replace(saved, log=[])
 
@@ -122,7 +122,7 @@ class DiskStore:
         self.directory, self.identity, self.sync = directory, identity, sync
         self._log = -1
 
-    def load(self) -> tuple[int, Saved | None]:
+    def load(self) -> tuple[int, StoredState | None]:
         """See ``Store``.
 
         Raises:
@@ -143,7 +143,7 @@ class DiskStore:
         if self._inputs is not None and snapshot and snapshot[-1] is None:
             self._write("snapshot", (*snapshot[:-1], self._inputs))
 
-    def reset(self, saved: Saved) -> None:
+    def reset(self, saved: StoredState) -> None:
         """See ``Store``. A crash at any instant leaves the old state or the new one."""
         # The log names the snapshot it continues: an old log beside a new snapshot is known for what it is.
         where, words = (saved.epoch, saved.round), (saved.snapshot, saved.previous)
@@ -166,7 +166,7 @@ class DiskStore:
             os.close(self._log)
             self._log = -1
 
-    def _saved(self) -> Saved | None:
+    def _saved(self) -> StoredState | None:
         values = self._read("snapshot")
         match values:
             case (
@@ -181,7 +181,7 @@ class DiskStore:
             ) if all(type(n) is bytes for n in newest) and all(type(j) is str for j in absent):
                 if None not in (inputs, self._inputs) and inputs != self._inputs:
                     return None  # a replay would not reproduce the messages that the neighbours received
-                return Saved(epoch, round_, snapshot, previous, telemetry, newest, absent)
+                return StoredState(epoch, round_, snapshot, previous, telemetry, newest, absent)
             case _:
                 return None
 
@@ -220,7 +220,7 @@ class DiskStore:
         finally:
             os.close(folder)
 
-    def _open_log(self, saved: Saved, *, fresh: bool) -> None:
+    def _open_log(self, saved: StoredState, *, fresh: bool) -> None:
         self.close()
         path = self.directory / "log"
         if not fresh:
@@ -236,7 +236,7 @@ class DiskStore:
             if self.sync:
                 _datasync(self._log)
 
-    def _read_log(self, saved: Saved) -> list[tuple[bytes, ...]]:
+    def _read_log(self, saved: StoredState) -> list[tuple[bytes, ...]]:
         try:
             entries, _ = _entries((self.directory / "log").read_bytes())
         except FileNotFoundError:

@@ -17,14 +17,14 @@ from typing import TYPE_CHECKING
 
 from vicinal.broker import codec
 from vicinal.node.driver.states import GONE
-from vicinal.node.driver.timekeeper import Timekeeper
+from vicinal.node.driver.timekeeper import Synchroniser
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable
 
     from vicinal.broker.codec import Message
     from vicinal.node.driver.agent import Agent
-    from vicinal.node.driver.store import Saved
+    from vicinal.node.driver.store import StoredState
     from vicinal.node.protocol.part import AgentId
 
 # Spreads the ticks of agents that were started together.
@@ -33,8 +33,8 @@ JITTER = 0.2
 ANSWER_EVERY = 0.5
 
 
-class Free(Timekeeper):
-    """The ticks of one agent. See ``Timekeeper``.
+class TickSynchroniser(Synchroniser):
+    """The ticks of one agent. See ``Synchroniser``.
 
     Args:
         agent: whose time it keeps.
@@ -61,11 +61,11 @@ class Free(Timekeeper):
         return self._deadline
 
     def clear(self) -> None:
-        """See ``Timekeeper``."""
+        """See ``Synchroniser``."""
         self._newest, self._unlogged, self._gone = {}, set(), ()
 
-    def replay(self, left: Saved) -> None:
-        """See ``Timekeeper``. An entry of the log holds what had become newest since the one before."""
+    def replay(self, left: StoredState) -> None:
+        """See ``Synchroniser``. An entry of the log holds what had become newest since the one before."""
         self._note(left.newest)
         for gone, *payloads in left.log:
             self._note(payloads)
@@ -80,18 +80,18 @@ class Free(Timekeeper):
             self._newest[message.src] = message
 
     def lose(self, names: tuple[AgentId, ...]) -> None:
-        """See ``Timekeeper``."""
+        """See ``Synchroniser``."""
         self._gone = tuple(sorted({*self._gone, *names}))
         for j in names:
             self._newest.pop(j, None)
             self._unlogged.discard(j)
 
-    def remember(self, saved: Saved) -> None:
-        """See ``Timekeeper``."""
+    def remember(self, saved: StoredState) -> None:
+        """See ``Synchroniser``."""
         saved.newest = tuple(self._newest[j].raw for j in sorted(self._newest))
 
     def said(self, now: float) -> None:
-        """See ``Timekeeper``."""
+        """See ``Synchroniser``."""
         if not self.agent.round:
             # What came before the protocol could tell whether it can read it.
             for j in [j for j, message in self._newest.items() if not self._readable(message)]:
@@ -101,13 +101,13 @@ class Free(Timekeeper):
         self._wait(now)
 
     def resume(self, now: float) -> None:
-        """See ``Timekeeper``."""
+        """See ``Synchroniser``."""
         if self.agent.joined:
             self._wait(now)
             self.again()
 
     def finished(self, now: float) -> None:
-        """See ``Timekeeper``."""
+        """See ``Synchroniser``."""
         self._wait(now)
 
     def take(self, message: Message) -> None:
@@ -146,7 +146,7 @@ class Free(Timekeeper):
         return self.agent.conversation.accepts(message, heard=heard)
 
     def advance(self) -> None:
-        """See ``Timekeeper``: nothing happens before the next tick."""
+        """See ``Synchroniser``: nothing happens before the next tick."""
 
     def tick(self, now: float) -> None:
         """Let the protocol hear what is newest, and say what comes of it; or repeat its last words."""

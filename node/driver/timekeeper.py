@@ -11,11 +11,11 @@ if TYPE_CHECKING:
 
     from vicinal.broker.codec import Message
     from vicinal.node.driver.agent import Agent
-    from vicinal.node.driver.store import Saved
+    from vicinal.node.driver.store import StoredState
     from vicinal.node.protocol.part import AgentId
 
 
-class Timekeeper(abc.ABC):
+class Synchroniser(abc.ABC):
     """Decides when an agent's protocol goes on, and with which of the messages that have come.
 
     The agent checks who speaks, in which life and in which epoch; what is left is handed to ``take``. The
@@ -48,14 +48,14 @@ class Timekeeper(abc.ABC):
         """A new computation begins: forget what was heard in the old one."""
 
     @abc.abstractmethod
-    def replay(self, left: Saved) -> None:
+    def replay(self, left: StoredState) -> None:
         """Let the protocol hear again what it has heard since a snapshot; nothing is said."""
 
     def lose(self, names: tuple[AgentId, ...]) -> None:
         """These neighbours are gone, and the protocol goes on without them."""
         raise NotImplementedError(f"{names} are gone: expected a new epoch")
 
-    def remember(self, saved: Saved) -> None:
+    def remember(self, saved: StoredState) -> None:
         """Add to a snapshot what ``replay`` needs beside the log."""
         return
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 MEAN, DEVIATION = 0.125, 0.25
 
 
-class Usual:
+class DurationEstimate:
     """An estimate of durations.
 
     Attributes:

@@ -12,10 +12,10 @@ from vicinal.node.driver.store import DiskStore
 from vicinal.node.protocol.imports import resolve
 
 if TYPE_CHECKING:
-    from vicinal.node.protocol import Part
+    from vicinal.node.protocol import AgentConfig
 
 
-def open_store(part: Part, directory: Path, *, sync: bool) -> DiskStore:
+def open_store(part: AgentConfig, directory: Path, *, sync: bool) -> DiskStore:
     """Return the store of the agent that has this part."""
     digest = hashlib.sha256(json.dumps([part.utility, part.hears, part.heard_by], sort_keys=True).encode())
     if part.utility.get("family") == "custom":

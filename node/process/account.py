@@ -8,7 +8,7 @@ from vicinal.node.protocol.plain import plain
 
 if TYPE_CHECKING:
     from vicinal.node.driver.agent import Agent
-    from vicinal.node.protocol.part import Part
+    from vicinal.node.protocol.part import AgentConfig
 
 
 def progress(agent: Agent) -> dict[str, Any]:
@@ -45,7 +45,7 @@ def counts(agent: Agent) -> dict[str, Any]:
     }
 
 
-def counts_of(part: Part, rounds: int, private: int) -> dict[str, Any]:
+def counts_of(part: AgentConfig, rounds: int, private: int) -> dict[str, Any]:
     """What an agent has said and heard that was stepped with others, without a network between them.
 
     Args:

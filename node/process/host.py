@@ -26,14 +26,14 @@ from vicinal.node.driver.pacing import pace_of
 from vicinal.node.driver.states import GONE, JOINING, LINGERING
 from vicinal.node.process._stores import open_store
 from vicinal.node.process.connection import Connection, Gate
-from vicinal.node.process.players import Party, Player, Solo
-from vicinal.node.process.switchboard import Switchboard
+from vicinal.node.process.players import HostedDriver, HostGroup, SingleAgent
+from vicinal.node.process.switchboard import Dispatcher
 from vicinal.node.process.ticker import ticking
 from vicinal.node.protocol import Protocol
 from vicinal.node.protocol.errors import AgentError
 from vicinal.node.protocol.imports import PROTOCOL as PROTOCOL
 from vicinal.node.protocol.imports import extend_path, resolve
-from vicinal.node.protocol.part import Part
+from vicinal.node.protocol.part import AgentConfig
 
 # The heartbeat of a process: retransmissions, telemetry and progress are looked after this often. No longer
 # than the shortest retransmission time-out, long against a round, which needs no heartbeat at all.
@@ -56,7 +56,7 @@ RECORD_PATIENCE = 5.0
 # How long agents that leave for good wait for a broker to say so to.
 GOODBYE_PATIENCE = 5.0
 
-ProtocolOf = Callable[[Part, Any], Protocol]
+ProtocolOf = Callable[[AgentConfig, Any], Protocol]
 
 
 class Host:
@@ -72,7 +72,7 @@ class Host:
             ``cut``, links that are cut, ``lossy``, whether messages are made to get lost, ``crowd``, how many
             agents in one process would take as much of the machine as the run does, and ``party`` for agents
             that are to be played as one: ``host``, ``homes``, ``hosts`` (see
-            ``vicinal.node.process.players.Party``) and ``block``, a ``module:function``.
+            ``vicinal.node.process.players.HostGroup``) and ``block``, a ``module:function``.
         tell: sends one message to the runner.
 
     Attributes:
@@ -93,13 +93,13 @@ class Host:
         self._start = start
         extend_path(start.get("import_path", ()))
         self._gate = Gate(AT_ONCE)
-        self._connections: list[tuple[Connection, Switchboard, list[Player]]] = []
+        self._connections: list[tuple[Connection, Dispatcher, list[HostedDriver]]] = []
         self._reported: dict[str, int] = {}  # agent -> the epoch of the result that was reported
         self._leaving = asyncio.Event()
         self._stirred = asyncio.Event()  # something has come since the last beat
-        self.outlets: dict[str, tuple[Player, Connection]] = {}
+        self.outlets: dict[str, tuple[HostedDriver, Connection]] = {}
         shared = start["shared"]
-        parts = [(Part.from_dict(entry["part"]), entry.get("access")) for entry in start["agents"]]
+        parts = [(AgentConfig.from_dict(entry["part"]), entry.get("access")) for entry in start["agents"]]
         rules = parts[0][0].contract  # once for all agents, of whom there may be thousands
         parts = [(replace(p, contract=rules) if p.contract == rules else p, own) for p, own in parts]
         self._crowd = max(1 if "party" in start else len(parts), start.get("crowd", 0))
@@ -113,7 +113,7 @@ class Host:
         self._everybody = [(player, i) for player in self._players for i in player.agents]
         del start["agents"][1:]  # as large as the agents themselves, and not needed again
 
-    def _connect(self, access: dict[str, Any], parts: list[Part]) -> None:
+    def _connect(self, access: dict[str, Any], parts: list[AgentConfig]) -> None:
         """Prepare one connection for these agents."""
         broker, run = self._start["broker"], self._start["run"]
         address = Address.at(broker, access["user"], access["password"])
@@ -134,28 +134,28 @@ class Host:
                 self._fail(failed)
 
         connection = Connection(self._start["client"], address, access["client_id"], deliver)
-        players: list[Player]
+        players: list[HostedDriver]
         if (together := self._start.get("party")) is not None:
             players = [self._party(together, parts, connection)]
         else:
             protocol = _protocol(self._start["protocol"])
-            players = [Solo(self._driver(part, protocol, connection)) for part in parts]
+            players = [SingleAgent(self._driver(part, protocol, connection)) for part in parts]
         self.outlets.update((i, (player, connection)) for player in players for i in player.agents)
         if len(players) == 1:  # a connection has one will; only alone behind it can an agent have its own
             driver = players[0].driver
             connection.will = Will(topics.status(run, driver.id), driver.announcer.will())
-        switchboard = Switchboard(parts[0].voice, [player.driver for player in players])
+        switchboard = Dispatcher(parts[0].voice, [player.driver for player in players])
         self._connections.append((connection, switchboard, players))
 
-    def _party(self, together: dict[str, Any], parts: list[Part], connection: Connection) -> Party:
+    def _party(self, together: dict[str, Any], parts: list[AgentConfig], connection: Connection) -> HostGroup:
         """All agents of this host, played as one."""
         members = {part.agent: part for part in sorted(parts, key=lambda part: part.agent)}
         make = partial(resolve(together["block"]), protocol=_protocol(self._start["protocol"]))
-        player = Party(members, together["host"], together["homes"], together["hosts"], make)
+        player = HostGroup(members, together["host"], together["homes"], together["hosts"], make)
         player.driver = self._driver(player.seat, player.protocol, connection)
         return player
 
-    def _driver(self, part: Part, protocol: ProtocolOf, connection: Connection) -> Agent:
+    def _driver(self, part: AgentConfig, protocol: ProtocolOf, connection: Connection) -> Agent:
         """A driver: new, or back from its store."""
         directory = self._start.get("stores", {}).get(part.agent)
         store = None
@@ -229,7 +229,7 @@ class Host:
         if all(player.driver.quitted for player in self._players):
             self._leaving.set()
 
-    def _report(self, player: Player) -> None:
+    def _report(self, player: HostedDriver) -> None:
         """Tell the runner results, once in an epoch: in a later one they are others."""
         driver = player.driver
         there = driver.state in (LINGERING, GONE) and not driver.quitted
@@ -343,14 +343,14 @@ class Host:
             late = min(LATE * (time.monotonic() - asleep - pause), LATEST)
 
 
-def _reconnected(players: list[Player]) -> None:
+def _reconnected(players: list[HostedDriver]) -> None:
     for player in players:
         player.driver.reconnected()
         for telemetry in player.telemetry.values():
             telemetry.again()
 
 
-def _publish(player: Player, connection: Connection, now: float, *, last: bool) -> None:
+def _publish(player: HostedDriver, connection: Connection, now: float, *, last: bool) -> None:
     """Publish what was measured and is due."""
     for telemetry in player.telemetry.values():
         for batch in telemetry.take(now, last=last):

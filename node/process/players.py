@@ -13,19 +13,19 @@ from typing import Protocol as Interface
 from vicinal.node.consensus.counters import counters
 from vicinal.node.driver.telemetry import Telemetry
 from vicinal.node.process.account import counts, counts_of, describe, progress, result_of
-from vicinal.node.protocol.party import Ended, party, seat
+from vicinal.node.protocol.party import HostGroupResult, party, seat
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence, Set
 
     from vicinal.node.driver.agent import Agent
-    from vicinal.node.protocol import Part, Protocol
-    from vicinal.node.protocol.block import Spoken
+    from vicinal.node.protocol import AgentConfig, Protocol
+    from vicinal.node.protocol.block import BlockMessages
     from vicinal.node.protocol.part import AgentId
     from vicinal.node.protocol.party import BlockOf
 
 
-class Player(Interface):
+class HostedDriver(Interface):
     """One driver, and the agents that it plays.
 
     Attributes:
@@ -59,41 +59,41 @@ class Player(Interface):
         ...
 
 
-class Solo:
-    """An agent with a driver of its own. See ``Player``."""
+class SingleAgent:
+    """An agent with a driver of its own. See ``HostedDriver``."""
 
     def __init__(self, driver: Agent) -> None:
         self.driver = driver
 
     @property
     def agents(self) -> Sequence[AgentId]:
-        """See ``Player``."""
+        """See ``HostedDriver``."""
         return (self.driver.id,)
 
     @property
     def telemetry(self) -> Mapping[AgentId, Telemetry]:
-        """See ``Player``."""
+        """See ``HostedDriver``."""
         return {self.driver.id: self.driver.telemetry}
 
     def links(self, agents: Set[tuple[AgentId, AgentId]]) -> Set[tuple[AgentId, AgentId]]:
-        """See ``Player``."""
+        """See ``HostedDriver``."""
         return agents
 
     def progress(self, agent: AgentId) -> dict[str, Any]:
-        """See ``Player``."""
+        """See ``HostedDriver``."""
         return progress(self.driver)
 
     def counts(self, agent: AgentId) -> dict[str, Any]:
-        """See ``Player``."""
+        """See ``HostedDriver``."""
         return counts(self.driver)
 
     def describe(self, agent: AgentId) -> dict[str, Any]:
-        """See ``Player``."""
+        """See ``HostedDriver``."""
         return describe(self.driver)
 
 
-class Party:
-    """All agents of a host, whose driver speaks for the host. See ``Player``.
+class HostGroup:
+    """All agents of a host, whose driver speaks for the host. See ``HostedDriver``.
 
     What they say to each other is counted as if it had been sent. What was: bytes, copies and what was
     dropped, counts for the first of them.
@@ -113,7 +113,7 @@ class Party:
 
     def __init__(
         self,
-        members: Mapping[AgentId, Part],
+        members: Mapping[AgentId, AgentConfig],
         host: AgentId,
         homes: Mapping[AgentId, AgentId],
         hosts: int,
@@ -133,10 +133,10 @@ class Party:
 
     @property
     def agents(self) -> Sequence[AgentId]:
-        """See ``Player``."""
+        """See ``HostedDriver``."""
         return tuple(self._members)
 
-    def protocol(self, own: Part, resume: Any) -> Protocol:
+    def protocol(self, own: AgentConfig, resume: Any) -> Protocol:
         """What the driver plays, with the hosts that are there."""
         observe = partial(self._observe, own.epoch)
         # Where hosts may be lost on the way, no two that are left are further apart.
@@ -144,14 +144,14 @@ class Party:
         return party(own, self._members, self._homes, self._make, observe, stopping)
 
     def links(self, agents: Set[tuple[AgentId, AgentId]]) -> Set[tuple[AgentId, AgentId]]:
-        """See ``Player``. A link between two members cannot be cut alone: the party stands still."""
+        """See ``HostedDriver``. A link between two members cannot be cut alone: the party stands still."""
         own = {**self._homes, **dict.fromkeys(self._members, self.seat.agent)}
         cut = {(own.get(i, ""), own.get(j, "")) for i, j in agents}
         if (self.seat.agent, self.seat.agent) in cut:
             cut |= {(self.seat.agent, host) for host in self._homes.values()}
         return cut
 
-    def _observe(self, epoch: int, round_: int, spoken: Spoken) -> None:
+    def _observe(self, epoch: int, round_: int, spoken: BlockMessages) -> None:
         if epoch != self._epoch:
             self._begin(epoch)
         self._kind = spoken.kind
@@ -175,7 +175,7 @@ class Party:
             telemetry.begin(epoch)
 
     def progress(self, agent: AgentId) -> dict[str, Any]:
-        """See ``Player``."""
+        """See ``HostedDriver``."""
         driver, abroad = self.driver, self._abroad.get(agent, ())
         suspects = driver.suspects()
         awaited = driver.waiting_for() if abroad else ()
@@ -194,7 +194,7 @@ class Party:
         }
 
     def counts(self, agent: AgentId) -> dict[str, Any]:
-        """See ``Player``."""
+        """See ``HostedDriver``."""
         rounds = self._ended.rounds.get(agent, 0) if self._ended else self.driver.round
         own = counts(self.driver)
         if agent != self._first:
@@ -202,7 +202,7 @@ class Party:
         return {**own, **counts_of(self._members[agent], rounds, self._private[agent])}
 
     def describe(self, agent: AgentId) -> dict[str, Any]:
-        """See ``Player``."""
+        """See ``HostedDriver``."""
         ended, driver = self._ended, self.driver
         absent = self._absent(agent)
         part = self._members[agent]
@@ -220,8 +220,8 @@ class Party:
         }
 
     @property
-    def _ended(self) -> Ended | None:
-        result: Ended | None = self.driver.result
+    def _ended(self) -> HostGroupResult | None:
+        result: HostGroupResult | None = self.driver.result
         return result
 
     def _absent(self, agent: AgentId) -> dict[AgentId, str]:

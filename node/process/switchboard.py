@@ -14,11 +14,11 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentId
 
 
-class Switchboard:
+class Dispatcher:
     """Dispatches what arrives on one connection, or on several that belong to the same process.
 
     Args:
-        run: how its messages name the run, ``Part.voice``; those of any other run are counted and dropped.
+        run: how its messages name the run, ``AgentConfig.voice``; those of any other run are counted and dropped.
         agents: the agents behind this connection.
     """
 

@@ -5,8 +5,8 @@ What every protocol needs is handed on: ``from vicinal.node.protocol import Agen
 
 from __future__ import annotations
 
-from vicinal.node.protocol.part import AgentId, Part
+from vicinal.node.protocol.part import AgentConfig, AgentId
 from vicinal.node.protocol.protocol import Accepts, Factory, Heard, Protocol, Say, together
 from vicinal.node.protocol.routes import Routes
 
-__all__ = ["Accepts", "AgentId", "Factory", "Heard", "Part", "Protocol", "Routes", "Say", "together"]
+__all__ = ["Accepts", "AgentConfig", "AgentId", "Factory", "Heard", "Protocol", "Routes", "Say", "together"]

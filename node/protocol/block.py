@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(slots=True)
-class Spoken:
+class BlockMessages:
     """What the members of a block say in one round.
 
     Attributes:
@@ -38,7 +38,7 @@ class Spoken:
     shared: bool = False
 
 
-class Says(Mapping[AgentId, Say]):
+class MemberMessages(Mapping[AgentId, Say]):
     """What every member says in one round; made when somebody asks, for most are heard by members alone.
 
     Args:
@@ -63,7 +63,7 @@ class Says(Mapping[AgentId, Say]):
 
 
 Outside = Mapping[AgentId, Say]  # what agents outside say of which members hear
-Block = Generator[Spoken, Outside, Mapping[AgentId, Any]]  # what it returns: member -> its result
+Block = Generator[BlockMessages, Outside, Mapping[AgentId, Any]]  # what it returns: member -> its result
 
 
 def all_or_none(over: Flags, round_: int) -> bool:
@@ -103,7 +103,7 @@ def one_by_one(protocols: Mapping[AgentId, Protocol], hears: Mapping[AgentId, Se
         if len(kinds) > 1:
             raise Misaligned(f"round {round_}: agents are in different protocols: {sorted(kinds)}")
         private = {i: say.to for i, say in says.items() if say.to}
-        outside = yield Spoken(kinds.pop(), says, private.keys())
+        outside = yield BlockMessages(kinds.pop(), says, private.keys())
         bodies = {i: say.body for i, say in says.items()}
         if outside:
             bodies.update((i, say.body) for i, say in outside.items())

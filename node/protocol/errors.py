@@ -22,3 +22,7 @@ class DuplicateAgent(AgentError):
 
 class ContractMismatch(AgentError):
     """A neighbour plays by other public rules."""
+
+
+class Diverged(ArithmeticError):
+    """Messages grow without bound. Cannot happen where best response is a contraction."""

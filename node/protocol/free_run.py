@@ -18,7 +18,7 @@ from vicinal.node.protocol.in_rounds import in_rounds
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from vicinal.node.protocol.part import Part
+    from vicinal.node.protocol.part import AgentConfig
 
 T = TypeVar("T")
 
@@ -26,21 +26,21 @@ WAITING = "waiting"
 
 
 @dataclass(frozen=True, slots=True)
-class Prepared(Generic[T]):
+class SetupDecision(Generic[T]):
     """A verdict: the set-up is over, and this is what it found; the work may begin."""
 
     found: T
 
 
 @dataclass(frozen=True, slots=True)
-class Stop:
+class StopDecision:
     """A verdict: all stop, each while it is in this round of the side, counted from 0."""
 
     round: int
 
 
 @dataclass(frozen=True, slots=True)
-class Plan(Generic[T]):
+class AsynchronousPlan(Generic[T]):
     """What a free run is made of.
 
     Attributes:
@@ -65,7 +65,7 @@ class Plan(Generic[T]):
     unpack: Callable[[Any], T]
 
 
-def free_run(plan: Plan[Any], part: Part, resume: Any = None) -> Protocol:
+def free_run(plan: AsynchronousPlan[Any], part: AgentConfig, resume: Any = None) -> Protocol:
     """Set up, work until all stop, and return the result.
 
     Guarantee: set-up and stopping rule hear exactly what they would hear in rounds mode, so all agents find
@@ -83,7 +83,7 @@ def free_run(plan: Plan[Any], part: Part, resume: Any = None) -> Protocol:
     )
 
 
-def _keeping_rounds(plan: Plan[Any], resume: tuple[int, Any, Any] | None = None) -> Protocol:
+def _keeping_rounds(plan: AsynchronousPlan[Any], resume: tuple[int, Any, Any] | None = None) -> Protocol:
     """The side: the set-up, then the stopping rule, as one sequence of rounds that never ends."""
     if resume is None:
         round_, found, state = 0, None, None
@@ -109,18 +109,18 @@ def _keeping_rounds(plan: Plan[Any], resume: tuple[int, Any, Any] | None = None)
             kind=said.kind,
             accepts=said.accepts,
             # Said anew at every round: a life that begins here must hear it, too.
-            report=Prepared(found) if said.report is None else Stop(round_ - 1),
+            report=SetupDecision(found) if said.report is None else StopDecision(round_ - 1),
             snapshot=(round_, packed, said.snapshot),
         )
         said = rule.send(heard)
         round_ += 1
 
 
-def _working(plan: Plan[Any], resume: tuple[Any, int, Any] | None = None) -> Protocol:
+def _working(plan: AsynchronousPlan[Any], resume: tuple[Any, int, Any] | None = None) -> Protocol:
     """Main: says nothing until the set-up is over, then does the work."""
     if resume is None:
         verdict = None
-        while not isinstance(verdict, Prepared):
+        while not isinstance(verdict, SetupDecision):
             verdict = (yield Say(kind=WAITING)).verdict
         found, ticks, state = verdict.found, 0, None
     else:
@@ -140,7 +140,7 @@ def _working(plan: Plan[Any], resume: tuple[Any, int, Any] | None = None) -> Pro
             record=said.record,
             snapshot=None if said.snapshot is None else (packed, ticks, said.snapshot),
         )
-        if isinstance(heard.verdict, Stop):
+        if isinstance(heard.verdict, StopDecision):
             stopped = heard.verdict.round
         # One that works may have been heard while this one was waiting, and read nothing.
         bodies = {

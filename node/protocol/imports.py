@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 # The protocol of a run, as ``module:function`` taking a Part and a snapshot or None, unless the start message
 # names another one.
-PROTOCOL = "vicinal.mechanisms.registry:protocol_of"
+PROTOCOL = "vicinal.interface.registry:protocol_of"
 
 
 def extend_path(folders: Iterable[str]) -> None:

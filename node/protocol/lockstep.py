@@ -15,17 +15,17 @@ from vicinal.node.protocol.protocol import Heard, Protocol, Say
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
-    from vicinal.node.protocol.block import Block, Spoken
+    from vicinal.node.protocol.block import Block, BlockMessages
     from vicinal.node.protocol.part import AgentId
 
-__all__ = ["CHECKED", "Heard", "Lockstep", "Misaligned", "Protocol", "Say", "play", "run"]
+__all__ = ["CHECKED", "Heard", "LockstepResult", "Misaligned", "Protocol", "Say", "play", "run"]
 
 # Agents whose first words of a kind are encoded: what all say has one form.
 CHECKED = 100
 
 
 @dataclass(frozen=True, slots=True)
-class Lockstep:
+class LockstepResult:
     """How a sequential simulation ended.
 
     Attributes:
@@ -41,7 +41,7 @@ def run(
     protocols: Mapping[AgentId, Protocol],
     hears: Mapping[AgentId, Sequence[AgentId]],
     observe: Callable[[int, Mapping[AgentId, Say]], None] | None = None,
-) -> Lockstep:
+) -> LockstepResult:
     """Step all protocols in rounds until they return.
 
     What is said is handed over as it is, not encoded: readers must leave it as it is, too. Some 2
@@ -57,14 +57,14 @@ def run(
         Exception: whatever a protocol raises; a note names the agent, the round and the kind.
     """
 
-    def pass_on(round_: int, spoken: Spoken) -> None:
+    def pass_on(round_: int, spoken: BlockMessages) -> None:
         if observe is not None:
             observe(round_, spoken.says)
 
     return play(one_by_one(protocols, hears), pass_on)
 
 
-def play(block: Block, observe: Callable[[int, Spoken], None]) -> Lockstep:
+def play(block: Block, observe: Callable[[int, BlockMessages], None]) -> LockstepResult:
     """Step a block that is the whole network until it returns.
 
     The first words of every kind are encoded to see whether a network could carry them.
@@ -87,7 +87,7 @@ def play(block: Block, observe: Callable[[int, Spoken], None]) -> Lockstep:
             rounds += 1
             spoken = block.send({})
     except StopIteration as stop:
-        return Lockstep(stop.value, rounds)
+        return LockstepResult(stop.value, rounds)
     finally:
         if collecting:
             gc.enable()

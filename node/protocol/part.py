@@ -18,7 +18,7 @@ AgentId = str
 
 
 @dataclass(frozen=True, slots=True)
-class Part:
+class AgentConfig:
     """What one agent knows when it starts.
 
     Attributes:
@@ -80,11 +80,11 @@ class Part:
         return hashlib.sha256(rules.encode()).hexdigest()[:16]
 
     def as_dict(self) -> dict[str, Any]:
-        """Plain JSON-able data; ``Part.from_dict`` is the inverse."""
+        """Plain JSON-able data; ``AgentConfig.from_dict`` is the inverse."""
         return asdict(self)
 
     @classmethod
-    def from_dict(cls, data: Mapping[str, Any]) -> Part:
+    def from_dict(cls, data: Mapping[str, Any]) -> AgentConfig:
         """Rebuild a part from ``as_dict``.
 
         Raises:

@@ -13,19 +13,19 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any
 
-from vicinal.node.protocol.block import Block, Spoken
+from vicinal.node.protocol.block import Block, BlockMessages
 from vicinal.node.protocol.errors import Misaligned, TooFew
-from vicinal.node.protocol.part import AgentId, Part
+from vicinal.node.protocol.part import AgentConfig, AgentId
 from vicinal.node.protocol.protocol import Accepts, Heard, Protocol, Say
 
 KIND = "party"
 
-BlockOf = Callable[[Mapping[AgentId, Part]], Block]
-Observe = Callable[[int, Spoken], None]
+BlockOf = Callable[[Mapping[AgentId, AgentConfig]], Block]
+Observe = Callable[[int, BlockMessages], None]
 
 
 @dataclass(slots=True)
-class Ended:
+class HostGroupResult:
     """What came of the members.
 
     Attributes:
@@ -39,7 +39,9 @@ class Ended:
     rounds: dict[AgentId, int] = field(default_factory=dict)
 
 
-def seat(host: AgentId, members: Mapping[AgentId, Part], homes: Mapping[AgentId, AgentId]) -> Part:
+def seat(
+    host: AgentId, members: Mapping[AgentId, AgentConfig], homes: Mapping[AgentId, AgentId]
+) -> AgentConfig:
     """The part of a host that plays its agents as one.
 
     Args:
@@ -63,13 +65,13 @@ def seat(host: AgentId, members: Mapping[AgentId, Part], homes: Mapping[AgentId,
 
 
 def party(
-    own: Part,
-    members: Mapping[AgentId, Part],
+    own: AgentConfig,
+    members: Mapping[AgentId, AgentConfig],
     homes: Mapping[AgentId, AgentId],
     make: BlockOf,
     observe: Observe,
     stopping: Protocol,
-) -> Generator[Say, Heard, Ended]:
+) -> Generator[Say, Heard, HostGroupResult]:
     """Play the members until every host's agents have ended; return what came of them.
 
     Args:
@@ -85,7 +87,7 @@ def party(
     # With everybody there the members belong to one network. Otherwise those that no path inside connects
     # may be in different ones, and need not end together.
     groups = list(_connected(present)) if gone else [present]
-    ended = Ended()
+    ended = HostGroupResult()
     playing = [_Group(group, make(group), observe, ended) for group in groups]
     side, accepts_told = next(stopping), partial(_accepts_told, playing, homes)
     while True:
@@ -129,10 +131,12 @@ class _Group:
         says: of that, the words of those with a neighbour on another host.
     """
 
-    def __init__(self, members: Mapping[AgentId, Part], block: Block, observe: Observe, ended: Ended) -> None:
+    def __init__(
+        self, members: Mapping[AgentId, AgentConfig], block: Block, observe: Observe, ended: HostGroupResult
+    ) -> None:
         self.over = False
         self.readers: dict[AgentId, list[AgentId]] = {}
-        self.spoken: Spoken
+        self.spoken: BlockMessages
         self.says: dict[AgentId, Say] = {}
         self._members, self._block, self._observe, self._ended = members, block, observe, ended
         self._round = 0
@@ -175,7 +179,7 @@ class _Group:
         self._round += 1
         self._go_on(lambda: self._block.send(heard))
 
-    def _go_on(self, on: Callable[[], Spoken]) -> None:
+    def _go_on(self, on: Callable[[], BlockMessages]) -> None:
         try:
             self.spoken = on()
         except StopIteration as stop:
@@ -255,7 +259,7 @@ def _accepts_told(
     return True
 
 
-def _without(part: Part, gone: frozenset[AgentId], epoch: int) -> Part:
+def _without(part: AgentConfig, gone: frozenset[AgentId], epoch: int) -> AgentConfig:
     """What a member is told of a computation without these agents."""
     if gone.isdisjoint(part.hears) and gone.isdisjoint(part.heard_by):
         return part if part.epoch == epoch else replace(part, epoch=epoch)
@@ -268,7 +272,7 @@ def _without(part: Part, gone: frozenset[AgentId], epoch: int) -> Part:
     )
 
 
-def _connected(members: Mapping[AgentId, Part]) -> Iterator[dict[AgentId, Part]]:
+def _connected(members: Mapping[AgentId, AgentConfig]) -> Iterator[dict[AgentId, AgentConfig]]:
     """The members in groups that paths inside the host connect."""
     left = dict(members)
     while left:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.node.utilities._linear import PartlyLinear as _PartlyLinear
-from vicinal.node.utilities.bounded import Bounded
+from vicinal.node.utilities.bounded import BoundedUtility
 from vicinal.node.utilities.custom import Custom
 from vicinal.node.utilities.errors import CurvatureLeft, NotFinite, NotInverted, UtilityError
 from vicinal.node.utilities.log_cosh import LogCosh
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
 __all__ = [
-    "Bounded",
+    "BoundedUtility",
     "CurvatureLeft",
     "Custom",
     "LogCosh",
@@ -75,8 +75,8 @@ def build(spec: Mapping[str, Any]) -> Utility:
     return made
 
 
-def _bounded(spec: Mapping[str, Any]) -> Bounded:
+def _bounded(spec: Mapping[str, Any]) -> BoundedUtility:
     inner = build({key: value for key, value in spec.items() if key not in ("floor", "ceiling")})
     low = np.asarray(spec.get("floor", [-np.inf] * inner.goods), dtype=np.float64)
     high = np.asarray(spec.get("ceiling", [np.inf] * inner.goods), dtype=np.float64)
-    return Bounded(inner, low, high)
+    return BoundedUtility(inner, low, high)

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True, slots=True)
-class Bounded:
+class BoundedUtility:
     """v(x) for x between two bounds, good by good; outside nothing is wanted.
 
     Attributes:

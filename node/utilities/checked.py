@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 NEAR = 2.0**-13
 
 
-class Checked:
+class GradientChecker:
     """Looks over the shoulder of whoever evaluates a gradient; remembers the last point and no other.
 
     Args:

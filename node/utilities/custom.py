@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 import numpy as np
 
 from vicinal.node.protocol.imports import resolve
-from vicinal.node.utilities.checked import Checked
+from vicinal.node.utilities.checked import GradientChecker
 from vicinal.node.utilities.errors import NotFinite, NotInverted, UtilityError, shown
 from vicinal.node.utilities.inversion import ROUNDING, goal, invert, invert_separable
 
@@ -124,7 +124,7 @@ class Custom:
             NotInverted: if the gradient cannot be inverted so exactly.
         """
         ridge = np.broadcast_to(np.asarray(ridge, dtype=np.float64), (self.goods,))
-        watch = Checked(self.gradient, self.curvature, self.separable)
+        watch = GradientChecker(self.gradient, self.curvature, self.separable)
         start, accuracy = self._start(price, ridge), goal(price)
         lowest, highest = self.curvature
         aim, noise = accuracy, 0.0
@@ -156,7 +156,7 @@ class Custom:
             UtilityError: for anything that is not as promised.
         """
         x = np.zeros(self.goods)
-        g = Checked(self.gradient, self.curvature, self.separable).around(x)
+        g = GradientChecker(self.gradient, self.curvature, self.separable).around(x)
         value = self.value(x)
         for k in range(self.goods):
             for step in (_PROBE, -_PROBE):

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from vicinal.node.utilities.utility import Utility
 
 
-class Many:
+class UtilityBatch:
     """Valuations of n agents, K goods each: answers are those of each agent's own, bit for bit.
 
     Quadratic ones are computed as arrays, all others agent by agent.

@@ -67,7 +67,7 @@ QUANTITIES = ("allocations", "prices", "taxes", "residuals", "loads", "estimates
 
 def _words() -> dict[str, Sequence[str]]:
     """Kind of argument -> the words that it may be, or begin with."""
-    from vicinal.mechanisms import families
+    from vicinal.interface import plugins
     from vicinal.runner.show.figures.command import FORMATS
     from vicinal.topologies import bundled
     from vicinal.topologies.reporting import dotted_keys
@@ -78,7 +78,7 @@ def _words() -> dict[str, Sequence[str]]:
         "metric": ("convergence", "messages", "graph", *QUANTITIES),
         "value": QUANTITIES,
         "format": FORMATS,
-        "published": list(families.reproductions()),
+        "published": list(plugins.reproductions()),
     }
 
 

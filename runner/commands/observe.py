@@ -20,13 +20,13 @@ from vicinal.node.process.connection import Connection
 from vicinal.runner import api
 from vicinal.runner.errors import RunFailed, UserError
 from vicinal.runner.judge import guarantee
-from vicinal.runner.judge.facts import Ended
+from vicinal.runner.judge.facts import RunReports
 from vicinal.runner.launch.launch import STALL_TIMEOUT
-from vicinal.runner.launch.patience import LOOK_EVERY, Patience
-from vicinal.runner.launch.reports_heard import ReportsHeard
+from vicinal.runner.launch.patience import LOOK_EVERY, StallTimer
+from vicinal.runner.launch.reports_heard import ReportCollector
 from vicinal.runner.record import directory
 from vicinal.runner.record.files import read_json
-from vicinal.runner.record.recorder_process import Scribe
+from vicinal.runner.record.recorder_process import RecorderProcess
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine, Mapping
@@ -45,7 +45,7 @@ class Access:
         place: where the broker is, an ``Address.place``.
         recorder, judge: credentials of the two connections: user, password, client_id.
         observer: likewise of a page that looks on; None: nobody is told how.
-        faults: how to make those of the scenario happen, a ``vicinal.runner.launch.container_faults.Reach``;
+        faults: how to make those of the scenario happen, a ``vicinal.runner.launch.container_faults.FaultEndpoints``;
             None: that is left to others.
         hosts: names of hosts that speak for all their agents.
         patient: whether the broker may be away at first.
@@ -88,7 +88,7 @@ class Access:
 
 
 @dataclass(frozen=True, slots=True)
-class Options:
+class ObserveOptions:
     """How to record and judge.
 
     Attributes:
@@ -112,7 +112,7 @@ class Options:
     mode: str = "observed"
 
 
-async def observe(loaded: LoadedScenario, access: Access, options: Options) -> Result:
+async def observe(loaded: LoadedScenario, access: Access, options: ObserveOptions) -> Result:
     """Record a run until every agent has given its result, and judge it.
 
     Raises:
@@ -134,7 +134,7 @@ async def observe(loaded: LoadedScenario, access: Access, options: Options) -> R
         directory.announce(run_dir, **(look if access.observer is not None else {}))
         with directory.traced(run_dir, options.warn):
             reports, seconds = await _hear(loaded, access, address, run_dir, options)
-        ended = Ended(access.run, options.mode, reports, seconds, run_dir=str(run_dir))
+        ended = RunReports(access.run, options.mode, reports, seconds, run_dir=str(run_dir))
         try:
             return await asyncio.to_thread(
                 api.finish, loaded, ended, foreseen, api.Options(warn=options.warn)
@@ -146,11 +146,11 @@ async def observe(loaded: LoadedScenario, access: Access, options: Options) -> R
 
 
 async def _hear(
-    loaded: LoadedScenario, access: Access, address: Address, run_dir: Path, options: Options
+    loaded: LoadedScenario, access: Access, address: Address, run_dir: Path, options: ObserveOptions
 ) -> tuple[dict[str, dict[str, Any]], float]:
     """The report of every agent, and the seconds from being ready to the last one."""
     ended, on_file = asyncio.Event(), asyncio.Event()
-    watch = ReportsHeard(loaded.parts(access.run), options.watch, options.warn, ended.set, access.hosts)
+    watch = ReportCollector(loaded.parts(access.run), options.watch, options.warn, ended.set, access.hosts)
     async with AsyncExitStack() as stack:
         if loaded.spec.record.every:
             config = {
@@ -162,7 +162,9 @@ async def _hear(
                 "agents": sorted(loaded.recorded),
                 "patient": access.patient,
             }
-            scribe = Scribe(config, options.warn, restart=loaded.spec.recovery.restart, over=on_file.set)
+            scribe = RecorderProcess(
+                config, options.warn, restart=loaded.spec.recovery.restart, over=on_file.set
+            )
             stack.push_async_callback(scribe.stop)
         else:
             scribe = None
@@ -226,7 +228,7 @@ async def _harming(
     access: Access,
     run_dir: Path,
     warn: Callable[[str], None],
-    watch: ReportsHeard,
+    watch: ReportCollector,
 ) -> tuple[asyncio.Task[None], float]:
     """Make the scenario's faults from now on; for how many seconds they may keep everybody from going on."""
     from vicinal.runner.launch import container_faults
@@ -254,7 +256,7 @@ async def _until(
     ended: asyncio.Event,
     must_go_on: Mapping[str, asyncio.Task[None]],
     beside: asyncio.Task[None] | None,
-    watch: ReportsHeard,
+    watch: ReportCollector,
     patience: float,
 ) -> None:
     """Wait until the run has ended.
@@ -269,7 +271,7 @@ async def _until(
         Exception: what has ended ``beside``.
     """
     ending = asyncio.create_task(ended.wait(), name="ended")
-    waiting = Patience(patience)
+    waiting = StallTimer(patience)
     try:
         while not ended.is_set():
             tasks = {ending, *must_go_on.values(), *([beside] if beside is not None else ())}

@@ -58,14 +58,14 @@ def main(arguments: argparse.Namespace) -> int:
     """
     from rich.console import Console
 
-    from vicinal.runner.commands.observe import Access, Options, observe
+    from vicinal.runner.commands.observe import Access, ObserveOptions, observe
     from vicinal.runner.show.progress import LINE_EVERY, Progress
 
     loaded = given.scenario(arguments)
     access = Access.read(arguments.access)
     errors = Console(stderr=True, emoji=False)
     with Progress(errors, loaded.agents, quiet=arguments.quiet, every=LINE_EVERY) as progress:
-        options = Options(
+        options = ObserveOptions(
             arguments.out,
             arguments.runs,
             arguments.ready,

@@ -116,7 +116,7 @@ def main(arguments: argparse.Namespace) -> int:
 def _fork_ahead(server: fork_server.ForkServer, loaded: Any, arguments: argparse.Namespace) -> None:
     """Give the fork server what it can do while this process imports what a launch needs."""
     from vicinal.broker.mqtt import module_of
-    from vicinal.mechanisms.registry import life_of
+    from vicinal.interface.registry import life_of
 
     spec, agents = loaded.spec, len(loaded.agents)
     life = life_of(loaded.contract(), free=spec.synchrony.mode == "free")
@@ -208,6 +208,6 @@ def print_judged(result: Any, arguments: argparse.Namespace, called: Path | None
 
             print_result(result, Console(emoji=False), agents=arguments.agents, called=called)
         standard_streams.flush()
-    if not result.kept_promise:
+    if not result.passed:
         return say(f"the promise was not kept: {result.verdict}", EXIT_FAILED)
     return EXIT_OK

@@ -36,10 +36,10 @@ def standard() -> Iterator[None]:
         if errors is None:
             errors = stack.enter_context(open(os.devnull, "w", encoding="utf-8"))
         stack.callback(setattr, sys, "stderr", sys.stderr)
-        sys.stderr = cast("TextIO", _Forgiving(errors))
+        sys.stderr = cast("TextIO", _LossyStream(errors))
         if output is not None:
             stack.callback(setattr, sys, "stdout", sys.stdout)
-            sys.stdout = cast("TextIO", _Telling(output))
+            sys.stdout = cast("TextIO", _RaisingStream(output))
         yield
 
 
@@ -96,11 +96,11 @@ class _Stream:
         return getattr(self._stream, name)
 
 
-class _Forgiving(_Stream):
+class _LossyStream(_Stream):
     """Loses what it cannot write."""
 
 
-class _Telling(_Stream):
+class _RaisingStream(_Stream):
     """Tells what has failed."""
 
     def _failed(self, error: OSError) -> None:

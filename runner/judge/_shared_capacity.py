@@ -8,13 +8,13 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING, Any
 
-from vicinal.mechanisms._comparison import relative
-from vicinal.mechanisms.laws import Law, measured
+from vicinal.interface._comparison import relative
+from vicinal.interface.checks import Check, measured
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from vicinal.mechanisms.family import Results
+    from vicinal.interface.game import Results
     from vicinal.topologies import LoadedScenario
 
 # The relative limit for mechanisms without a stopping tolerance, and the least for all others.
@@ -53,7 +53,7 @@ def _suggest_remedy(loaded: LoadedScenario) -> str | None:
     return 'set recovery.on_down = "wait"' if recovery.on_down == "continue" else "keep the graph connected"
 
 
-def judge_shared_capacity(numbers: Mapping[str, Any]) -> Law:
+def judge_shared_capacity(numbers: Mapping[str, Any]) -> Check:
     """Return the law for the numbers of ``measure_shared_capacity``."""
     excess, tolerance, remedy = numbers["excess"], numbers["tolerance"], numbers["remedy"]
     value, flaw = f"{numbers['used']:.6g} of {numbers['capacity']:.6g}", None

@@ -19,14 +19,14 @@ if TYPE_CHECKING:
 
 
 @dataclass(slots=True)
-class Roll:
+class MembershipLog:
     """Agents that left, died or joined late, filled in by whoever lets the agents play.
 
     Attributes:
         left: agents that left for good, and said so -> when, in seconds.
         died: agents that died for good -> when.
         joined: agents that were started late -> when.
-        accounts: of those that are gone: their counters (``vicinal.runner.record.counters.Lives.total``).
+        accounts: of those that are gone: their counters (``vicinal.runner.record.counters.IncarnationCounters.total``).
     """
 
     left: dict[str, float] = field(default_factory=dict)
@@ -65,7 +65,7 @@ class Component:
         return len(self.agents)
 
     @property
-    def heard(self) -> tuple[str, ...]:
+    def reported(self) -> tuple[str, ...]:
         """Those whose result is known."""
         return tuple(i for i in self.agents if i not in self.unheard) if self.unheard else self.agents
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.node.protocol.plain import plain
 from vicinal.runner.errors import RunFailed
-from vicinal.runner.judge.components import Component, Roll, common, components_of, current
+from vicinal.runner.judge.components import Component, MembershipLog, common, components_of, current
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True, slots=True)
-class Ended:
+class RunReports:
     """A run that has ended and that nobody has judged yet.
 
     Attributes:
@@ -37,11 +37,11 @@ class Ended:
     seconds: float
     launched_at: float | None = None
     run_dir: str | None = None
-    roll: Roll = field(default_factory=Roll)
+    roll: MembershipLog = field(default_factory=MembershipLog)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Facts:
+class RunStatistics:
     """The network's side of a finished run.
 
     Attributes:
@@ -95,12 +95,12 @@ class Facts:
     @property
     def stranded(self) -> list[str]:
         """Agents that ended without a result, because too few were left with them."""
-        return [agent for part in self.components if part.stranded is not None for agent in part.heard]
+        return [agent for part in self.components if part.stranded is not None for agent in part.reported]
 
     @property
     def component_size(self) -> dict[str, int]:
         """Agent -> how many were connected with it in the end, itself included."""
-        return {agent: part.size for part in self.components for agent in part.heard}
+        return {agent: part.size for part in self.components for agent in part.reported}
 
     @property
     def trouble(self) -> str:
@@ -115,12 +115,12 @@ class Facts:
 
 
 def gather(
-    loaded: LoadedScenario, ended: Ended
+    loaded: LoadedScenario, ended: RunReports
 ) -> tuple[dict[str, Any], list[Component], dict[str, dict[str, Any]]]:
     """Add up what the agents report of themselves.
 
     Returns:
-        The fields of ``Facts``, by name; the parts of the network that have a result; and agent -> its
+        The fields of ``RunStatistics``, by name; the parts of the network that have a result; and agent -> its
         result, of those whose result stands.
     Raises:
         RunFailed: if the agents' accounts contradict each other, or nobody has a result.
@@ -143,10 +143,12 @@ def gather(
     with_result = [part for part in parts if part.stranded is None]
     if not with_result:
         raise RunFailed(next((part.stranded for part in parts if part.stranded), "nobody is left"))
-    results = {i: standing[i] for part in with_result for i in part.heard}
+    results = {i: standing[i] for part in with_result for i in part.reported}
     results = {i: results[i] for i in sorted(results)}
     if free:
-        stopped = max(_stopped({i: results[i] for i in part.heard}, part.rounds or 0) for part in with_result)
+        stopped = max(
+            _stopped({i: results[i] for i in part.reported}, part.rounds or 0) for part in with_result
+        )
     else:
         stopped = max(part.rounds or 0 for part in with_result) - 1
     accounts = [*standing.values(), *(roll.accounts[i] for i in roll.accounts if i not in standing)]
@@ -196,4 +198,4 @@ def counted(what: str, values: Mapping[str, int], parts: list[Component], synchr
     """
     if synchrony == "free":
         return max(values.values())
-    return max(int(common(what, {i: values[i] for i in part.heard})) for part in parts)
+    return max(int(common(what, {i: values[i] for i in part.reported})) for part in parts)

@@ -6,19 +6,20 @@ from __future__ import annotations
 from dataclasses import MISSING, dataclass, field, fields
 from typing import TYPE_CHECKING, Any, Literal
 
-from vicinal.mechanisms import families
-from vicinal.mechanisms.family import Played
+from vicinal.interface import plugins
+from vicinal.interface.game import FinishedRun
 from vicinal.runner.errors import UserError
 from vicinal.runner.judge._shared_capacity import judge_shared_capacity, measure_shared_capacity
 from vicinal.runner.judge.components import Component, common
-from vicinal.runner.judge.facts import Ended, Facts, gather
+from vicinal.runner.judge.facts import RunReports, RunStatistics, gather
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
     from pathlib import Path
 
-    from vicinal.mechanisms.family import Family, Quantity
-    from vicinal.mechanisms.laws import Law
+    from vicinal.interface.checks import Check
+    from vicinal.interface.legend import Quantity
+    from vicinal.interface.mechanism import Mechanism
     from vicinal.runner.record.parquet import Record
     from vicinal.runner.show.frame import Library
     from vicinal.topologies import LoadedScenario
@@ -28,14 +29,14 @@ _COUNTS = ("play_rounds", "rounds")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Result(Facts):
+class Result(RunStatistics):
     """The facts of a finished run; ``--json`` prints the same ones.
 
-    Attributes (beside those of ``Facts``):
+    Attributes (beside those of ``RunStatistics``):
         mechanism: its name.
         play_rounds: rounds (or ticks) of play among all.
         stopped_unsatisfied: agents that were not at rest when they stopped.
-        numbers: what its family says of the outcome, as ``Family.judge`` tells; each is an attribute, too.
+        numbers: what its family says of the outcome, as ``Mechanism.judge`` tells; each is an attribute, too.
         nodes: agent -> the node that it is in the graph of a program; empty if the run had no such graph.
         stalled: why the agents stopped for lack of progress; None if they did not.
         notices: warnings about the input and the run, in the order in which they arose.
@@ -51,7 +52,7 @@ class Result(Facts):
 
     def __repr__(self) -> str:
         """One line with the verdict; ``as_dict`` has everything."""
-        how = "promise kept" if self.kept_promise else f"PROMISE BROKEN: {self.verdict}"
+        how = "promise kept" if self.passed else f"PROMISE BROKEN: {self.verdict}"
         where = f"; {self.run_dir}" if self.run_dir is not None else ""
         if negative := self._count_negative_shares():
             where += f"; negative shares: {negative}"
@@ -144,21 +145,21 @@ class Result(Facts):
         if isinstance(getattr(type(self), name, None), property):
             return object.__getattribute__(self, name)  # which says what it lacked itself
         if name in ("balanced", "steady", "rational", "gap_holds", "targets"):
-            from vicinal.mechanisms.former_results import asked
+            from vicinal._compat.results import asked
 
             return asked(self, name)
         raise AttributeError(f"a result of {self.mechanism!r} has no {name!r}" if name != "numbers" else name)
 
     @property
-    def family(self) -> Family:
+    def family(self) -> Mechanism:
         """What was played."""
-        return families.family(self.mechanism)
+        return plugins.family(self.mechanism)
 
     @property
-    def laws(self) -> list[Law]:
+    def checks(self) -> list[Check]:
         """What was promised, each with its verdict, and what else there is to see."""
         shared = self.numbers.get("shared_capacity")
-        return [*self.family.laws(self), *([judge_shared_capacity(shared)] if shared else [])]
+        return [*self.family.checks(self), *([judge_shared_capacity(shared)] if shared else [])]
 
     @property
     def quantities(self) -> list[Quantity]:
@@ -166,18 +167,18 @@ class Result(Facts):
         return list(self.family.quantities(self))
 
     @property
-    def kept_promise(self) -> bool:
+    def passed(self) -> bool:
         """Whether every agent was at rest and has a result, and no law is broken."""
         return not (self.stopped_unsatisfied or self.stalled or self.stranded or self._broken)
 
     @property
-    def _broken(self) -> list[Law]:
-        return [law for law in self.laws if law.verdict == "fail"]
+    def _broken(self) -> list[Check]:
+        return [law for law in self.checks if law.verdict == "fail"]
 
     @property
     def verdict(self) -> str:
         """In words: "kept", or what a broken promise comes to."""
-        if self.kept_promise:
+        if self.passed:
             return "kept"
         broken = [
             f"{law.name} {law.text}, {law.flaw or f'promised {law.tolerance:.3g}'}" for law in self._broken
@@ -188,16 +189,16 @@ class Result(Facts):
 
     def as_dict(self) -> dict[str, Any]:
         """JSON-able data."""
-        facts = Facts.as_dict(self)
+        facts = RunStatistics.as_dict(self)
         numbers = facts.pop("numbers")
         del facts["nodes"]  # whatever a program has for nodes
-        laws = [law.as_dict() for law in self.laws]
-        return {**facts, **numbers, "kept_promise": self.kept_promise, "verdict": self.verdict, "laws": laws}
+        laws = [law.as_dict() for law in self.checks]
+        return {**facts, **numbers, "kept_promise": self.passed, "verdict": self.verdict, "laws": laws}
 
 
 def judge(
     loaded: LoadedScenario,
-    ended: Ended,
+    ended: RunReports,
     record: Record | None = None,
     *,
     foreseen: Mapping[str, Any] | None = None,
@@ -210,7 +211,7 @@ def judge(
         ended: the run.
         record: what was measured.
         foreseen: what was found out before it (``vicinal.runner.judge.guarantee.require``).
-        thorough: as ``Played`` has it.
+        thorough: as ``FinishedRun`` has it.
     Raises:
         RunFailed: if the agents' accounts contradict each other.
     """
@@ -219,10 +220,10 @@ def judge(
     for part in parts:
         for fact in family.agreed:
             if not (free and fact in _COUNTS):
-                common(fact, {i: results[i][fact] for i in part.heard})
-    run = Played(loaded.game(), facts["components"], results, free, record, thorough)
+                common(fact, {i: results[i][fact] for i in part.reported})
+    run = FinishedRun(loaded.game(), facts["components"], results, free, record, thorough)
     numbers = {**family.judge(run), **(foreseen or {})}
-    if shared := measure_shared_capacity(loaded, [{i: results[i] for i in part.heard} for part in parts]):
+    if shared := measure_shared_capacity(loaded, [{i: results[i] for i in part.reported} for part in parts]):
         numbers["shared_capacity"] = shared
     first = next(iter(results.values()))
     played = numbers.pop("play_rounds", None)

@@ -32,7 +32,7 @@ class _Process(NamedTuple):
     parent: int
 
 
-class BrokerBeside:
+class KillableBroker:
     """The broker that a fault may kill.
 
     Raises:

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from vicinal.runner.errors import UserError
-from vicinal.runner.launch.broker_beside import BrokerBeside
+from vicinal.runner.launch.broker_beside import KillableBroker
 from vicinal.runner.launch.fault_line import Targets
 from vicinal.runner.launch.faults import Chaos
 from vicinal.topologies.faults import schedule, standstill
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True, slots=True)
-class Reach:
+class FaultEndpoints:
     """How to get at what is to be harmed.
 
     Attributes:
@@ -75,14 +75,14 @@ async def play(
 
     Args:
         loaded: the scenario.
-        told: a ``Reach``.
+        told: a ``FaultEndpoints``.
         broker: whose clients the agents are.
         journal: where what happens is written.
         warn: called with what the user should know and the run survives.
         listening: called when agents may come.
         moved: called when there is progress that no agent tells of.
     """
-    reach = Reach(**told)
+    reach = FaultEndpoints(**told)
     targets = Targets(reach.shares, lambda host: chaos.revival(host), journal, warn, moved)
     chaos = Chaos(loaded, reach.broker, reach.shares, {}, warn, journal.fault, targets.kill)
     async with AsyncExitStack() as stack:
@@ -93,7 +93,7 @@ async def play(
         async with asyncio.TaskGroup() as group:
             group.create_task(targets.keep(), name="fault-targets")
             if reach.broker:
-                beside = BrokerBeside()
+                beside = KillableBroker()
                 chaos.take_broker(beside)
                 group.create_task(beside.keep(chaos.before_broker, journal, warn), name="broker-beside")
             listening()

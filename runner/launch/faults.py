@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from vicinal.broker.proxy import Proxy
 from vicinal.runner.errors import UserError
-from vicinal.runner.launch.link_faults import LinkWeather, harms_messages
+from vicinal.runner.launch.link_faults import LinkFaultModel, harms_messages
 from vicinal.topologies.faults import (
     Amnesia,
     AnyEvent,
@@ -114,7 +114,7 @@ class Chaos:
         self._host_of = {agent: host for host, share in enumerate(shares) for agent in share}
         self._shares = shares
         self._began: float | None = None
-        self.weather = LinkWeather(faults, self.clock)
+        self.weather = LinkFaultModel(faults, self.clock)
         self._broker: Server | None = None
         self._hosts: Processes | None = None
         self._tasks: set[asyncio.Task[None]] = set()

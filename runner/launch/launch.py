@@ -16,30 +16,30 @@ from vicinal.broker import access
 from vicinal.broker.embedded import EmbeddedBroker, PortInUse
 from vicinal.broker.mqtt import module_of
 from vicinal.broker.transport import BrokerError
-from vicinal.mechanisms.registry import life_of
+from vicinal.interface.registry import life_of
 from vicinal.node.protocol.imports import PROTOCOL
 from vicinal.runner.errors import RunFailed, UserError
-from vicinal.runner.judge.components import Roll
+from vicinal.runner.judge.components import MembershipLog
 from vicinal.runner.launch import open_files
 from vicinal.runner.launch.cuts import Cuts, Links
 from vicinal.runner.launch.foreign_broker import clean_up, probe
 from vicinal.runner.launch.parties import BLOCK, parties_of
-from vicinal.runner.launch.patience import LOOK_EVERY, Patience
+from vicinal.runner.launch.patience import LOOK_EVERY, StallTimer
 from vicinal.runner.launch.processes import Hosts, Message, distribute
-from vicinal.runner.launch.progress_heard import Launched, Warn, Watch
+from vicinal.runner.launch.progress_heard import LaunchState, Warn, Watch
 from vicinal.runner.launch.restart_agents import Supervisor
 from vicinal.runner.launch.restart_broker import keep
 from vicinal.runner.launch.start_message import sealed, start_message
 from vicinal.runner.launch.users import credentials, grants_of
 from vicinal.runner.record.directory import announce
 from vicinal.runner.record.events import Journal
-from vicinal.runner.record.recorder_process import Scribe
+from vicinal.runner.record.recorder_process import RecorderProcess
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
     from vicinal.broker.transport import Address
-    from vicinal.node.protocol.part import Part
+    from vicinal.node.protocol.part import AgentConfig
     from vicinal.runner.launch.faults import Chaos
     from vicinal.runner.record.receipts import Mark
     from vicinal.topologies import LoadedScenario
@@ -82,12 +82,12 @@ class Settings:
     protocol: str = PROTOCOL
     word: int | None = None
     import_path: tuple[str, ...] = ()
-    roll: Roll = field(default_factory=Roll)
+    roll: MembershipLog = field(default_factory=MembershipLog)
     block: str = BLOCK
 
 
 async def run_processes(
-    loaded: LoadedScenario, parts: Mapping[str, Part], run: str, settings: Settings
+    loaded: LoadedScenario, parts: Mapping[str, AgentConfig], run: str, settings: Settings
 ) -> tuple[dict[str, Message], float, float]:
     """Launch every agent's process, wait for their results and end everything that was started.
 
@@ -118,7 +118,7 @@ async def run_processes(
             except BrokerError as error:
                 raise UserError(str(error)) from None
         goes_on = loaded.spec.recovery.on_down == "continue"
-        launched = Launched(shares, settings.watch, settings.warn, settings.roll, goes_on)
+        launched = LaunchState(shares, settings.watch, settings.warn, settings.roll, goes_on)
         hosts = Hosts(
             len(shares),
             launched.heard,
@@ -140,7 +140,7 @@ async def run_processes(
             stack.push_async_callback(clean_up, address, spec.client, speakers, run, settings.warn)
         via = await chaos.interpose(stack, address) if chaos else address
         recorder = credentials(grants["recorder"], address, own)
-        scribe: Scribe | None = None
+        scribe: RecorderProcess | None = None
         recording: asyncio.Task[None] | None = None
         if loaded.spec.record.every:
             config = {
@@ -152,7 +152,7 @@ async def run_processes(
                 "agents": sorted(loaded.recorded),
                 "patient": own,
             }
-            scribe = Scribe(
+            scribe = RecorderProcess(
                 config, settings.warn, restart=loaded.spec.recovery.restart, **_receipts(hosts, shares)
             )
             stack.push_async_callback(scribe.stop)
@@ -241,7 +241,7 @@ async def run_processes(
     return reports, seconds, launched_at
 
 
-async def _record(scribe: Scribe, launched: Launched) -> None:
+async def _record(scribe: RecorderProcess, launched: LaunchState) -> None:
     """Start the recorder once the agents have started, which its imports would hold up."""
     with suppress(TimeoutError):
         async with asyncio.timeout(HEAD_START):
@@ -254,13 +254,13 @@ async def _call_off(task: asyncio.Task[Any]) -> None:
     await asyncio.wait({task})
 
 
-async def _outcome(launched: Launched, stall_timeout: float, cuts: Cuts) -> None:
+async def _outcome(launched: LaunchState, stall_timeout: float, cuts: Cuts) -> None:
     """Wait until all agents have reported.
 
     Raises:
         RunFailed: the first failure, or the stall.
     """
-    patience = Patience(stall_timeout)
+    patience = StallTimer(stall_timeout)
     while not launched.outcome.done():
         await asyncio.wait({launched.outcome}, timeout=LOOK_EVERY)
         cuts.look()
@@ -276,7 +276,7 @@ async def _broker(
     settings: Settings,
     loaded: LoadedScenario,
     grants: Mapping[str, access.Grant],
-    launched: Launched,
+    launched: LaunchState,
     chaos: Chaos | None,
     journal: Journal,
 ) -> tuple[Address, bool]:
@@ -338,7 +338,7 @@ def _receipts(hosts: Hosts, shares: Sequence[Sequence[str]]) -> dict[str, Callab
     }
 
 
-def _ended(launched: Launched, task: asyncio.Task[None]) -> None:
+def _ended(launched: LaunchState, task: asyncio.Task[None]) -> None:
     """A task of the runner's has ended; if by an error, the run has failed, and not in silence."""
     if not task.cancelled() and (error := task.exception()) is not None:
         launched.fail(RunFailed(f"{task.get_name()}: {type(error).__name__}: {error}"))
@@ -390,7 +390,7 @@ def _stores(stack: AsyncExitStack, loaded: LoadedScenario) -> dict[str, Path]:
     return stores
 
 
-def _played(protocol: str, part: Part) -> list[str]:
+def _played(protocol: str, part: AgentConfig) -> list[str]:
     """The modules that agents play, for a process that they are forked from."""
     life = life_of(part.contract, free=part.free) if protocol == PROTOCOL else protocol
     return list(dict.fromkeys(name.partition(":")[0] for name in (protocol, life)))

@@ -6,7 +6,7 @@ import re
 from typing import TYPE_CHECKING
 
 from vicinal.broker import access, topics
-from vicinal.broker.weather import AT_ONCE, Weather
+from vicinal.broker.weather import AT_ONCE, RandomDelivery
 from vicinal.topologies.faults import Cut, Partition
 
 if TYPE_CHECKING:
@@ -29,7 +29,7 @@ def harms_messages(faults: Faults, events: Iterable[AnyEvent]) -> bool:
     return any(packets) or any(isinstance(event, Cut | Partition) for event in events)
 
 
-class LinkWeather:
+class LinkFaultModel:
     """How messages fare on each link: a ``Fate`` for the proxy.
 
     A message is harmed on its way from the broker to its reader, where the link is known: the reader is whose
@@ -49,10 +49,10 @@ class LinkWeather:
         self.upwards = False
         self.lost_on_cuts = 0
         self._clock, self._until = clock, faults.until
-        self._all = Weather(faults.loss, faults.duplicate, faults.reorder, faults.delay)
-        self._links: dict[Link, Weather] = {}
+        self._all = RandomDelivery(faults.loss, faults.duplicate, faults.reorder, faults.delay)
+        self._links: dict[Link, RandomDelivery] = {}
         for other in faults.link:
-            weather = Weather(
+            weather = RandomDelivery(
                 self._all.loss if other.loss is None else other.loss,
                 self._all.duplicate if other.duplicate is None else other.duplicate,
                 self._all.reorder if other.reorder is None else other.reorder,

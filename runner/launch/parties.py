@@ -7,20 +7,20 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from vicinal.broker import codec
-from vicinal.mechanisms.registry import longest, longest_shared
+from vicinal.interface.registry import longest, longest_shared
 from vicinal.node.protocol.party import seat
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from vicinal.node.protocol import Part
+    from vicinal.node.protocol import AgentConfig
     from vicinal.topologies import LoadedScenario
 
-BLOCK = "vicinal.mechanisms.registry:block_of"
+BLOCK = "vicinal.interface.registry:block_of"
 
 
 @dataclass(frozen=True, slots=True)
-class Together:
+class HostGroupPlan:
     """One host that plays its agents as one.
 
     Attributes:
@@ -28,17 +28,17 @@ class Together:
         start: what its start message says of it.
     """
 
-    seat: Part
+    seat: AgentConfig
     start: dict[str, Any]
 
 
 def parties_of(
     loaded: LoadedScenario,
-    parts: Mapping[str, Part],
+    parts: Mapping[str, AgentConfig],
     shares: Sequence[Sequence[str]],
     word: int | None = None,
     block: str = BLOCK,
-) -> list[Together] | None:
+) -> list[HostGroupPlan] | None:
     """The hosts, if their agents can be played as one: nothing is asked for that concerns single agents, and
     what one host hears of another fits into one message a round.
 
@@ -74,5 +74,5 @@ def parties_of(
         near = {j for part in members.values() for j in (*part.hears, *part.heard_by)} - members.keys()
         homes = {j: home[j] for j in sorted(near)}
         start = {"host": name, "homes": homes, "hosts": len(shares), "block": block}
-        found.append(Together(seat(name, members, homes), start))
+        found.append(HostGroupPlan(seat(name, members, homes), start))
     return found

@@ -8,7 +8,7 @@ import time
 LOOK_EVERY = 1.0
 
 
-class Patience:
+class StallTimer:
     """Counts the seconds without progress in which this process was there to see any.
 
     After Ctrl-Z and ``fg``, or when the lid is opened, an hour has passed and nothing has been read: what has

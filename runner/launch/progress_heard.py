@@ -10,12 +10,12 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from vicinal.runner.errors import RunFailed
-from vicinal.runner.judge.components import Roll, contradiction, current
+from vicinal.runner.judge.components import MembershipLog, contradiction, current
 from vicinal.runner.launch.processes import Message
-from vicinal.runner.record.counters import Lives
+from vicinal.runner.record.counters import IncarnationCounters
 
 
-class Storms:
+class RestartStormDetector:
     """Warns of agents at whose word others start again and again, once of each.
 
     Args:
@@ -43,7 +43,7 @@ Warn = Callable[[str], None]
 
 
 @dataclass(slots=True)
-class Launched:
+class LaunchState:
     """A run under way, as far as the runner has heard of it.
 
     Attributes:
@@ -64,7 +64,7 @@ class Launched:
     shares: Sequence[Sequence[str]]
     watch: Watch
     warn: Warn
-    roll: Roll = field(default_factory=Roll)
+    roll: MembershipLog = field(default_factory=MembershipLog)
     goes_on: bool = False
     reports: dict[str, Message] = field(default_factory=dict)
     doomed: set[int] = field(default_factory=set)
@@ -74,16 +74,16 @@ class Launched:
     stalled: set[str] = field(default_factory=set)
     failures: dict[int, Message] = field(default_factory=dict)
     farewells: set[int] = field(default_factory=set)
-    lives: Lives = field(default_factory=Lives)
+    lives: IncarnationCounters = field(default_factory=IncarnationCounters)
     outcome: asyncio.Future[None] = field(default_factory=lambda: asyncio.get_running_loop().create_future())
     all_left: asyncio.Event = field(default_factory=asyncio.Event)
     revive: Callable[[int, int], bool] = lambda host, code: False
-    storms: Storms = field(init=False)
+    storms: RestartStormDetector = field(init=False)
     all_heard: asyncio.Event = field(init=False, default_factory=asyncio.Event)
     _heard: set[int] = field(init=False, default_factory=set)
 
     def __post_init__(self) -> None:
-        self.storms = Storms(self.warn)
+        self.storms = RestartStormDetector(self.warn)
 
     def heard(self, host: int, message: Message) -> None:
         """Take in one line of a host."""

@@ -16,18 +16,18 @@ from vicinal.node.driver import status
 from vicinal.node.driver.status import DOWN
 from vicinal.node.process import report
 from vicinal.runner.errors import RunFailed
-from vicinal.runner.launch.progress_heard import Storms, who_waits
-from vicinal.runner.record.counters import Lives
+from vicinal.runner.launch.progress_heard import RestartStormDetector, who_waits
+from vicinal.runner.record.counters import IncarnationCounters
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping
 
-    from vicinal.node.protocol.part import Part
+    from vicinal.node.protocol.part import AgentConfig
 
 _NAMED = 5  # agents in a message
 
 
-class ReportsHeard:
+class ReportCollector:
     """Takes messages in; knows what is missing.
 
     Args:
@@ -45,14 +45,14 @@ class ReportsHeard:
 
     def __init__(
         self,
-        parts: Mapping[str, Part],
+        parts: Mapping[str, AgentConfig],
         progress: Callable[[str, dict[str, Any]], None],
         warn: Callable[[str], None],
         changed: Callable[[], None],
         hosts: Collection[str] = (),
     ) -> None:
         self.run = next(iter(parts.values())).run
-        self._lives, self._incarnations = Lives(), dict[str, int]()
+        self._lives, self._incarnations = IncarnationCounters(), dict[str, int]()
         self._results: dict[str, dict[str, Any]] = {}
         self.failure: RunFailed | None = None
         self.moved = time.monotonic()
@@ -61,7 +61,7 @@ class ReportsHeard:
         self._standing: dict[str, dict[str, Any]] = {}
         self._down: set[str] = set()
         self._progress, self._warn, self._changed = progress, warn, changed
-        self._storms, self._hosts = Storms(warn), hosts
+        self._storms, self._hosts = RestartStormDetector(warn), hosts
 
     @property
     def reports(self) -> dict[str, dict[str, Any]]:

@@ -10,19 +10,19 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from vicinal.node.protocol.part import AgentId, Part
+    from vicinal.node.protocol.part import AgentConfig, AgentId
 
 Credentials = dict[str, str | None]  # user, password, client_id
 
 
-def sealed(parts: Mapping[AgentId, Part]) -> dict[AgentId, Part]:
+def sealed(parts: Mapping[AgentId, AgentConfig]) -> dict[AgentId, AgentConfig]:
     """The parts of one launch: with a seal that no other launch has."""
     seal = secrets.token_hex(4)
     return {agent: replace(part, seal=seal) for agent, part in parts.items()}
 
 
 def start_message(
-    parts: Sequence[Part],
+    parts: Sequence[AgentConfig],
     place: Mapping[str, Any],
     *,
     client: str,

@@ -11,16 +11,16 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from vicinal.broker.transport import Address
-    from vicinal.node.protocol.part import Part
-    from vicinal.runner.launch.parties import Together
+    from vicinal.node.protocol.part import AgentConfig
+    from vicinal.runner.launch.parties import HostGroupPlan
 
 
 def grants_of(
     run: str,
-    parts: Mapping[str, Part],
+    parts: Mapping[str, AgentConfig],
     shares: Sequence[Sequence[str]],
     shared: bool,
-    parties: Sequence[Together] | None = None,
+    parties: Sequence[HostGroupPlan] | None = None,
 ) -> dict[str, access.Grant]:
     """By the names of their users: agents can be called whatever an id may be, recorder or host-0, too."""
     grants = [access.recorder_grant(run), access.observer_grant(run)]

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 COUNTERS = ("sent", "sent_bytes", "received", "received_bytes", "resent")
 
 
-class Lives:
+class IncarnationCounters:
     """The newest account of every life of every agent.
 
     An account is what ``vicinal.node.process.account.counts`` makes; it comes with progress, five times a

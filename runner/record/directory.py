@@ -16,8 +16,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
+from vicinal.interface.nearest import nearest
 from vicinal.runner.errors import UserError
-from vicinal.topologies.nearest import nearest
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

@@ -46,7 +46,7 @@ class RecordError(Exception):
     """The record cannot be written; the text names the path and the cause."""
 
 
-class PartWriter:
+class ChunkWriter:
     """Collects batches and writes them as numbered parts under ``<directory>/telemetry``.
 
     ``append`` and ``take`` belong to one thread; ``write`` may run in another, one call at a time.

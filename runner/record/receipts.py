@@ -22,7 +22,7 @@ Mark = tuple[str, int, int, int]
 STREAMS = 64
 
 
-class Ledger:
+class AcknowledgedRows:
     """The rows that have been taken in.
 
     Args:

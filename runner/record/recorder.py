@@ -45,8 +45,8 @@ from vicinal.broker.codec import Malformed
 from vicinal.broker.transport import Address, BrokerError
 from vicinal.node.process.connection import Connection
 from vicinal.runner.record.batch import decode_batch
-from vicinal.runner.record.parquet import PART_ROWS, PartWriter, RecordError
-from vicinal.runner.record.receipts import Ledger, Mark
+from vicinal.runner.record.parquet import PART_ROWS, ChunkWriter, RecordError
+from vicinal.runner.record.receipts import AcknowledgedRows, Mark
 
 if TYPE_CHECKING:
     from vicinal.node.process.connection import MakeTransport
@@ -122,10 +122,10 @@ class Recorder:
         changed: called when a flush is due or the last agent has sent its last batch.
     """
 
-    def __init__(self, config: Config, writer: PartWriter, changed: Callable[[], None]) -> None:
+    def __init__(self, config: Config, writer: ChunkWriter, changed: Callable[[], None]) -> None:
         self.run = config.run
         self.agents = frozenset(config.agents)
-        self.ledger = Ledger(config.agents, config.marks)
+        self.ledger = AcknowledgedRows(config.agents, config.marks)
         self.rows = 0
         self.rejected: Counter[str] = Counter()
         self._writer = writer
@@ -161,7 +161,7 @@ class _Session:
     """One recorder from connection to last line: what the parts of ``record`` share."""
 
     def __init__(self, config: Config, report: Report, make: MakeTransport) -> None:
-        self.writer = PartWriter(config.directory, config.run, limit=None)
+        self.writer = ChunkWriter(config.directory, config.run, limit=None)
         self.wake = asyncio.Event()
         self.recorder = Recorder(config, self.writer, self.wake.set)
         self.report = report

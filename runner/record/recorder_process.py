@@ -21,7 +21,7 @@ MOST_RESTARTS = 20
 _LINE_LIMIT = 1 << 20
 
 
-class Scribe:
+class RecorderProcess:
     """Starts ``vicinal.runner.record.recorder``, waits until it listens, and lets it finish.
 
     Args:

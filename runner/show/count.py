@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 LINE_EVERY = 10.0
 
 
-class Count:
+class ProgressCounter:
     """A context manager.
 
     Args:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import importlib
 from typing import TYPE_CHECKING, Any, Literal
 
+from vicinal.interface.nearest import did_you_mean
 from vicinal.runner.errors import UserError
-from vicinal.topologies.nearest import did_you_mean
 
 if TYPE_CHECKING:
     from vicinal.runner.judge.result import Result

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
     from rich.console import Console
 
-    from vicinal.mechanisms.laws import Law
+    from vicinal.interface.checks import Check
     from vicinal.runner.judge.result import Result
 
 
@@ -131,7 +131,7 @@ def groups(result: Result) -> Iterator[tuple[str, list[Row]]]:
     """The parts of the table: a title and its rows each."""
     yield f"{result.scenario}: network", _network(result)
     parts: dict[str, list[Row]] = {}
-    for law in result.laws:
+    for law in result.checks:
         parts.setdefault(law.group, []).append(_row(law))
     yield from parts.items()
     if result.dropped or result.retransmissions or result.restarts:
@@ -146,7 +146,7 @@ def groups(result: Result) -> Iterator[tuple[str, list[Row]]]:
         )
 
 
-def _row(law: Law) -> Row:
+def _row(law: Check) -> Row:
     """A law as a line of the table; no sign where there is no verdict."""
     holds = {"pass": True, "fail": False}.get(law.verdict)
     remark = law.reason if law.flaw is None else f"{law.flaw}; {law.reason}"
@@ -211,7 +211,7 @@ def _members(result: Result) -> list[Row]:
         rows.append(Row("connected parts", f"{len(parts)}", f"of {sizes} agents, in epoch {epochs}"))
     for part in parts:
         if part.stranded is not None:
-            rows.append(Row("no result", ", ".join(part.heard[:5]), part.stranded, False))
+            rows.append(Row("no result", ", ".join(part.reported[:5]), part.stranded, False))
         if part.unheard:
             rows.append(Row("result unknown", ", ".join(part.unheard[:5]), "gone with their last words said"))
     return rows

@@ -12,7 +12,7 @@ from vicinal.topologies.faults import Cut, Partition
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
-    from vicinal.node.protocol.part import AgentId, Part
+    from vicinal.node.protocol.part import AgentConfig, AgentId
     from vicinal.topologies.faults import AnyEvent, Faults
 
 
@@ -46,7 +46,7 @@ def fate_of(faults: Faults, events: Iterable[AnyEvent], *, free: bool = False) -
     return FaultyLinks(rates, by_link, {} if free else faults.slow, barriers, until)
 
 
-def slowed(parts: Mapping[AgentId, Part], faults: Faults) -> dict[AgentId, Part]:
+def slowed(parts: Mapping[AgentId, AgentConfig], faults: Faults) -> dict[AgentId, AgentConfig]:
     """The parts of a run in which slow agents that run freely tick so many times more slowly."""
     return {
         name: replace(part, tick=part.tick * faults.slow[name])

@@ -12,22 +12,22 @@ import time
 from collections import Counter
 from typing import TYPE_CHECKING, Any
 
-from vicinal.mechanisms.registry import block_of, protocol_of
+from vicinal.interface.registry import block_of, protocol_of
 from vicinal.node.driver.telemetry import Telemetry
 from vicinal.node.process.account import counts_of
-from vicinal.node.protocol import Part, lockstep
+from vicinal.node.protocol import AgentConfig, lockstep
 from vicinal.node.protocol.errors import AgentError
 from vicinal.node.protocol.plain import plain
 from vicinal.runner.errors import Interrupted, RunFailed
 from vicinal.runner.record.batch import decode_batch
-from vicinal.runner.record.parquet import PartWriter
+from vicinal.runner.record.parquet import ChunkWriter
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
     from pathlib import Path
 
     from vicinal.node.protocol import Say
-    from vicinal.node.protocol.block import Spoken
+    from vicinal.node.protocol.block import BlockMessages
     from vicinal.runner.virtual.world import ProtocolOf
 
 # Seconds between two accounts of progress; of many agents, as many times longer as the account itself takes.
@@ -37,11 +37,11 @@ FLUSH_EVERY = 256
 
 
 def in_turn(
-    parts: Mapping[str, Part],
+    parts: Mapping[str, AgentConfig],
     protocol: ProtocolOf,
     observe: Callable[[int, Mapping[str, Say]], None],
     passed: type[Exception],
-) -> lockstep.Lockstep:
+) -> lockstep.LockstepResult:
     """Play in lockstep, errors told as those of a run.
 
     Args:
@@ -56,11 +56,11 @@ def in_turn(
 
 
 def _play(
-    parts: Mapping[str, Part],
+    parts: Mapping[str, AgentConfig],
     protocol: ProtocolOf,
-    observe: Callable[[int, Spoken], None],
+    observe: Callable[[int, BlockMessages], None],
     passed: type[Exception],
-) -> lockstep.Lockstep:
+) -> lockstep.LockstepResult:
     try:
         return lockstep.play(block_of(parts, protocol), observe)
     except passed:
@@ -74,7 +74,7 @@ def _play(
 
 
 def run_stepped(
-    parts: Mapping[str, Part],
+    parts: Mapping[str, AgentConfig],
     directory: Path | None = None,
     watch: Callable[[str, dict[str, Any]], None] | None = None,
     *,
@@ -96,12 +96,12 @@ def run_stepped(
         Interrupted: if ``stopped()``.
     """
     began = time.monotonic()
-    scribe = _Scribe(parts, directory)
+    scribe = _LockstepRecorder(parts, directory)
     report_at, first = began, next(iter(parts))
     facts: dict[str, float] = {}  # all that one agent has measured: constants are said once
     private: Counter[str] = Counter()  # rounds in which an agent told its neighbours different things
 
-    def observe(round_: int, spoken: Spoken) -> None:
+    def observe(round_: int, spoken: BlockMessages) -> None:
         nonlocal report_at
         says = spoken.says
         if stopped():
@@ -125,13 +125,13 @@ def run_stepped(
     return {name: _account(part, ended, private[name]) for name, part in parts.items()}, seconds
 
 
-class _Scribe:
+class _LockstepRecorder:
     """Records the agents that are to be recorded, under the rules of ``vicinal.node.driver.telemetry``."""
 
-    def __init__(self, parts: Mapping[str, Part], directory: Path | None) -> None:
+    def __init__(self, parts: Mapping[str, AgentConfig], directory: Path | None) -> None:
         self._telemetry: dict[str, Telemetry] = {}
         if directory is not None:
-            self._writer = PartWriter(directory, next(iter(parts.values())).run)
+            self._writer = ChunkWriter(directory, next(iter(parts.values())).run)
             self._telemetry = {
                 name: Telemetry(part.run, name, 0, part.record_every)
                 for name, part in parts.items()
@@ -159,7 +159,7 @@ class _Scribe:
             telemetry.discard()
 
 
-def _account(part: Part, ended: lockstep.Lockstep, private: int) -> dict[str, Any]:
+def _account(part: AgentConfig, ended: lockstep.LockstepResult, private: int) -> dict[str, Any]:
     """As ``vicinal.node.process.account.describe``."""
     return {
         "agent": part.agent,

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Protocol
 from vicinal.broker import topics
 from vicinal.broker.transport import Will
 from vicinal.node.driver.states import GONE
-from vicinal.node.process.switchboard import Switchboard
+from vicinal.node.process.switchboard import Dispatcher
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -38,7 +38,7 @@ class Watcher(Protocol):
         """A fault has struck, or has ended."""
 
 
-class Life:
+class Incarnation:
     """One life of one agent: a process, were this not a simulation.
 
     Attributes:
@@ -68,7 +68,7 @@ class Life:
             snapshot_every=world.snapshot_every,
             ask=self.ask,
         )
-        self._switchboard = Switchboard(part.run, [self.agent])
+        self._switchboard = Dispatcher(part.run, [self.agent])
         self.wake()
         self._will = Will(topics.status(part.run, part.agent), self.agent.announcer.will())
 

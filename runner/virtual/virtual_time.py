@@ -8,15 +8,15 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.broker.codec import Malformed
 from vicinal.broker.virtual import Fate, Stalled
-from vicinal.mechanisms.registry import protocol_of
+from vicinal.interface.registry import protocol_of
 from vicinal.node.driver.store import MemoryStore
 from vicinal.node.process.account import counts, describe, progress
 from vicinal.node.protocol.errors import AgentError
 from vicinal.runner.errors import Interrupted, RunFailed
 from vicinal.runner.record.batch import decode_batch
-from vicinal.runner.record.counters import Lives
-from vicinal.runner.record.parquet import PartWriter, RecordError
-from vicinal.runner.record.receipts import Ledger
+from vicinal.runner.record.counters import IncarnationCounters
+from vicinal.runner.record.parquet import ChunkWriter, RecordError
+from vicinal.runner.record.receipts import AcknowledgedRows
 from vicinal.runner.virtual.link_faults import fate_of, slowed
 from vicinal.runner.virtual.world import BEAT, World
 from vicinal.topologies.faults import schedule, standstill
@@ -26,8 +26,8 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from vicinal.node.driver.agent import Agent
-    from vicinal.node.protocol.part import Part
-    from vicinal.runner.judge.components import Roll
+    from vicinal.node.protocol.part import AgentConfig
+    from vicinal.runner.judge.components import MembershipLog
     from vicinal.runner.virtual.world import ProtocolOf
     from vicinal.topologies.faults import AnyEvent, Faults
 
@@ -42,7 +42,7 @@ STALL_TIMEOUT = 60.0
 
 
 def run_virtual(
-    parts: Mapping[str, Part],
+    parts: Mapping[str, AgentConfig],
     seed: int,
     directory: Path | None = None,
     watch: Callable[[str, dict[str, Any]], None] | None = None,
@@ -54,7 +54,7 @@ def run_virtual(
     protocol: ProtocolOf = protocol_of,
     stopped: Callable[[], bool] = lambda: False,
     warn: Callable[[str], None] = lambda text: None,
-    roll: Roll | None = None,
+    roll: MembershipLog | None = None,
     happens: Callable[[AnyEvent], None] = lambda event: None,
 ) -> tuple[dict[str, dict[str, Any]], float]:
     """Let the agents of a scenario play over a seeded virtual network.
@@ -83,7 +83,7 @@ def run_virtual(
     run = next(iter(parts.values())).run
     edges = [(i, j) for i, part in parts.items() for j in part.hears]
     events = schedule(faults, tuple(parts), edges, seed) if faults is not None else []
-    lives = Lives()
+    lives = IncarnationCounters()
 
     reports: dict[str, dict[str, Any]] = {}
 
@@ -169,8 +169,8 @@ class _Record:
     def __init__(
         self, directory: Path | None, run: str, agents: Iterable[str], warn: Callable[[str], None]
     ) -> None:
-        self._writer = PartWriter(directory, run) if directory is not None else None
-        self._ledger, self._warn = Ledger(agents), warn
+        self._writer = ChunkWriter(directory, run) if directory is not None else None
+        self._ledger, self._warn = AcknowledgedRows(agents), warn
 
     def take(self, agents: Mapping[str, Agent], now: float, *, last: bool = False) -> None:
         """Take in what is new."""

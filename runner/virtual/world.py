@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, Any
 from vicinal.broker.virtual import Stalled, VirtualNetwork
 from vicinal.node.driver.agent import SNAPSHOT_EVERY, Agent
 from vicinal.node.driver.states import GONE
-from vicinal.runner.judge.components import Roll
-from vicinal.runner.virtual.simulated_agent import Life
+from vicinal.runner.judge.components import MembershipLog
+from vicinal.runner.virtual.simulated_agent import Incarnation
 from vicinal.topologies.faults import Amnesia, BrokerKill, Crash, Cut, Join, Leave, Partition, Pause
 
 if TYPE_CHECKING:
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
     from vicinal.broker.virtual import Fate
     from vicinal.node.driver.store import Store
-    from vicinal.node.protocol.part import AgentId, Part
+    from vicinal.node.protocol.part import AgentConfig, AgentId
     from vicinal.runner.virtual.machine import Machine
     from vicinal.runner.virtual.simulated_agent import Watcher
     from vicinal.topologies.faults import AnyEvent
@@ -69,7 +69,7 @@ class World:
 
     def __init__(
         self,
-        parts: Mapping[AgentId, Part],
+        parts: Mapping[AgentId, AgentConfig],
         protocol: ProtocolOf,
         seed: int,
         *,
@@ -90,7 +90,7 @@ class World:
         self.parts, self.protocol, self.snapshot_every = parts, protocol, snapshot_every
         self.watcher, self.make_agent, self.exit_when_gone = watcher, make_agent, exit_when_gone
         self.network = VirtualNetwork(seed, fate)
-        self.lives: dict[AgentId, Life] = {}
+        self.lives: dict[AgentId, Incarnation] = {}
         self.stores: dict[AgentId, Store] = {}
         self.loses_memory, self.prompt = loses_memory, prompt
         self._new_store, self._may_forget, self._killed = store, may_forget, killed
@@ -99,7 +99,7 @@ class World:
         self._broker_back = -math.inf
         self._unfinished = set(parts)
         self.lost: set[AgentId] = set()
-        self.roll = Roll()
+        self.roll = MembershipLog()
         self._to_join: set[AgentId] = set()
 
     # -- a run -----------------------------------------------------------------------------------------
@@ -288,13 +288,13 @@ class World:
             return
         if self._new_store is not None and name not in self.stores:
             self.stores[name] = self._new_store(name)
-        life = self.lives[name] = Life(self, name, self._numbers[name], self.stores.get(name))
+        life = self.lives[name] = Incarnation(self, name, self._numbers[name], self.stores.get(name))
         if self.network.now >= self._broker_back:
             life.connect(hello_after)
         if self._numbers[name]:
             self._tell(f"back {name}")
 
-    def _go_on(self, life: Life) -> None:
+    def _go_on(self, life: Incarnation) -> None:
         if not life.alive or self.network.now < life.paused_until or life.missed is None:
             return  # dead meanwhile, or told to stand still for longer
         self._tell(f"goes on {life.agent.id}")

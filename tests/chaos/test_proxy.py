@@ -19,7 +19,7 @@ from vicinal.broker.embedded import EmbeddedBroker
 from vicinal.broker.mqtt import make_transport
 from vicinal.broker.proxy import Proxy
 from vicinal.broker.transport import BrokerUnreachable, Will
-from vicinal.broker.weather import AT_ONCE, Weather
+from vicinal.broker.weather import AT_ONCE, RandomDelivery
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator
@@ -54,7 +54,7 @@ async def net(**how: Any) -> AsyncIterator[Net]:
                 await client.transport.close()
 
 
-def only_down(weather: Weather) -> Any:
+def only_down(weather: RandomDelivery) -> Any:
     return lambda rng, client, up, topic: AT_ONCE if up or topic != SAY else weather.delays(rng)
 
 
@@ -78,7 +78,7 @@ async def test_without_faults_everything_passes_in_its_order():
 async def test_lost_messages_are_drawn_from_the_seed():
     heard = []
     for _ in range(2):
-        async with net(fate=only_down(Weather(loss=0.3)), seed=5) as n:
+        async with net(fate=only_down(RandomDelivery(loss=0.3)), seed=5) as n:
             heard.append(await say(n, 400))
     assert heard[0] == heard[1]
     assert 200 < len(heard[0]) < 360
@@ -91,12 +91,12 @@ async def test_on_the_way_up_messages_are_lost_as_well():
 
 
 async def test_a_duplicate_comes_twice():
-    async with net(fate=only_down(Weather(duplicate=1.0))) as n:
+    async with net(fate=only_down(RandomDelivery(duplicate=1.0))) as n:
         assert await say(n, 3) == [b"0", b"0", b"1", b"1", b"2", b"2"]
 
 
 async def test_delayed_messages_overtake_one_another_and_all_arrive():
-    async with net(fate=only_down(Weather(delay=(0.0, 0.05))), seed=3) as n:
+    async with net(fate=only_down(RandomDelivery(delay=(0.0, 0.05))), seed=3) as n:
         b = await n.connect(READER, SAY)
         a = await n.connect(SPEAKER)
         for k in range(50):
@@ -135,7 +135,7 @@ async def test_faults_change_while_clients_are_connected():
         a.transport.publish(SAY, b"lost")
         a.transport.publish(STATUS, b"lost as well")
         await lost.wait()
-        n.proxy.fate = only_down(Weather())
+        n.proxy.fate = only_down(RandomDelivery())
         a.transport.publish(SAY, b"heard")
         await b.until_received(SAY, b"heard")
         assert (SAY, b"lost") not in b.received
@@ -212,7 +212,7 @@ async def test_whoever_does_not_speak_mqtt_is_cut_off():
 
 async def test_what_is_held_back_is_bounded(monkeypatch):
     monkeypatch.setattr("vicinal.broker.proxy.HELD_BYTES", 1000)
-    async with net(fate=only_down(Weather(delay=(30.0, 30.0)))) as n:
+    async with net(fate=only_down(RandomDelivery(delay=(30.0, 30.0)))) as n:
         assert await say(n, 500) == []
         assert 0 < n.proxy.counts["delayed"] < 100
         assert n.proxy.counts["overflow"] == 500 - n.proxy.counts["delayed"]

@@ -123,7 +123,7 @@ async def test_a_free_run_bears_crashes_loss_and_a_slow_agent_and_keeps_its_prom
         "star-9", *PLAIN, *BACK, "synchrony.mode=free", "faults.loss=0.2", "faults.slow.a07=3", events(*kills)
     ) as live:
         result = await live.result()
-    assert result.kept_promise
+    assert result.passed
     assert result.synchrony == "free"
     assert sum("killed by signal 9" in text for text in live.warnings) == 3
 

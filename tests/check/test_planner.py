@@ -10,9 +10,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from vicinal.mechanisms.goods.checking import accuracy, planner
-from vicinal.mechanisms.goods.optimum import PrivateGoods, PublicGoods
-from vicinal.mechanisms.network.contracts.links import Link
-from vicinal.mechanisms.network.contracts.unicast import Unicast
+from vicinal.mechanisms.goods.optimum import PrivateGoodsProblem, PublicGoodsProblem
+from vicinal.mechanisms.network.contracts.links import LinkConstraint
+from vicinal.mechanisms.network.contracts.unicast import UnicastContract
 from vicinal.mechanisms.network.contracts.valuations import build as valuation
 from vicinal.mechanisms.network.judging.judge import contracts_of
 from vicinal.node.utilities import build
@@ -58,12 +58,15 @@ def test_two_accounts_of_the_optimum_of_every_family_agree(seed):
     specs = drawn(seed, 6, 2)
     utilities = {i: build(spec) for i, spec in specs.items()}
     capacities = np.array([9.0, -3.0])
-    best, own = planner.private_goods(specs, capacities), PrivateGoods(capacities, utilities).optimum()
+    best, own = planner.private_goods(specs, capacities), PrivateGoodsProblem(capacities, utilities).optimum()
     off = max(np.linalg.norm(best[i] - own.allocation[i]) for i in specs)
     bound = accuracy.private_goods(best, utilities, capacities)
     assert off <= bound + 1e-13
     assert bound <= 1e-6
-    x, public = planner.public_goods(specs, 2)["n0"], PublicGoods(2, utilities).optimum().allocation["n0"]
+    x, public = (
+        planner.public_goods(specs, 2)["n0"],
+        PublicGoodsProblem(2, utilities).optimum().allocation["n0"],
+    )
     assert np.linalg.norm(x - public) <= accuracy.public_goods(x, utilities) + 1e-13
     assert accuracy.public_goods(x, utilities) <= 1e-6
 
@@ -74,11 +77,11 @@ def test_the_bound_on_the_distance_to_the_optimum_is_one(seed, size):
     rng = np.random.default_rng(seed)
     utilities = {i: build(spec) for i, spec in drawn(seed, 5, 2).items()}
     capacities = rng.normal(0.0, 10.0, 2)
-    best = PrivateGoods(capacities, utilities).optimum().allocation
+    best = PrivateGoodsProblem(capacities, utilities).optimum().allocation
     moved = {i: x + rng.normal(0.0, size, 2) for i, x in best.items()}
     off = max(np.linalg.norm(moved[i] - best[i]) for i in best)
     assert off <= accuracy.private_goods(moved, utilities, capacities) * (1.0 + 1e-9)
-    common = PublicGoods(2, utilities).optimum().allocation["n0"]
+    common = PublicGoodsProblem(2, utilities).optimum().allocation["n0"]
     elsewhere = common + rng.normal(0.0, size, 2)
     assert np.linalg.norm(elsewhere - common) <= accuracy.public_goods(elsewhere, utilities) * (1.0 + 1e-9)
 
@@ -98,8 +101,11 @@ def test_the_bound_on_the_distance_to_the_optimum_is_one(seed, size):
 def test_a_link_is_shared_where_slopes_are_equal(spec):
     """Against a logarithm of known slope: at the optimum of one link both slopes are its price."""
     other = {"family": "log", "w": 2.0, "s": 1.0}
-    link = Link("l", 3.0, {"a": 1.0, "b": 2.0})
-    sides = {"a": Unicast("a", valuation(spec), [link]), "b": Unicast("b", valuation(other), [link])}
+    link = LinkConstraint("l", 3.0, {"a": 1.0, "b": 2.0})
+    sides = {
+        "a": UnicastContract("a", valuation(spec), [link]),
+        "b": UnicastContract("b", valuation(other), [link]),
+    }
     x = planner.network(sides, {"a": spec, "b": other})
     assert x["a"] + 2.0 * x["b"] == pytest.approx(3.0, abs=1e-7)
     assert min(x.values()) > 1e-3

@@ -33,7 +33,7 @@ async def probed(loaded, agents, leak=None):
     witness = access.recorder_grant(RUN)
     grants = [leak(user.grant) if leak and i == "a00" else user.grant for i, user in agents.items()]
     async with EmbeddedBroker([*grants, witness]) as broker:
-        place = probe.Place(RUN, broker.address, "gmqtt", tuple(agents.values()), witness)
+        place = probe.ProbeTarget(RUN, broker.address, "gmqtt", tuple(agents.values()), witness)
         return await probe.attempts(place, loaded, "a broker")
 
 
@@ -77,7 +77,7 @@ def told(loaded, grants, agents):
             [parts[i]],
             Address("broker", 8883).place(),
             client="gmqtt",
-            protocol="vicinal.mechanisms.registry:protocol_of",
+            protocol="vicinal.interface.registry:protocol_of",
             access=credentials,
             shared=None,
             stores={},

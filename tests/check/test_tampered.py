@@ -8,7 +8,6 @@ import pytest
 from tests.check import tampering
 from vicinal.node.utilities import build
 from vicinal.runner import run
-from vicinal.runner.commands.check.evidence import gather
 from vicinal.runner.commands.check.judging import (
     CONTRACTION,
     DEVIATION,
@@ -23,6 +22,7 @@ from vicinal.runner.commands.check.judging import (
     TAXES,
     judge,
 )
+from vicinal.runner.judge.recorded_run import gather
 
 pytest.importorskip("cvxpy", reason="the convex program of `vicinal check`")
 
@@ -44,7 +44,7 @@ def recorded(tmp_path_factory):
     def of(name, overrides=()):
         if (name, overrides) not in made:
             out = tmp_path_factory.mktemp("runs") / "run"
-            assert run(name, lockstep=True, plot=False, out=out, overrides=overrides).kept_promise
+            assert run(name, lockstep=True, plot=False, out=out, overrides=overrides).passed
             made[name, overrides] = out
         return made[name, overrides]
 

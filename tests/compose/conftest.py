@@ -11,7 +11,7 @@ import pytest
 from tests.compose.deployment import WAIT, Deployment
 from vicinal.broker.embedded import find_server
 from vicinal.broker.transport import BrokerError
-from vicinal.runner.commands.compose.project import Project, Wishes, write
+from vicinal.runner.commands.compose.project import ComposeOptions, Project, write
 from vicinal.topologies import load_scenario
 
 if TYPE_CHECKING:
@@ -34,7 +34,7 @@ def compose(tmp_path: Path) -> Callable[..., Project]:
             if scenario is None
             else load_scenario(scenario, overrides)
         )
-        return write(loaded, Wishes(tmp_path / out, **wishes))  # type: ignore[arg-type]
+        return write(loaded, ComposeOptions(tmp_path / out, **wishes))  # type: ignore[arg-type]
 
     return written
 
@@ -58,7 +58,9 @@ def judged(mosquitto: None, tmp_path_factory: pytest.TempPathFactory) -> Iterato
     """
     loaded = load_scenario(TREE, ["record.plot=false"])
     folder = tmp_path_factory.mktemp("compose")
-    with Deployment(write(loaded, Wishes(folder / "tree", guest="password", page=True))) as deployment:
+    with Deployment(
+        write(loaded, ComposeOptions(folder / "tree", guest="password", page=True))
+    ) as deployment:
         deployment.all_up()
         assert deployment.processes["recorder"].wait(WAIT) == 0, deployment.err("recorder")
         yield deployment

@@ -17,7 +17,7 @@ from tests.compose.test_docker import IN_PLAY, WAIT, Played, until
 from tests.processes import held
 from vicinal.runner import run
 from vicinal.runner.commands import cli
-from vicinal.runner.commands.deploy.project import Wishes, write
+from vicinal.runner.commands.deploy.project import DeployOptions, write
 from vicinal.topologies import load_scenario
 
 pytestmark = [
@@ -72,7 +72,7 @@ def play(tmp_path):
 
     def started(change=lambda made: None, overrides=(), **wishes):
         image = os.environ["VICINAL_NATS_IMAGE" if wishes.get("nats") else "VICINAL_BROKER_IMAGE"]
-        wished = Wishes(tmp_path / "a tree", broker_image=image, **wishes)
+        wished = DeployOptions(tmp_path / "a tree", broker_image=image, **wishes)
         made = write(load_scenario(TREE, ["record.plot=false", *overrides]), wished, pytest.fail)
         change(made)
         played.append(Played(made))

@@ -19,7 +19,7 @@ from benchmarks.jobs import events
 from tests.compose.conftest import TREE
 from tests.processes import held
 from vicinal.runner import run
-from vicinal.runner.commands.compose.project import Wishes, write
+from vicinal.runner.commands.compose.project import ComposeOptions, write
 from vicinal.runner.record import events as journal
 from vicinal.topologies import load_scenario
 
@@ -109,7 +109,9 @@ def play(engine, tmp_path):
     played = []
 
     def started(change=lambda project: None, overrides=()):
-        project = write(load_scenario(TREE, ["record.plot=false", *overrides]), Wishes(tmp_path / "tree"))
+        project = write(
+            load_scenario(TREE, ["record.plot=false", *overrides]), ComposeOptions(tmp_path / "tree")
+        )
         change(project)
         if mounts := os.environ.get(MOUNTS):
             see(project, mounts.split(":"))

@@ -13,7 +13,7 @@ import yaml
 from tests.compose.conftest import TREE
 from vicinal.runner.commands import cli
 from vicinal.runner.commands.deploy import project
-from vicinal.runner.commands.deploy.project import Wishes, write
+from vicinal.runner.commands.deploy.project import DeployOptions, write
 from vicinal.runner.errors import UserError
 from vicinal.topologies import load_scenario
 
@@ -31,7 +31,7 @@ KINDS = {
 
 def written(tmp_path, overrides=(), **wishes):
     """(what was written, its kustomization, its objects by kind and name)."""
-    made = write(load_scenario(str(TREE), overrides), Wishes(tmp_path / "out", **wishes), pytest.fail)
+    made = write(load_scenario(str(TREE), overrides), DeployOptions(tmp_path / "out", **wishes), pytest.fail)
     first = yaml.safe_load((made.out / project.FIRST).read_text())
     objects = [
         one for name in first["resources"] for one in yaml.safe_load_all((made.out / name).read_text())

@@ -19,9 +19,9 @@ import yaml
 from tests.compose.conftest import DEMOS, TREE
 from vicinal.runner.commands import cli
 from vicinal.runner.commands.compose.plan import MOST_CONTAINERS
-from vicinal.runner.commands.compose.project import NOT_ROOT, Wishes, write
+from vicinal.runner.commands.compose.project import NOT_ROOT, ComposeOptions, write
 from vicinal.runner.commands.compose.services import MOSQUITTO
-from vicinal.runner.commands.compose.text import Table, dump
+from vicinal.runner.commands.compose.text import AnchoredMapping, dump
 from vicinal.runner.errors import UserError
 from vicinal.topologies import load_scenario
 
@@ -130,8 +130,8 @@ def test_yaml_reads_back_as_the_document_that_was_meant(compose, monkeypatch, ov
     "text", ["no", "0x10", "1:30", "null", "~", "a: b", "# c", "", " x ", "é\n", "1e3", "<<"]
 )
 def test_yaml_keeps_text_that_looks_like_something_else(text):
-    base = Table({"plain": text}, name="base")
-    document = {"x": base, "built": Table({text: [text]}, base)}
+    base = AnchoredMapping({"plain": text}, name="base")
+    document = {"x": base, "built": AnchoredMapping({text: [text]}, base)}
     assert yaml.safe_load(dump(document, "a comment")) == json.loads(json.dumps(document))
 
 
@@ -451,5 +451,5 @@ def test_the_command_shows_the_network_that_it_has_written(tmp_path, capsys):
 
 def test_from_python(tmp_path):
     star = load_scenario("star-9")
-    project = write(star, Wishes(tmp_path / "star", days=3))
+    project = write(star, ComposeOptions(tmp_path / "star", days=3))
     assert [seat.agents for seat in project.plan.seats] == [(agent,) for agent in star.agents]

@@ -39,7 +39,7 @@ def start_of(place, agents, grants, **changed):
         [parts[agent] for agent in agents],
         place,
         client="gmqtt",
-        protocol="vicinal.mechanisms.registry:protocol_of",
+        protocol="vicinal.interface.registry:protocol_of",
         access={i: {"user": g.user, "password": g.password, "client_id": g.user} for i, g in users.items()},
         shared=None,
         stores={},

@@ -10,7 +10,7 @@ from vicinal.broker import codec, topics
 from vicinal.broker.codec import Malformed
 from vicinal.node.driver.status import DOWN, UP, Status
 from vicinal.node.process import report
-from vicinal.runner.launch.reports_heard import ReportsHeard
+from vicinal.runner.launch.reports_heard import ReportCollector
 from vicinal.topologies import load_scenario
 
 RUN = "r1"
@@ -56,7 +56,7 @@ class Heard:
 
     def __init__(self):
         self.progress, self.warnings, self.ended = {}, [], 0
-        self.watch = ReportsHeard(PARTS, self.progress.__setitem__, self.warnings.append, self._end)
+        self.watch = ReportCollector(PARTS, self.progress.__setitem__, self.warnings.append, self._end)
 
     def _end(self):
         self.ended += 1

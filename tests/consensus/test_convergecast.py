@@ -14,7 +14,7 @@ from tests.node.instances import hears, named, random_graph, step
 from tests.node.summary import spanning_tree
 from vicinal.broker import codec
 from vicinal.node.consensus.counters import counters, tree_counters
-from vicinal.node.consensus.spanning_tree import Gathered, convergecast, tree_sum
+from vicinal.node.consensus.spanning_tree import ConvergecastResult, convergecast, tree_sum
 from vicinal.node.protocol import lockstep, together
 
 LAWS = settings(deadline=None, max_examples=40, derandomize=True)
@@ -68,7 +68,7 @@ def test_what_is_gathered_makes_the_round_trip_through_the_codec():
         {i: convergecast(i, (1.5, 2.0), (0.0,), (3.0, 4.0), 2) for i in graph}, hears(graph)
     ).results
     for got in found.values():
-        assert Gathered.unpack(codec.unpack(codec.pack(got.pack()))) == got
+        assert ConvergecastResult.unpack(codec.unpack(codec.pack(got.pack()))) == got
 
 
 @pytest.mark.parametrize("values", [((math.inf,), ()), ((), (math.nan,)), ((1e305,), ())])

@@ -55,7 +55,7 @@ def test_a_tolerance_below_rounding_stalls(tmp_path):
         tmp_path / "run", [1.3e9, 2.7e9, 9.1e9, 4.4e9, 5.9e9, 7.2e9], "flow", ["stopping.tolerance=1e-9"]
     )
     assert "raise stopping.tolerance" in result.stalled
-    assert not result.kept_promise
+    assert not result.passed
 
 
 def test_a_slowly_damped_oscillation_is_no_stall(tmp_path):

@@ -16,7 +16,7 @@ from tests.consensus.test_exact import lossy
 from tests.node.instances import hears, random_graph
 from tests.twins import assert_goes_on_from_snapshots
 from vicinal.broker import codec
-from vicinal.node.consensus.expected import ConsensusEnvironment
+from vicinal.node.consensus.expected import ConsensusProblem
 from vicinal.node.consensus.extremes import minimum
 from vicinal.node.consensus.flooding import set_flooding
 from vicinal.node.consensus.flow import flow_updating
@@ -29,7 +29,7 @@ from vicinal.node.consensus.trimmed import NotRobust, trimmed
 from vicinal.node.consensus.windows import windows
 from vicinal.node.protocol import Heard, lockstep, together
 from vicinal.node.protocol.in_rounds import in_rounds
-from vicinal.node.protocol.part import Part
+from vicinal.node.protocol.part import AgentConfig
 from vicinal.runner.testing import Network
 from vicinal.topologies import ScenarioError, load_scenario
 
@@ -118,7 +118,7 @@ def test_a_run_over_a_network_with_loss_equals_lockstep_bit_for_bit(primitive, s
     expected = lockstep.run({i: consensus(p) for i, p in parts.items()}, HEARS)
     net = Network(parts, lambda part, resume: consensus(part), seed, fate=lossy)
     assert net.run() == expected.results
-    truth = ConsensusEnvironment({i: (x,) for i, x in X.items()})
+    truth = ConsensusProblem({i: (x,) for i, x in X.items()})
     for result in expected.results.values():
         assert result.satisfied
         assert result.agents == len(GRAPH)
@@ -128,7 +128,7 @@ def test_a_run_over_a_network_with_loss_equals_lockstep_bit_for_bit(primitive, s
 
 def part(i, rules, values=None, tick=None):
     utility = {"family": "value", "value": [X[i]] if values is None else values}
-    return Part(i, "test", HEARS[i], HEARS[i], utility, {"mechanism": "consensus", **rules}, tick=tick)
+    return AgentConfig(i, "test", HEARS[i], HEARS[i], utility, {"mechanism": "consensus", **rules}, tick=tick)
 
 
 @pytest.mark.parametrize("primitive", FREE)
@@ -140,7 +140,7 @@ def test_a_run_in_free_mode_surveys_works_and_stops_with_no_barrier(primitive, r
     while len(net.results) < len(GRAPH):
         net.step()
         assert net.ticks < 3000
-    truth = ConsensusEnvironment({i: (x,) for i, x in X.items()})
+    truth = ConsensusProblem({i: (x,) for i, x in X.items()})
     assert max(truth.error(primitive, r.value) for r in net.results.values()) <= 1e-6
     assert {r.agents for r in net.results.values()} == {len(GRAPH)}
     assert len({r.stopped for r in net.results.values()}) == 1
@@ -167,7 +167,7 @@ def test_a_free_run_over_a_network_with_loss_ends_with_the_right_result(primitiv
     parts = {i: part(i, rules, tick=0.05) for i in GRAPH}
     net = Network(parts, consensus_freely, seed, durable=False, fate=lossy)
     results = net.run()
-    truth = ConsensusEnvironment({i: (x,) for i, x in X.items()})
+    truth = ConsensusProblem({i: (x,) for i, x in X.items()})
     for result in results.values():
         assert result.satisfied
         error = truth.error(primitive, result.value)
@@ -267,14 +267,14 @@ def test_mistakes_in_consensus_scenarios_are_named(name, override, text):
 
 
 def test_the_yardstick_is_exact_and_refuses_nonsense():
-    truth = ConsensusEnvironment({"b": (1e100, 1.0), "a": (1.0, 2.0), "c": (-1e100, 3.0)})
+    truth = ConsensusProblem({"b": (1e100, 1.0), "a": (1.0, 2.0), "c": (-1e100, 3.0)})
     assert (truth.sum, truth.mean, truth.minimum, truth.maximum) == (
         (1.0, 6.0), (1.0 / 3, 2.0), (-1e100, 1.0), (1e100, 3.0)
     )  # fmt: skip
     assert truth.error("ratio", ()) == math.inf
     for wrong in ({}, {"a": (1.0,), "b": (1.0, 2.0)}, {"a": (math.nan,)}):
         with pytest.raises(ValueError, match="expected"):
-            ConsensusEnvironment(wrong)
+            ConsensusProblem(wrong)
 
 
 def test_lost_rounds_are_not_counted_by_max_rounds_alone():

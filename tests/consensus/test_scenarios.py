@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from benchmarks.consensus_rounds import SEEDS, SPEC, own_estimate
-from vicinal.node.consensus.expected import ConsensusEnvironment
+from vicinal.node.consensus.expected import ConsensusProblem
 from vicinal.node.consensus.run import consensus
 from vicinal.node.protocol import Say, lockstep
 from vicinal.runner import run
@@ -29,12 +29,12 @@ PINNED = {
 }
 
 
-def play(name: str, *overrides: str) -> tuple[Any, lockstep.Lockstep, int | None, int | None]:
+def play(name: str, *overrides: str) -> tuple[Any, lockstep.LockstepResult, int | None, int | None]:
     """A scenario in lockstep: how it ended, and rounds of its primitive until every estimate that was said,
     and every agent's own one, was within the tolerance of the mean for the first time."""
     loaded = load_scenario(name, overrides)
     parts = loaded.parts("r")
-    mean = ConsensusEnvironment({i: p.utility["value"] for i, p in parts.items()}).mean[0]
+    mean = ConsensusProblem({i: p.utility["value"] for i, p in parts.items()}).mean[0]
     first: dict[str, int] = {}
 
     def observe(round_: int, says: Any) -> None:
@@ -64,7 +64,7 @@ def test_every_bundled_consensus_scenario_is_pinned():
 @pytest.mark.parametrize("name", PINNED)
 def test_bundled_scenarios_find_what_is_right_in_the_same_rounds_ever(name):
     loaded, ended, converged, _ = play(name)
-    truth = ConsensusEnvironment({i: u["value"] for i, u in loaded.utilities.items()})
+    truth = ConsensusProblem({i: u["value"] for i, u in loaded.utilities.items()})
     first = ended.results[loaded.agents[0]]
     for result in ended.results.values():
         error = truth.error(first.primitive, result.value, result.diameter)

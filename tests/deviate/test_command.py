@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from vicinal.runner.commands import cli
-from vicinal.runner.commands.deviate.experiment import Wish, experiment
-from vicinal.runner.commands.deviate.play import Stage
+from vicinal.runner.commands.deviate.experiment import DeviateOptions, experiment
+from vicinal.runner.commands.deviate.play import ExperimentSetup
 from vicinal.topologies import load_scenario
 
 CORN = ["deviate", "network-corn-5", "--agent", "a3", "--quiet"]
@@ -110,7 +110,9 @@ def test_the_class_of_the_page_is_a_strategy(tmp_path, capsys, monkeypatch):
     late, honest = json.loads(said)["points"]
     assert honest["learning"]["payoffs"] == json.loads(said)["honest"]["payoffs"]
     # It ends where the same lie from the first round on ends, which takes the others longer.
-    early = experiment(Stage.of(load_scenario("star-9")), Wish(("a02",), "exaggerate", (0.5,))).points[0]
+    early = experiment(
+        ExperimentSetup.of(load_scenario("star-9")), DeviateOptions(("a02",), "exaggerate", (0.5,))
+    ).points[0]
     assert late["learning"]["payoffs"]["a02"] == pytest.approx(early.learning.payoffs["a02"], rel=1e-6)
     assert late["learning"]["payoffs"] != early.learning.payoffs
 
@@ -137,8 +139,8 @@ def test_over_a_broker_the_same_payoffs_come_out(tmp_path, capsys):
     arguments = (*CORN, *PLAIN, "--strategy", "constant", "--size", "0.7", "--over", "broker")
     code, said, _ = called(capsys, *arguments, "--out", tmp_path / "out")
     assert code == 0
-    stage = Stage.of(load_scenario("network-corn-5"))
-    here = experiment(stage, Wish(("a3",), "constant", (0.7,)))
+    stage = ExperimentSetup.of(load_scenario("network-corn-5"))
+    here = experiment(stage, DeviateOptions(("a3",), "constant", (0.7,)))
     there = json.loads(said)["points"]
     assert [p["learning"]["payoffs"] for p in there] == [p.learning.payoffs for p in here.points]
 

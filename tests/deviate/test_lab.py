@@ -10,15 +10,15 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from vicinal.mechanisms.goods.optimum import PrivateGoods
+from vicinal.interface.strategies import STRATEGIES, Strategy, build, kind_of
+from vicinal.mechanisms.goods.optimum import PrivateGoodsProblem
 from vicinal.mechanisms.goods.private_goods import PrivateGoods as Contract
 from vicinal.mechanisms.network.judging.judge import contracts_of
 from vicinal.mechanisms.network.judging.optimum import program, solve
-from vicinal.mechanisms.strategies import STRATEGIES, Strategy, build, kind_of
 from vicinal.node.utilities import Quadratic
 from vicinal.runner.commands.deviate import experiment as lab
-from vicinal.runner.commands.deviate.experiment import Wish, experiment
-from vicinal.runner.commands.deviate.play import Stage
+from vicinal.runner.commands.deviate.experiment import DeviateOptions, experiment
+from vicinal.runner.commands.deviate.play import ExperimentSetup
 from vicinal.topologies import load_scenario
 
 SMALL = ["topology.agents=7"]
@@ -39,7 +39,7 @@ PLACES = {
 @functools.cache
 def stage(place):
     source, overrides, _ = PLACES[place]
-    return Stage.of(load_scenario(source, overrides))
+    return ExperimentSetup.of(load_scenario(source, overrides))
 
 
 @functools.cache
@@ -55,7 +55,7 @@ def held(place):
 
 
 def tried(place, strategy, *sizes, **more):
-    return experiment(stage(place), Wish((PLACES[place][2],), strategy, sizes, **more))
+    return experiment(stage(place), DeviateOptions((PLACES[place][2],), strategy, sizes, **more))
 
 
 @given(data=st.data())
@@ -100,7 +100,7 @@ def test_learners_end_in_the_market_of_the_utilities_that_are_claimed(place, str
     true = {i: Quadratic(np.array(u["theta"]), np.array(u["sigma"])) for i, u in loaded.utilities.items()}
     claimed = {**true, agent: Quadratic(scale * true[agent].theta, scale * true[agent].sigma + shift)}
     capacity = loaded.contract()["capacities"]
-    market = PrivateGoods(capacity, claimed).optimum()
+    market = PrivateGoodsProblem(capacity, claimed).optimum()
     for i, utility in true.items():
         x = market.allocation[i]
         payoff = utility.value(x) - float(market.multiplier @ (x - np.array(capacity) / len(true)))
@@ -186,7 +186,7 @@ def test_a_price_taker_of_a_public_good_makes_play_diverge_and_that_is_said():
 
 def test_several_deviators_are_judged_together_and_held_one_by_one():
     agents = ("a02", "a05")
-    together = experiment(stage("private"), Wish(agents, "shift", (1.0,)))
+    together = experiment(stage("private"), DeviateOptions(agents, "shift", (1.0,)))
     alone = tried("private", "shift", 1.0)
     (point,) = together.points
     assert point.held["a02"] == alone.points[0].held["a02"]
@@ -211,7 +211,9 @@ def test_the_virtual_network_gives_the_same_bits():
     sizes = (0.8,)
     loaded = stage("public").loaded
     runs = [
-        experiment(Stage.of(loaded, over), Wish(("a01",), "scale", sizes)).points[0].learning
+        experiment(ExperimentSetup.of(loaded, over), DeviateOptions(("a01",), "scale", sizes))
+        .points[0]
+        .learning
         for over in ("lockstep", "virtual")
     ]
     assert runs[0].payoffs == runs[1].payoffs

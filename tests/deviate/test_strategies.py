@@ -9,16 +9,16 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.node.network import instances
+from tests.mechanisms.network import instances
+from vicinal.interface.strategies import STRATEGIES, Lie, Strategy, StrategyContext, build, kind_of
+from vicinal.interface.strategies.claims import ReportedUtility
 from vicinal.mechanisms.network.contracts.valuations import Log, demand
 from vicinal.mechanisms.network.prices.row_price import Dynamics
 from vicinal.mechanisms.network.prices.takers import taker
-from vicinal.mechanisms.strategies import STRATEGIES, Lie, Seen, Strategy, build, kind_of
-from vicinal.mechanisms.strategies.claims import Claimed, ClaimedValuation
-from vicinal.mechanisms.strategies.takers import Bent
+from vicinal.mechanisms.network.strategies import DeviatingTaker, ReportedValuation
 from vicinal.node.utilities import Quadratic
 
-SEEN = Seen("a1", 3, np.array([2.0]), Quadratic(np.array([-1.0]), np.array([5.0])))
+SEEN = StrategyContext("a1", 3, np.array([2.0]), Quadratic(np.array([-1.0]), np.array([5.0])))
 
 
 @given(
@@ -30,7 +30,7 @@ SEEN = Seen("a1", 3, np.array([2.0]), Quadratic(np.array([-1.0]), np.array([5.0]
     ridge=st.floats(0.0, 5.0),
 )
 def test_a_claimed_utility_answers_as_the_quadratic_that_it_is(scale, shift, theta, sigma, price, ridge):
-    claimed = Claimed(Quadratic(np.array([theta]), np.array([sigma])), Lie(scale, shift))
+    claimed = ReportedUtility(Quadratic(np.array([theta]), np.array([sigma])), Lie(scale, shift))
     same = Quadratic(np.array([scale * theta]), np.array([scale * sigma + shift]))
     x, p = np.array([0.7]), np.array([price])
     assert claimed.value(x) == pytest.approx(same.value(x), abs=1e-9)
@@ -40,7 +40,7 @@ def test_a_claimed_utility_answers_as_the_quadratic_that_it_is(scale, shift, the
 
 
 def test_who_claims_not_to_care_demands_what_the_ridge_alone_says():
-    claimed = Claimed(SEEN.utility, Lie(scale=0.0))
+    claimed = ReportedUtility(SEEN.utility, Lie(scale=0.0))
     assert claimed.demand(np.array([3.0]), 2.0) == pytest.approx(-1.5)  # argmax -3 x - x^2
     with pytest.raises(ValueError, match="scale > 0"):
         claimed.demand(np.array([3.0]))
@@ -48,7 +48,7 @@ def test_who_claims_not_to_care_demands_what_the_ridge_alone_says():
 
 @pytest.mark.parametrize(("scale", "shift"), [(0.5, 0.0), (2.0, 0.3), (1.0, -0.2)])
 def test_a_claimed_valuation_demands_where_its_slope_is_the_price(scale, shift):
-    claimed = ClaimedValuation(Log(4.0, 1.5), Lie(scale, shift))
+    claimed = ReportedValuation(Log(4.0, 1.5), Lie(scale, shift))
     x = demand(claimed, 0.9, 0.0, 100.0)
     assert claimed.slope(x) == pytest.approx(0.9)
     assert (claimed.slope(x + 1e-5) - claimed.slope(x - 1e-5)) / 2e-5 == pytest.approx(-claimed.curvature(x))
@@ -59,7 +59,7 @@ def test_a_claimed_valuation_demands_where_its_slope_is_the_price(scale, shift):
 @pytest.mark.parametrize("public", [True, False])
 def test_a_strategy_at_its_honest_size_is_no_lie(name, public):
     strategy = build({"name": name, "size": kind_of(name).honest, "seed": 0})
-    amounts, seen = np.array([1.3]), Seen("a1", 3, SEEN.price, SEEN.utility, public)
+    amounts, seen = np.array([1.3]), StrategyContext("a1", 3, SEEN.price, SEEN.utility, public)
     assert strategy.lie(public).truth
     assert strategy.ask(amounts, seen) == amounts
     assert strategy.repeat(amounts, seen) == amounts
@@ -77,7 +77,7 @@ def test_what_a_strategy_asks_for(name, size, expected):
 
 def test_a_free_rider_withholds_what_it_owes_and_claims_a_public_good_to_be_worth_less():
     rider = build({"name": "free-ride", "size": 0.25, "seed": 0})
-    public = Seen("a1", 3, SEEN.price, SEEN.utility, public=True)
+    public = StrategyContext("a1", 3, SEEN.price, SEEN.utility, public=True)
     assert rider.repeat(np.array([4.0]), SEEN) == 3.0
     assert rider.repeat(np.array([4.0]), public) == 4.0
     assert (rider.lie(public=True), rider.lie(public=False)) == (Lie(scale=0.75), Lie())
@@ -86,7 +86,7 @@ def test_a_free_rider_withholds_what_it_owes_and_claims_a_public_good_to_be_wort
 def test_what_is_drawn_hangs_on_seed_agent_and_round_alone():
     def asked(seed, agent="a1", round_=3):
         strategy = build({"name": "randomise", "size": 0.3, "seed": seed})
-        return float(strategy.ask(np.ones(1), Seen(agent, round_, SEEN.price, SEEN.utility))[0])
+        return float(strategy.ask(np.ones(1), StrategyContext(agent, round_, SEEN.price, SEEN.utility))[0])
 
     assert asked(7) == asked(7)
     assert len({asked(7), asked(8), asked(7, "a2"), asked(7, "a1", 4)}) == 4
@@ -110,9 +110,13 @@ def test_a_strategy_that_is_none_is_refused(name):
 
 def test_a_price_taker_with_a_strategy_moves_prices_like_everybody_and_goes_on_after_a_restart():
     contracts = instances.corn()
-    liar = Bent(taker(contracts["a3"], Dynamics()), build({"name": "exaggerate", "size": 0.5, "seed": 0}))
+    liar = DeviatingTaker(
+        taker(contracts["a3"], Dynamics()), build({"name": "exaggerate", "size": 0.5, "seed": 0})
+    )
     honest = {i: taker(c, Dynamics()) for i, c in contracts.items()}
-    again = Bent(taker(contracts["a3"], Dynamics()), build({"name": "exaggerate", "size": 0.5, "seed": 0}))
+    again = DeviatingTaker(
+        taker(contracts["a3"], Dynamics()), build({"name": "exaggerate", "size": 0.5, "seed": 0})
+    )
     for _ in range(5):
         entries = {i: t.announce(1.0) for i, t in honest.items()}
         truth, lie = entries["a3"]["corn"], liar.announce(1.0)["corn"]
@@ -135,4 +139,4 @@ def test_what_is_no_amount_is_not_said():
             return np.array([np.nan])
 
     with pytest.raises(ValueError, match=r"ask gave \[nan\]; expected finite"):
-        Bent(taker(instances.corn()["a3"], Dynamics()), Wrong(1.0)).announce(1.0)
+        DeviatingTaker(taker(instances.corn()["a3"], Dynamics()), Wrong(1.0)).announce(1.0)

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.docs.blocks import DOCS, ROOT, navigation, pages
-from vicinal.topologies.generators import Section
+from vicinal.interface.section import Section
 
 sys.path.insert(0, str(DOCS / "generate"))
 import api

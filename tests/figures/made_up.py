@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal.runner.record.batch import Batch
-from vicinal.runner.record.parquet import PartWriter, Record, read
+from vicinal.runner.record.parquet import ChunkWriter, Record, read
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -24,7 +24,7 @@ def recorded(
 ) -> Record:
     """A made-up run: x_i(k) = x_i* + (-1)^i rate^k, with a floor of rounding."""
     random = np.random.default_rng(7)
-    writer = PartWriter(directory, "r1")
+    writer = ChunkWriter(directory, "r1")
     k = np.arange(rounds)
     for i, (agent, best) in enumerate(optimum(n, goods).items()):
         shrink = rate**k + floor * random.uniform(0.2, 1.0, rounds)

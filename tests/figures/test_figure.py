@@ -16,7 +16,7 @@ from tests.figures.test_series import KEYS
 from tests.runner.results import result_of
 from vicinal.runner.errors import UserError
 from vicinal.runner.record.batch import Batch
-from vicinal.runner.record.parquet import PartWriter, Record, read
+from vicinal.runner.record.parquet import ChunkWriter, Record, read
 from vicinal.runner.show.figures import figure, lines
 from vicinal.runner.show.figures.canvas import Label, PlotUnavailable, label_ends, page
 from vicinal.runner.show.figures.run import Run, open_runs
@@ -136,7 +136,7 @@ def test_the_overview_is_drawn(tmp_path: Path, shape: dict[str, Any]):
 
 
 def test_the_overview_draws_what_is_there(tmp_path: Path):
-    writer = PartWriter(tmp_path, "r1")
+    writer = ChunkWriter(tmp_path, "r1")
     k = np.arange(20)
     writer.append(Batch("n00", ("allocation",), k, 1e9 + k, (1.0 + 0.5**k)[:, None]))
     writer.append(Batch("n01", ("allocation",), k[:10], 1e9 + k[:10], (1.0 + 0.5 ** k[:10])[:, None]))

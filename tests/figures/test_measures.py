@@ -10,7 +10,7 @@ import pytest
 
 from tests.figures.made_up import optimum, recorded
 from vicinal.runner.record.batch import Batch
-from vicinal.runner.record.parquet import PartWriter, Record, read
+from vicinal.runner.record.parquet import ChunkWriter, Record, read
 from vicinal.runner.show.figures.measures import allocation_errors, deviations, observed_rate, tax_balance
 
 if TYPE_CHECKING:
@@ -52,7 +52,7 @@ def test_the_floor_of_rounding_does_not_slow_the_rate(tmp_path: Path):
 
 
 def test_a_rate_recorded_every_fifth_round_is_per_round(tmp_path: Path):
-    writer = PartWriter(tmp_path, "r1")
+    writer = ChunkWriter(tmp_path, "r1")
     k = np.arange(0, 300, 5)
     writer.append(Batch("n00", ("allocation",), k, 1e9 + k, (1.0 + 0.95**k)[:, None]))
     writer.flush()
@@ -67,7 +67,7 @@ def test_no_rate_where_there_is_none(tmp_path: Path):
 
 
 def test_the_budget_is_held_against_the_taxes_of_complete_rounds_only(tmp_path: Path):
-    writer = PartWriter(tmp_path, "r1")
+    writer = ChunkWriter(tmp_path, "r1")
     k = np.arange(2)
     writer.append(Batch("n00", ("tax",), k, 1e9 + k, np.array([[3.0], [1.0]])))
     writer.append(Batch("n01", ("tax",), k[:1], 1e9 + k[:1], np.array([[-1.0]])))

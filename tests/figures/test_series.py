@@ -9,10 +9,10 @@ import pytest
 
 from tests.runner.results import result_of
 from vicinal.runner.record.batch import Batch
-from vicinal.runner.record.parquet import PartWriter, read
+from vicinal.runner.record.parquet import ChunkWriter, read
 from vicinal.runner.show.figures.convergence import _curves, _messages_a_round, distance
 from vicinal.runner.show.figures.measures import tax_balance
-from vicinal.runner.show.figures.run import Held, Run, open_runs
+from vicinal.runner.show.figures.run import ForwardFilledRecord, Run, open_runs
 from vicinal.runner.show.figures.series import called
 from vicinal.topologies import load_scenario
 
@@ -102,13 +102,13 @@ def test_the_taxes_of_some_agents_are_not_shown_as_the_budget_of_all(runs: dict[
 
 
 def test_a_free_agent_that_has_stopped_keeps_what_it_had(tmp_path: Path):
-    writer = PartWriter(tmp_path, "r1")
+    writer = ChunkWriter(tmp_path, "r1")
     ticks = np.array([3, 4, 5])
     writer.append(Batch("n00", ("allocation",), ticks, 1e9 + ticks, np.array([[1.0], [2.0], [3.0]])))
     writer.append(Batch("n01", ("allocation",), ticks[1:2], 1e9 + ticks[1:2], np.array([[7.0]])))
     writer.flush()
     run = Run("r", result_of(2, synchrony="free"), read(tmp_path), load_scenario("star-9"))
-    assert isinstance(run.record, Held)
+    assert isinstance(run.record, ForwardFilledRecord)
     rounds, values, _ = run.record.series("allocation")
     assert rounds.tolist() == [3, 4, 5]
     np.testing.assert_array_equal(values, [[1.0, np.nan], [2.0, 7.0], [3.0, 7.0]])

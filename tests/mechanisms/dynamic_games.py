@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import numpy as np
 
-from vicinal.mechanisms.dynamic.book import Terms
+from vicinal.mechanisms.dynamic.book import SolverSettings
 from vicinal.mechanisms.dynamic.rules import TypedGame
 
 
@@ -34,7 +34,7 @@ def rules(delta, *, endless=False, stages=3, prior=0.5, priors=None, players=("a
 
 def terms(**more):
     """As ``rules`` has them."""
-    return Terms.of(rules(0.0, **more))
+    return SolverSettings.of(rules(0.0, **more))
 
 
 def drawn_game(seed, agents=2, *, moving=True):

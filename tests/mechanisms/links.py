@@ -2,7 +2,7 @@
 
 import json
 
-from vicinal.mechanisms.registry import protocol_of
+from vicinal.interface.registry import protocol_of
 from vicinal.node.protocol import lockstep
 from vicinal.topologies import load_scenario
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 from dataclasses import asdict
 
-from vicinal.mechanisms import registry
-from vicinal.mechanisms.family import Played
+from vicinal.interface import registry
+from vicinal.interface.game import FinishedRun
 from vicinal.node.protocol import lockstep
 from vicinal.runner.judge.components import Component
 from vicinal.runner.judge.guarantee import require
@@ -25,7 +25,7 @@ def play(source, changes=(), seed=None):
     assert all(result["satisfied"] for result in results.values())
     first = next(iter(results.values()))
     whole = Component(loaded.agents, (), 0, first["diameter"], ended.rounds, None)
-    numbers = loaded.family.judge(Played(loaded.game(), (whole,), results))
+    numbers = loaded.family.judge(FinishedRun(loaded.game(), (whole,), results))
     return Result.of_play(loaded.family.name, whole, first, numbers)
 
 

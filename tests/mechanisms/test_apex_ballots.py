@@ -4,9 +4,9 @@ import json
 
 import pytest
 
+from vicinal.interface.errors import Invalid
 from vicinal.mechanisms.apex.ballots import read, worth
 from vicinal.topologies import ScenarioError, load_scenario
-from vicinal.topologies.errors import Invalid
 
 HEAD = """# FILE NAME: lunch{suffix}
 # TITLE: Where to eat

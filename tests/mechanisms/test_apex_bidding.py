@@ -8,10 +8,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from vicinal.mechanisms.apex import ballot
-from vicinal.mechanisms.apex.bidding import RULES, Bidder, Purse, Seen, Terms, bidder
+from vicinal.mechanisms.apex.bidding import RULES, BidContext, Bidder, BiddingRules, TokenBudget, bidder
 from vicinal.mechanisms.apex.units import UNIT, beginning, chance, following, normalised
 
-TERMS = Terms(rounds=50, budget=1.0, cap=50.0, start=1.0, eta=None, half=50.0, power=0.5)
+TERMS = BiddingRules(rounds=50, budget=1.0, cap=50.0, start=1.0, eta=None, half=50.0, power=0.5)
 
 
 def test_utilities_run_from_nothing_to_one_and_a_constant_row_has_none():
@@ -37,8 +37,12 @@ def test_a_mark_tells_rules_rounds_and_sums_apart():
 def test_no_rule_overdraws_whatever_it_is_charged(rule, lag, seed, beta):
     """The worst case: every bid costs the most that it can."""
     rng = random.Random(seed)
-    terms = Terms(200, 1.0, 50.0, rng.choice((1e-3, 1.0, 50.0)), rng.choice((None, 30.0)), 50.0, 0.5, lag)
-    purse = Purse(terms, bidder(rule), lambda b: ballot.ceiling(b, beta), lambda c: ballot.highest(c, beta))
+    terms = BiddingRules(
+        200, 1.0, 50.0, rng.choice((1e-3, 1.0, 50.0)), rng.choice((None, 30.0)), 50.0, 0.5, lag
+    )
+    purse = TokenBudget(
+        terms, bidder(rule), lambda b: ballot.ceiling(b, beta), lambda c: ballot.highest(c, beta)
+    )
     for t in range(terms.rounds):
         purse.bid()
         if (done := t + 1 - terms.lag_of(t + 1)) >= len(purse.charges):
@@ -52,7 +56,7 @@ def test_no_rule_overdraws_whatever_it_is_charged(rule, lag, seed, beta):
 @pytest.mark.parametrize("name", RULES)
 def test_every_rule_bids_more_after_a_cheap_round_and_less_after_a_dear_one(name):
     def after(charge):
-        return bidder(name).next(Seen(2.0, charge, 0.5, 1, 0.1, 1.0, 1.0))
+        return bidder(name).next(BidContext(2.0, charge, 0.5, 1, 0.1, 1.0, 1.0))
 
     assert after(0.5) > 2.0 > after(1.5)
     assert after(1.0) == pytest.approx(2.0)
@@ -69,7 +73,7 @@ def test_a_rule_of_ones_own_is_a_bidder_or_refused():
         def next(self, seen):
             return math.nan
 
-    purse = Purse(TERMS, Mad(), lambda b: b, lambda c: c)
+    purse = TokenBudget(TERMS, Mad(), lambda b: b, lambda c: c)
     purse.bid()
     purse.charged(0.0, 0.0)
     with pytest.raises(ValueError, match="round 1: the rule bids nan; expected a number"):

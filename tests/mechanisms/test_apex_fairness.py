@@ -6,12 +6,12 @@ from pathlib import Path
 import numpy as np
 import pytest
 
+from vicinal.interface.game import FinishedRun
+from vicinal.interface.registry import protocol_of
 from vicinal.mechanisms.apex.ballot import Certificate
-from vicinal.mechanisms.apex.market import Market, market_of
-from vicinal.mechanisms.apex.place_menu import Menu
+from vicinal.mechanisms.apex.market import AssignmentMarket, market_of
+from vicinal.mechanisms.apex.place_menu import AssignmentMenu
 from vicinal.mechanisms.apex.units import UNIT
-from vicinal.mechanisms.family import Played
-from vicinal.mechanisms.registry import protocol_of
 from vicinal.node.protocol import lockstep
 from vicinal.runner.judge.components import Component
 from vicinal.runner.judge.result import Result
@@ -40,7 +40,7 @@ def play(kind, scores, environment=None, defaults=2, **mechanism):
         {i: protocol_of(p) for i, p in parts.items()}, {i: p.hears for i, p in parts.items()}
     )
     whole = Component(loaded.agents, (), 0, 2, 1, None)
-    return loaded, Played(loaded.game(), [whole], {i: asdict(ended.results[i]) for i in loaded.agents})
+    return loaded, FinishedRun(loaded.game(), [whole], {i: asdict(ended.results[i]) for i in loaded.agents})
 
 
 def judged(loaded, run):
@@ -48,7 +48,7 @@ def judged(loaded, run):
 
 
 def verdicts(result):
-    return {law.name: law.verdict for law in result.laws}
+    return {law.name: law.verdict for law in result.checks}
 
 
 @pytest.mark.parametrize(
@@ -66,7 +66,7 @@ def test_identical_agents_have_equal_chances(kind, scores, mechanism):
     assert np.array(list(result.allocation.values())) == pytest.approx(1 / len(scores[0]), abs=1e-9)
     assert verdicts(result)["equal-treatment"] == "pass"
     assert len(set(result.drawn_names.values())) == len(scores)
-    assert result.kept_promise
+    assert result.passed
 
 
 def test_nearly_identical_agents_take_turns_at_one_prize():
@@ -76,14 +76,14 @@ def test_nearly_identical_agents_take_turns_at_one_prize():
 
 
 def test_the_draw_follows_the_shared_lottery():
-    market = Market(tuple((i, 0, (UNIT, 5, 0)) for i in "abc"), None, symmetric=True)
+    market = AssignmentMarket(tuple((i, 0, (UNIT, 5, 0)) for i in "abc"), None, symmetric=True)
     draws = np.array([[market.draw([(UNIT,) * 3], k / 600, i) for i in "abc"] for k in range(600)])
     assert (np.sort(draws) == [0, 1, 2]).all()
     assert (draws == 0).mean(axis=0) == pytest.approx(1 / 3, abs=0.06)
 
 
 def test_ties_by_id_fail_equal_treatment(monkeypatch, request):
-    monkeypatch.setattr(Market, "pools", lambda self, bids: None)
+    monkeypatch.setattr(AssignmentMarket, "pools", lambda self, bids: None)
     request.addfinalizer(market_of.cache_clear)
     assert verdicts(judged(*play("items", [[9, 2, 1]] * 3, cap=0.5)))["equal-treatment"] == "fail"
 
@@ -107,7 +107,7 @@ def test_a_voter_beside_an_indifferent_one_buys_one_token_of_divergence():
     assert lottery.argmax() == 1
     assert lottery @ np.log(3 * lottery) == pytest.approx(1.0, abs=0.01)  # KL from uniform; beta is 1
     assert result.spent["a01"] == pytest.approx(0.0, abs=1e-9)
-    assert result.kept_promise
+    assert result.passed
 
 
 def test_old_defaults_keep_their_cap_and_their_ties():
@@ -127,7 +127,7 @@ def test_units_of_tokens_and_scores_change_nothing(kind):
             plain.bounds,
         )
         assert {i: spent / tokens for i, spent in scaled.spent.items()} == pytest.approx(plain.spent)
-        assert scaled.kept_promise
+        assert scaled.passed
 
 
 @pytest.mark.parametrize(
@@ -147,7 +147,7 @@ def test_agents_without_conflict_get_their_favourites(kind, scores, environment,
     assert result.optimal_welfare == welfare
     assert result.welfare == welfare
     assert result.welfare == pytest.approx(loaded.environment.welfare(run.game, result.allocation), rel=1e-12)
-    assert result.kept_promise
+    assert result.passed
 
 
 @pytest.mark.parametrize("kind", NAMES)
@@ -177,6 +177,6 @@ def test_a_broken_promise_fails_its_law(law, fields):
 
 
 def test_false_reports_expose_an_understated_certificate(monkeypatch):
-    monkeypatch.setattr(Menu, "certificate", lambda *arguments: Certificate(0.0, 0.0, 0.0))
+    monkeypatch.setattr(AssignmentMenu, "certificate", lambda *arguments: Certificate(0.0, 0.0, 0.0))
     loaded, run = play("items", [[2, 1]] * 2, rounds=8, cap=0.5)
     assert verdicts(judged(loaded, replace(run, thorough=True)))["best-deviation"] == "fail"

@@ -10,7 +10,7 @@ from vicinal.mechanisms.apex.equilibrium import affordable, distance, vcg_prices
 from vicinal.mechanisms.apex.placed import placed
 from vicinal.mechanisms.apex.places import placing
 from vicinal.node.protocol import lockstep
-from vicinal.node.protocol.part import Part
+from vicinal.node.protocol.part import AgentConfig
 
 RULES = {
     "rounds": 300,
@@ -33,7 +33,7 @@ def play(graph, scores, sides=None, alone=None, **rules):
         for i, row in zip(names, scores, strict=True)
     }
     rules = {"mechanism": "apex-matching" if sides else "apex-allocation", **RULES, **rules}
-    lives = {i: placing(Part(i, "run", near[i], near[i], own[i], rules)) for i in names}
+    lives = {i: placing(AgentConfig(i, "run", near[i], near[i], own[i], rules)) for i in names}
     results = lockstep.run(lives, near).results
     return results, placed(rules, own, {i: r.bids for i, r in results.items()})
 

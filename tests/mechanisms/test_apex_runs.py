@@ -4,10 +4,10 @@ import json
 
 import pytest
 
-from vicinal.mechanisms.apex.reproduced.cases import Case
-from vicinal.mechanisms.apex.reproduced.reproduction import Apex
+from vicinal.interface.reproduction import ReproduceOptions
+from vicinal.mechanisms.apex.reproduction.cases import ApexCase
+from vicinal.mechanisms.apex.reproduction.reproduction import Apex
 from vicinal.runner import run
-from vicinal.runner.commands.reproduce.claims import Wish
 from vicinal.topologies import ScenarioError, load_scenario
 
 VOTE = """
@@ -99,8 +99,8 @@ durable = "round"
 """
     calm = run(scenario(tmp_path, kind), lockstep=True, plot=False, out=tmp_path / "calm")
     rough = run(scenario(tmp_path, kind, more=storm), virtual=True, plot=False, out=tmp_path / "rough")
-    assert calm.kept_promise
-    assert rough.kept_promise
+    assert calm.passed
+    assert rough.passed
     assert (rough.allocation, rough.spent, rough.restarts) == (calm.allocation, calm.spent, 1)
 
 
@@ -108,16 +108,16 @@ def test_the_others_go_on_without_somebody_who_leaves(tmp_path):
     more = '[faults]\nevent = [{ kind = "leave", at = 0.2, agents = ["a02"] }]'
     result = run(scenario(tmp_path, "items", more=more), virtual=True, plot=False, out=tmp_path / "run")
     assert result.agents == 4
-    assert result.kept_promise
+    assert result.passed
     assert all(len(row) == 5 for row in result.allocation.values())
 
 
 def test_figures_that_were_played_are_judged_and_drawn_again(tmp_path, monkeypatch):
-    from vicinal.mechanisms.apex.reproduced import reproduction
+    from vicinal.mechanisms.apex.reproduction import reproduction
 
-    few = [Case("delta", 5, 1000), Case("equal-rows"), Case("theorem5", 5, 1500, 3)]
+    few = [ApexCase("delta", 5, 1000), ApexCase("equal-rows"), ApexCase("theorem5", 5, 1500, 3)]
     monkeypatch.setattr(reproduction, "cases", lambda seeds, quick: list(few))
-    Apex().play(Wish(tmp_path, None, quick=True, over=None, jobs=1, quiet=True, told=print))
+    Apex().play(ReproduceOptions(tmp_path, None, quick=True, over=None, jobs=1, quiet=True, told=print))
     claims, drawn = Apex().report(tmp_path, print)
     assert {claim.verdict for claim in claims} == {"same", "open"}
     assert sum(claim.verdict == "same" for claim in claims) == 3

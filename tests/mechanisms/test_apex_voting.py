@@ -12,11 +12,11 @@ from hypothesis import strategies as st
 
 from vicinal.mechanisms.apex import ballot
 from vicinal.mechanisms.apex.units import UNIT, normalised
-from vicinal.mechanisms.apex.votes import Votes
+from vicinal.mechanisms.apex.votes import VotingReplay
 from vicinal.mechanisms.apex.voting import terms_of, voting
 from vicinal.mechanisms.apex.waves import Schedule
 from vicinal.node.protocol import Heard, lockstep
-from vicinal.node.protocol.part import Part
+from vicinal.node.protocol.part import AgentConfig
 
 RULES = {
     "mechanism": "apex-voting",
@@ -35,7 +35,7 @@ def parts_of(graph, scores, **rules):
     names = [f"a{k:02d}" for k in range(len(graph))]
     near = {names[i]: tuple(sorted(names[j] for j in graph[i])) for i in graph}
     return {
-        i: Part(i, "run", near[i], near[i], {"scores": row}, {**RULES, **rules})
+        i: AgentConfig(i, "run", near[i], near[i], {"scores": row}, {**RULES, **rules})
         for i, row in zip(names, scores, strict=True)
     }
 
@@ -78,7 +78,7 @@ def test_a_charge_is_what_the_others_lose():
 def test_utility_and_charge_grow_with_the_bid_and_no_bid_costs_more_than_its_ceiling(bid, beta, seed):
     rng = np.random.default_rng(seed)
     row = np.array(normalised(rng.random(4))) / UNIT
-    menu = ballot.Menu(rng.uniform(0, 100, (3, 4)) * float(UNIT) ** 2, np.zeros((3, 4)), beta)
+    menu = ballot.VotingMenu(rng.uniform(0, 100, (3, 4)) * float(UNIT) ** 2, np.zeros((3, 4)), beta)
     (low, cheap), (high, dear) = menu.reporting(row, bid), menu.reporting(row, 1.3 * bid)
     assert (high @ row >= low @ row - 1e-12).all()
     assert (dear >= cheap - 1e-9).all()
@@ -151,7 +151,7 @@ def test_no_false_report_beats_the_certificate_and_the_best_ones_reach_it():
     results = vote(parts_of(nx.cycle_graph(5), SCORES, rounds=150, rule="root"))
     own = {i: {"scores": row} for i, row in zip(results, SCORES, strict=True)}
     bids = {i: r.bids for i, r in results.items()}
-    votes = Votes({**RULES, "rounds": 150, "rule": "root"}, own, bids)
+    votes = VotingReplay({**RULES, "rounds": 150, "rule": "root"}, own, bids)
     for agent, result in results.items():
         assert votes.mark() == result.mark
         assert votes.spent(agent) == pytest.approx(result.spent, abs=1e-9)

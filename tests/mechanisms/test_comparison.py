@@ -4,7 +4,7 @@ import math
 
 import pytest
 
-from vicinal.mechanisms._comparison import relative, relative_difference
+from vicinal.interface._comparison import relative, relative_difference
 
 
 @pytest.mark.parametrize("unit", [1e-6, 1.0, 1e9])

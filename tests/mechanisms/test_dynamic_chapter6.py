@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 
-from vicinal.mechanisms.dynamic.chapter6 import play
+from vicinal.mechanisms.dynamic.reproduction import play
 from vicinal.runner.commands import cli
 
 

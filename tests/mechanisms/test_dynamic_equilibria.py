@@ -12,7 +12,7 @@ from scipy.interpolate import RegularGridInterpolator
 
 from tests.mechanisms.dynamic_games import drawn_game, rules
 from vicinal.mechanisms.dynamic import beliefs, reach
-from vicinal.mechanisms.dynamic.outlook import Outlook
+from vicinal.mechanisms.dynamic.outlook import StageGame
 from vicinal.mechanisms.dynamic.simplex import grid, simplex
 from vicinal.mechanisms.dynamic.solver import solver
 from vicinal.mechanisms.dynamic.terms import doubtful
@@ -96,7 +96,7 @@ def test_values_of_actions_are_those_of_a_second_account(seed, agents, moving):
     ahead = rng.normal(size=(where.size, 2 * agents))
     pi = [rng.dirichlet([1.0, 1.0]) for _ in range(agents)]
     gamma = [rng.dirichlet([1.0, 1.0], 2) for _ in range(agents)]
-    found = Outlook(game, where, ahead, 1.0, "keep").worth(
+    found = StageGame(game, where, ahead, 1.0, "keep").worth(
         [p[:, None] for p in pi], [g[:, :, None] for g in gamma], range(agents)
     )
     axes = (np.arange(5) / 4,) * agents

@@ -7,7 +7,7 @@ from dataclasses import replace
 import numpy as np
 import pytest
 
-from vicinal.runner.judge.facts import Ended
+from vicinal.runner.judge.facts import RunReports
 from vicinal.runner.judge.result import judge
 from vicinal.runner.virtual.lockstep import run_stepped
 from vicinal.topologies import load_scenario
@@ -24,12 +24,12 @@ def judged(changed=(), alter=None):
     reports, seconds = run_stepped(loaded.parts("run"))
     for report in reports.values():
         report["result"] |= alter or {}
-    return judge(loaded, Ended("run", "lockstep", reports, seconds))
+    return judge(loaded, RunReports("run", "lockstep", reports, seconds))
 
 
 def test_two_agents_play_on_default_settings():
     result = judged()
-    assert result.kept_promise
+    assert result.passed
     assert result.gain <= 1e-9
 
 
@@ -52,7 +52,7 @@ def in_unit(unit, endless):
 @pytest.mark.parametrize("unit", [1e-6, 1e9])
 def test_the_unit_of_rewards_changes_nothing(unit, endless):
     usual, scaled = in_unit(1.0, endless), in_unit(unit, endless)
-    assert scaled.kept_promise
+    assert scaled.passed
     assert (scaled.actions_of, scaled.rounds) == (usual.actions_of, usual.rounds)
     assert scaled.welfare / unit == pytest.approx(usual.welfare)
     assert [law.verdict for law in scaled.laws] == [law.verdict for law in usual.laws]

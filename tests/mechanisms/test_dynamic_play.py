@@ -11,6 +11,7 @@ import numpy as np
 import pytest
 
 from tests.mechanisms.dynamic_games import rules
+from vicinal.interface.game import Game
 from vicinal.mechanisms.dynamic import reach
 from vicinal.mechanisms.dynamic.agent import play
 from vicinal.mechanisms.dynamic.judge import laws
@@ -18,12 +19,11 @@ from vicinal.mechanisms.dynamic.payoffs import payoffs
 from vicinal.mechanisms.dynamic.solver import solver
 from vicinal.mechanisms.dynamic.strategies import First, Pretend, acting
 from vicinal.mechanisms.dynamic.terms import NoEquilibrium
-from vicinal.mechanisms.family import Game
-from vicinal.mechanisms.testing import check_family
+from vicinal.mechanisms.testing import check_scenario
 from vicinal.node.consensus.sealed import drawn_secret
 from vicinal.node.protocol import Heard, lockstep
 from vicinal.node.protocol.errors import TooFew
-from vicinal.node.protocol.part import Part
+from vicinal.node.protocol.part import AgentConfig
 from vicinal.runner import run
 from vicinal.runner.commands.cli import main
 from vicinal.runner.errors import RunFailed, UserError
@@ -36,7 +36,9 @@ def parts(contract, types=(1, 1), seed=0):
     """Two players with somebody between them."""
     kinds = dict(zip("ab", types, strict=True))
     return {
-        i: Part(i, "r", near, near, {"secret": drawn_secret(seed, i), "type": kinds.get(i, 0)}, contract)
+        i: AgentConfig(
+            i, "r", near, near, {"secret": drawn_secret(seed, i), "type": kinds.get(i, 0)}, contract
+        )
         for i, near in PATH.items()
     }
 
@@ -140,17 +142,17 @@ def test_no_strategy_gains_while_the_others_keep_to_the_equilibrium(tmp_path):
     loaded = load_scenario("contribution-ring-5", ["environment.stages=4"])
     for types in ("{a00=1.2, a02=1.2}", "{a00=0.2, a02=1.2}", "{a00=1.2, a02=0.2}", "{a00=0.2, a02=0.2}"):
         loaded = load_scenario("contribution-ring-5", ["environment.stages=4", f"environment.types={types}"])
-        held = loaded.family.lies.held(loaded.game(), {}, ("a00", "a02"))
+        held = loaded.family.deviations.unilateral_payoffs(loaded.game(), {}, ("a00", "a02"))
         for payoff in held.values():
             honest = payoff(Pretend(0.0), 1)
-            for kind in loaded.family.lies.strategies.values():
+            for kind in loaded.family.deviations.strategies.values():
                 assert all(payoff(kind(size), 1) <= honest + 1e-9 for size in kind.sizes)
 
 
 @pytest.mark.parametrize("name", ["contribution-ring-5", "run-or-rest-path-4", "contribution-endless-ring-6"])
 def test_bundled_scenarios_keep_their_promises(name, tmp_path):
     found = run(name, virtual=True, out=tmp_path / "run", plot=False)
-    assert found.kept_promise
+    assert found.passed
     assert found.gain <= 1e-6
     assert found.astray == 0
 
@@ -185,7 +187,7 @@ def test_a_resolved_scenario_is_the_same(tmp_path):
 
 
 def test_the_family_bears_what_all_rely_on():
-    report = check_family(load_scenario("contribution-ring-5", ["environment.stages=3"]), storms=4)
+    report = check_scenario(load_scenario("contribution-ring-5", ["environment.stages=3"]), storms=4)
     assert not report.broken, str(report)
 
 
@@ -269,6 +271,6 @@ def test_processes_come_to_the_bits_of_lockstep(tmp_path):
     loaded = load_scenario("contribution-ring-5", ["environment.stages=3"])
     stepped = run(loaded, lockstep=True, out=tmp_path / "stepped", plot=False)
     over_broker = run(loaded, out=tmp_path / "broker", plot=False)
-    assert over_broker.kept_promise
+    assert over_broker.passed
     for number in ("actions_of", "believed", "payoffs", "reached"):
         assert getattr(over_broker, number) == getattr(stepped, number)

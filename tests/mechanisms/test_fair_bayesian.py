@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from vicinal.mechanisms.fair import alone, cycles, expected, tables
 from vicinal.mechanisms.fair.agent import sharing
-from vicinal.mechanisms.fair.allocation import Setting, allocate
+from vicinal.mechanisms.fair.allocation import SharingProblem, allocate
 from vicinal.mechanisms.fair.beliefs import Beliefs, drawn, everybody, others
 from vicinal.mechanisms.fair.disparity import deviation, gini, variation
 from vicinal.mechanisms.fair.interim import externality, gains, joined
@@ -25,7 +25,7 @@ from vicinal.runner.errors import UserError
 from vicinal.topologies import ScenarioError, load_scenario
 
 LAWS = settings(deadline=None, max_examples=25, derandomize=True)
-GRID = Setting("grid", (5.0, 15.0), cost=0.3, minimum=0.1)
+GRID = SharingProblem("grid", (5.0, 15.0), cost=0.3, minimum=0.1)
 TEN = Beliefs((1.0,), ((0.9, 0.1),))
 RULES = {
     "valuation": "grid",
@@ -102,7 +102,7 @@ def games(draw):
     eps = draw(st.floats(0.0, 0.3)) / types[1] ** 2
     cost = {"cost": draw(st.floats(0.05, 0.5)), "minimum": 0.1} if form == "grid" else {}
     p = draw(st.floats(0.1, 0.9))
-    return Setting(form, types, eps, **cost), Beliefs((1.0,), ((1.0 - p, p),)), draw(st.integers(2, 9))
+    return SharingProblem(form, types, eps, **cost), Beliefs((1.0,), ((1.0 - p, p),)), draw(st.integers(2, 9))
 
 
 @LAWS
@@ -161,7 +161,7 @@ def test_balance_costs_no_room_where_types_are_independent(agents, types):
     """The closed form, the program over all profiles of types, and the published room are the same."""
     beliefs = Beliefs((1.0,), ((1.0 / len(types),) * len(types),))
     for eps, published in zip((0.0, 0.05, 0.1, 0.15), CORN[agents, types], strict=True):
-        setting = Setting("corn", types, eps)
+        setting = SharingProblem("corn", types, eps)
         closed = room(setting, beliefs, agents)
         assert closed == pytest.approx(published, abs=6e-5 if len(f"{published:g}") > 5 else 6e-4)
         assert profiles(setting, beliefs, agents).balanced()[0] == pytest.approx(closed, abs=1e-9)
@@ -169,7 +169,7 @@ def test_balance_costs_no_room_where_types_are_independent(agents, types):
 
 def joint(agents, prior):
     """Corn at eps = 0.05, types (1, 3), a prior over the profiles that all have in common."""
-    game = profiles(Setting("corn", (1.0, 3.0), 0.05), Beliefs((1.0,), ((0.5, 0.5),)), agents)
+    game = profiles(SharingProblem("corn", (1.0, 3.0), 0.05), Beliefs((1.0,), ((0.5, 0.5),)), agents)
     common = dict(zip(game.profiles, prior, strict=True))
     return Profiles(game.types, game.worth, [common] * agents)
 
@@ -193,7 +193,7 @@ def test_drawn_priors_of_two_are_not_identified_and_of_three_are():
 
 def test_a_table_of_taxes_is_as_good_as_taxes_by_name():
     """Agents are alike: what depends on how many report each type leaves the truth as much room."""
-    setting, beliefs = Setting("corn", (1.0, 3.0), 0.05), Beliefs((0.6, 0.4), ((0.8, 0.2), (0.3, 0.7)))
+    setting, beliefs = SharingProblem("corn", (1.0, 3.0), 0.05), Beliefs((0.6, 0.4), ((0.8, 0.2), (0.3, 0.7)))
     table = tables.solve(setting, beliefs, 4)
     assert tables.fault(setting, beliefs, 4, table) is None
     for eps in (0.05, 0.3):
@@ -286,7 +286,7 @@ def test_truth_alone_costs_room(agents, types):
     """The published room of taxes under which lies drop out one agent after the other."""
     beliefs = Beliefs((1.0,), ((1.0 / len(types),) * len(types),))
     for eps, published in zip((0.0, 0.05, 0.1, 0.15), UNIQUE[agents, types], strict=True):
-        setting = Setting("corn", types, eps)
+        setting = SharingProblem("corn", types, eps)
         table = alone.solve(setting, beliefs, agents)
         left = alone.room(setting, beliefs, agents, table)
         if published is None:
@@ -299,7 +299,7 @@ def test_truth_alone_costs_room(agents, types):
 
 def test_the_truth_is_the_only_equilibrium_of_three():
     """All pure strategies of all agents, one by one."""
-    setting, beliefs, agents = Setting("corn", (1.0, 2.0), 0.05), Beliefs((1.0,), ((0.5, 0.5),)), 3
+    setting, beliefs, agents = SharingProblem("corn", (1.0, 2.0), 0.05), Beliefs((1.0,), ((0.5, 0.5),)), 3
     table = alone.solve(setting, beliefs, agents)
     strategies = list(itertools.product((0, 1), repeat=2))  # by own type
 
@@ -327,7 +327,7 @@ def test_the_truth_is_the_only_equilibrium_of_three():
 
 def test_taxes_by_name_over_messages(tmp_path):
     found = run("fair-unique-6", lockstep=True, out=tmp_path / "run", plot=False)
-    assert found.kept_promise
+    assert found.passed
     assert found.tax_sum == pytest.approx(0.0, abs=1e-9)
     with pytest.raises(ScenarioError, match=r'mechanism\.taxes: got "unique" for 12 agents of 2 types'):
         load_scenario("fair-unique-6", ["topology.agents=12"])

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from vicinal.mechanisms.fair.chapter5 import points
+from vicinal.mechanisms.fair.reproduction import points
 from vicinal.runner.commands import cli
 
 
@@ -51,7 +51,7 @@ def test_the_record_decides(played, capsys):
 
 
 def points_file():
-    from vicinal.mechanisms.fair.chapter5.reproduction import FILE
+    from vicinal.mechanisms.fair.reproduction.reproduction import FILE
 
     return FILE
 

@@ -6,7 +6,7 @@ import math
 
 import pytest
 
-from vicinal.mechanisms.fair.allocation import Setting, allocate
+from vicinal.mechanisms.fair.allocation import SharingProblem, allocate
 from vicinal.mechanisms.fair.feeder import Feeder, _agent_ids, cost_for, halves, neighbours, scenario
 from vicinal.runner import run
 
@@ -29,9 +29,9 @@ def test_types_are_the_means_of_the_two_groups_that_differ_most():
 
 
 def test_the_cost_makes_the_efficient_peak():
-    setting, counts = Setting("grid", (0.2, 1.3), minimum=0.04), (80, 19)
+    setting, counts = SharingProblem("grid", (0.2, 1.3), minimum=0.04), (80, 19)
     cost = cost_for(setting, counts, 0.7)
-    shares = allocate(Setting("grid", (0.2, 1.3), 0.0, cost, 0.04), counts)
+    shares = allocate(SharingProblem("grid", (0.2, 1.3), 0.0, cost, 0.04), counts)
     wanted = 2.0 * (80 * 0.2 + 19 * 1.3)
     assert math.fsum(n * x for n, x in zip(counts, shares, strict=True)) == pytest.approx(0.7 * wanted)
 
@@ -42,7 +42,7 @@ def test_the_file_can_be_played(tmp_path):
     path = tmp_path / "feeder.toml"
     path.write_text(scenario(feeder, part=0.7, eps=0.5))
     found = run(path, lockstep=True, out=tmp_path / "run", plot=False)
-    assert found.kept_promise
+    assert found.passed
     assert found.efficient_peak == pytest.approx(0.7 * sum(demand.values()), rel=0.01)
     assert found.gini < found.efficient_gini
 

@@ -8,7 +8,7 @@ import math
 import pytest
 
 from vicinal.mechanisms.fair.agent import sharing
-from vicinal.mechanisms.fair.allocation import Setting
+from vicinal.mechanisms.fair.allocation import SharingProblem
 from vicinal.mechanisms.fair.beliefs import Beliefs
 from vicinal.mechanisms.fair.equilibria import equilibria
 from vicinal.mechanisms.fair.interim import gains
@@ -20,7 +20,7 @@ from vicinal.runner.errors import UserError
 from vicinal.topologies import ScenarioError, load_scenario
 
 EVEN = Beliefs((1.0,), ((0.5, 0.5),))
-CORN = Setting("corn", (1.0, 2.0))
+CORN = SharingProblem("corn", (1.0, 2.0))
 
 
 @pytest.mark.parametrize(("eps", "published"), [(0.0, "0.100"), (0.1, "0.058")])
@@ -66,7 +66,7 @@ def played(*overrides):
 
 def test_who_asks_for_more_pays_the_others_for_it():
     scenario = load_scenario("fair-nudges-6")
-    kind = scenario.family.lies.strategies["nudge"]
+    kind = scenario.family.deviations.strategies["nudge"]
     parts = scenario.parts("r")
     for size in (0.5, 1.0):
         protocols = {i: sharing(p, None, kind(size) if i == "a01" else None) for i, p in parts.items()}
@@ -82,8 +82,8 @@ def test_no_lie_pays_with_the_nudge_that_suits_it():
         given = f"a00 = {types[0]}, a01 = {types[1]}, " + ", ".join(f"a0{k} = 1.0" for k in range(2, 6))
         scenario, results = played(f"environment.values={{{given}}}")
         plain = {i: {"kind": r.kind, "counts": r.counts, "table": ()} for i, r in results.items()}
-        paid = scenario.family.lies.held(scenario.game(), plain, ["a00"])["a00"]
-        strategies = scenario.family.lies.strategies
+        paid = scenario.family.deviations.unilateral_payoffs(scenario.game(), plain, ["a00"])["a00"]
+        strategies = scenario.family.deviations.strategies
         honest = paid(strategies["misreport"](0.0), 0)
         lie = 1.0 if types[0] == 1.0 else -1.0
         assert paid(strategies["misreport"](lie), 0) < honest
@@ -102,7 +102,7 @@ def test_a_nudge_beyond_its_bound_is_refused(tmp_path):
 
 def test_who_asks_for_more_than_it_may_is_named():
     scenario = load_scenario("fair-nudges-6")
-    greedy = scenario.family.lies.strategies["nudge"](1.0)
+    greedy = scenario.family.deviations.strategies["nudge"](1.0)
     greedy.size = 2.0
     parts = scenario.parts("r")
     protocols = {i: sharing(p, None, greedy if i == "a01" else None) for i, p in parts.items()}

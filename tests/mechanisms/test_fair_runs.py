@@ -9,10 +9,10 @@ from dataclasses import asdict, replace
 import networkx as nx
 import pytest
 
-from vicinal.mechanisms import families
+from vicinal.interface import plugins
 from vicinal.mechanisms.fair.agent import sharing
-from vicinal.mechanisms.fair.lies import reported
 from vicinal.mechanisms.fair.reports import BrokenSeal
+from vicinal.mechanisms.fair.strategies import reported
 from vicinal.node.protocol import Heard, lockstep
 from vicinal.runner import run
 from vicinal.runner.commands.simulate import instances
@@ -41,11 +41,11 @@ def loaded(tmp_path, *overrides, mechanism="fair"):
 
 def test_the_bundled_scenarios_keep_their_promise(tmp_path):
     found = run("fair-linear-50", lockstep=True, out=tmp_path / "linear", plot=False)
-    assert found.kept_promise
+    assert found.passed
     assert f"{found.eps_max:.4f}" == "14.2857"
     assert f"{found.gini:.4f}" == "0.1761"
     grid = run("fair-grid-100", lockstep=True, out=tmp_path / "grid", plot=False)
-    assert grid.kept_promise
+    assert grid.passed
     assert grid.eps_max is None
     assert (f"{grid.gini:.4f}", f"{grid.efficient_gini:.4f}") == ("0.5463", "0.7284")
 
@@ -104,7 +104,7 @@ def test_nobody_gains_by_a_lie_whatever_the_others_are(tmp_path):
             {i: sorted(scenario.graph.successors(i)) for i in scenario.agents},
         )
         results = {i: asdict(result) for i, result in found.results.items()}
-        held = scenario.family.lies.held(scenario.game(), results, scenario.agents)
+        held = scenario.family.deviations.unilateral_payoffs(scenario.game(), results, scenario.agents)
         for i, paid in held.items():
             own = scenario.utilities[i]["kind"]
             assert paid(1 - own, 0) < paid(own, 0)
@@ -133,7 +133,7 @@ def test_who_opens_another_type_than_it_committed_to_ends_the_run_everywhere(tmp
 
 @pytest.mark.parametrize("topology", ["small", "small-directed"])
 def test_storms_change_nothing(topology):
-    names = [n for n in families.names() if "types" in families.family(n).environments]
+    names = [n for n in plugins.names() if "types" in plugins.family(n).environments]
     for number, name in itertools.product(range(3), names):
         instance = instances.instance(topology, name, number)
         assert instance.reference().broken == []
@@ -172,12 +172,12 @@ def test_processes_come_to_the_same_as_lockstep(tmp_path):
     """Shares, taxes and the table of taxes that one of them has solved for."""
     over = run("fair-weather-9", hosts=2, out=tmp_path / "over", plot=False)
     alone = run("fair-weather-9", lockstep=True, out=tmp_path / "alone", plot=False)
-    assert over.kept_promise
+    assert over.passed
     assert (over.allocation, over.taxes) == (alone.allocation, alone.taxes)
 
 
 def test_another_utility_is_reported_as_the_nearest_type():
-    types, strategies = (5.0, 9.0, 15.0), families.family("fair").lies.strategies
+    types, strategies = (5.0, 9.0, 15.0), plugins.family("fair").deviations.strategies
     assert [reported(strategies["scale"](size), 1, types) for size in (0.5, 1.0, 1.5)] == [0, 1, 2]
     assert [reported(strategies["shift"](size), 1, types) for size in (-2.0, 0.0, 3.1)] == [0, 1, 2]
     assert [reported(strategies["misreport"](size), 1, types) for size in (-5.0, 0.0, 1.0)] == [0, 1, 2]

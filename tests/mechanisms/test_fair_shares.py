@@ -10,14 +10,14 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from scipy.optimize import minimize
 
-from vicinal.mechanisms.fair.allocation import Setting, allocate
+from vicinal.mechanisms.fair.allocation import SharingProblem, allocate
 from vicinal.mechanisms.fair.disparity import deviation, gini, variation
 from vicinal.mechanisms.fair.dominant import HIGH, LOW, choice, largest_eps, witness
 from vicinal.mechanisms.fair.valuations import FORMS, slope, value
 
 LAWS = settings(deadline=None, max_examples=60, derandomize=True)
-GRID = Setting("grid", (5.0, 15.0), cost=0.3, minimum=0.1)
-LINEAR = Setting("linear", (0.75, 1.0))
+GRID = SharingProblem("grid", (5.0, 15.0), cost=0.3, minimum=0.1)
+LINEAR = SharingProblem("linear", (0.75, 1.0))
 TWO_OR_THREE = st.integers(2, 3)
 
 
@@ -28,8 +28,8 @@ def drawn(draw, kinds=TWO_OR_THREE):
     types = tuple(np.cumsum(steps).tolist())
     eps = draw(st.just(0.0) | st.floats(0.01, 0.5)) / types[-1] ** 2
     if form == "grid":
-        return Setting(form, types, eps, draw(st.floats(0.05, 1.0)), draw(st.sampled_from((0.0, 0.1))))
-    return Setting(form, types, eps, capacity=draw(st.floats(0.5, 3.0)))
+        return SharingProblem(form, types, eps, draw(st.floats(0.05, 1.0)), draw(st.sampled_from((0.0, 0.1))))
+    return SharingProblem(form, types, eps, capacity=draw(st.floats(0.5, 3.0)))
 
 
 def welfare(setting, counts, shares):
@@ -113,7 +113,7 @@ def test_no_report_pays_better_than_the_truth(setting, agents, strict):
 def test_the_most_fairness_is_the_closed_form_of_linear_valuations():
     assert f"{largest_eps(LINEAR, 50):.4f}" == "14.2857"
     for agents, low, high in itertools.product((2, 7, 50), (0.3, 0.75), (1.0, 4.0)):
-        found = largest_eps(Setting("linear", (low, high)), agents)
+        found = largest_eps(SharingProblem("linear", (low, high)), agents)
         assert found == pytest.approx(agents / (2 * (low + high)), rel=1e-7)
     assert witness(LINEAR.at(14.28), 50) is None
     assert witness(LINEAR.at(14.29), 50) is not None
@@ -161,7 +161,7 @@ def test_gini_indices_of_linear_valuations_are_the_printed_ones(eps):
 
 
 def test_corn_is_truthful_and_fairer_over_its_whole_range():
-    corn = Setting("corn", (0.5, 1.0))
+    corn = SharingProblem("corn", (0.5, 1.0))
     for agents, least, indices in (
         (10, 0.095, (".80", ".7109", ".586", ".4275")),
         (20, 0.04875, (".90", ".8035", ".6653", ".4915")),
@@ -175,7 +175,7 @@ def test_corn_is_truthful_and_fairer_over_its_whole_range():
 
 
 def test_more_than_enough_is_shared_by_what_people_want():
-    plenty = Setting("linear", (0.5, 1.0), eps=2.0, capacity=10.0)
+    plenty = SharingProblem("linear", (0.5, 1.0), eps=2.0, capacity=10.0)
     assert allocate(plenty, (2, 2)) == (0.5, 0.25)
     assert slope("corn", 1.0, 2.0) == 0.0
 

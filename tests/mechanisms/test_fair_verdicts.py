@@ -8,8 +8,8 @@ from dataclasses import replace
 import pytest
 
 import vicinal
-from vicinal.runner.commands.check.evidence import gather
 from vicinal.runner.errors import UserError
+from vicinal.runner.judge.recorded_run import gather
 
 UNIQUE = {"name": "fair-bayesian", "taxes": "unique"}
 MECHANISMS = [*({"name": name} for name in ("fair", "clarke", "peak-price", "fair-bayesian")), UNIQUE]
@@ -35,10 +35,10 @@ def altered(evidence, field, value):
 @pytest.mark.parametrize("mechanism", MECHANISMS)
 def test_check_names_the_altered_field(tmp_path, mechanism):
     family, evidence = share(tmp_path / "r", mechanism).family, gather(tmp_path / "r")
-    assert all(law.verdict != "fail" for law in family.checked(evidence))
+    assert all(law.verdict != "fail" for law in family.verify(evidence))
     changes = {"tax": 0.01, "allocation": [0.01], "kind": 0, "counts": [2, 0], "table": [1.0]}
     for field, value in changes.items():
-        assert next(family.checked(altered(evidence, field, value))).flaw.startswith(f"b reports {field} =")
+        assert next(family.verify(altered(evidence, field, value))).flaw.startswith(f"b reports {field} =")
 
 
 @pytest.mark.parametrize(
@@ -52,7 +52,7 @@ def test_check_names_the_altered_field(tmp_path, mechanism):
 )
 def test_every_law_can_fail_in_small_units(tmp_path, name, field, value, broken):
     share(tmp_path / "r", {"name": name}, 1e-6, minimum=1e-10)
-    laws = altered(gather(tmp_path / "r"), field, value).judged().laws
+    laws = altered(gather(tmp_path / "r"), field, value).judged().checks
     assert broken <= {law.name for law in laws if law.verdict == "fail"}
 
 
@@ -61,7 +61,7 @@ def test_units_change_nothing(tmp_path, mechanism):
     reference = share(tmp_path / "r", mechanism)
     for unit in (1e-6, 1e9):
         result = share(tmp_path / str(unit), mechanism, unit)
-        assert result.kept_promise
+        assert result.passed
         assert result.allocation["b"][0] / unit == pytest.approx(reference.allocation["b"][0], rel=1e-11)
         assert result.taxes["b"] / unit**2 == pytest.approx(reference.taxes["b"], rel=1e-9)
 
@@ -73,7 +73,7 @@ def test_welfare_includes_the_cost_of_supply_everywhere(tmp_path):
 
 
 def test_efficiency_gets_no_tick_below_the_optimum(tmp_path):
-    law = vicinal.run("fair-grid-100", lockstep=True, plot=False, out=tmp_path / "r").laws[0]
+    law = vicinal.run("fair-grid-100", lockstep=True, plot=False, out=tmp_path / "r").checks[0]
     assert (law.name, law.text, law.verdict) == ("efficiency", "69.5 %", "does not apply")
 
 

@@ -9,9 +9,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from vicinal.mechanisms import families
-from vicinal.mechanisms.testing import check_family, malformed
-from vicinal.node.protocol import Part, Say
+from vicinal.interface import plugins
+from vicinal.mechanisms.testing import check_scenario, malformed
+from vicinal.node.protocol import AgentConfig, Say
 from vicinal.runner.commands.cli import main
 from vicinal.topologies import ScenarioError, bundled, load_scenario
 
@@ -41,8 +41,8 @@ def smallest():
     found = {}
     for name, _, path in bundled():
         plain = tomllib.loads(Path(path).read_text("utf-8"))
-        kind = plain["environment"].get("kind", families.USUAL)
-        played = plain.get("mechanism", {}).get("name") or families.environment(kind).mechanism
+        kind = plain["environment"].get("kind", plugins.USUAL)
+        played = plain.get("mechanism", {}).get("name") or plugins.environment(kind).mechanism
         agents = int("".join(c for c in name.rpartition("-")[2] if c.isdigit()) or 99)
         odd = plain.get("synchrony", {}).get("mode") == "free" or "strategic" in name or "leaving" in name
         if not odd and agents < found.get(played, (1000,))[0]:
@@ -50,17 +50,17 @@ def smallest():
     return {played: chosen for played, (_, chosen) in sorted(found.items())}
 
 
-# The equilibria of multicast take longest to search, and tests/node/network has them.
+# The equilibria of multicast take longest to search, and tests/mechanisms/network has them.
 CHOSEN = [chosen for played, chosen in smallest().items() if played != "multicast"]
 
 
 @pytest.mark.parametrize(("name", "overrides"), CHOSEN, ids=[name for name, _ in CHOSEN])
 def test_a_bundled_family_is_what_everything_else_relies_on(name, overrides):
-    check_family(load_scenario(name, overrides), storms=2).raise_if_broken()
+    check_scenario(load_scenario(name, overrides), storms=2).raise_if_broken()
 
 
 def test_every_family_has_a_bundled_scenario():
-    assert set(smallest()) == set(families.names())
+    assert set(smallest()) == set(plugins.names())
 
 
 @pytest.fixture
@@ -70,7 +70,7 @@ def beside(tmp_path):
 
 
 def test_a_family_beside_the_scenario_has_everything_that_a_bundled_one_has(beside, tmp_path, capsys):
-    check_family(beside, storms=2).raise_if_broken()
+    check_scenario(beside, storms=2).raise_if_broken()
     run = str(tmp_path / "run")
     assert main(["show", str(beside)]) == 0
     assert main(["run", str(beside), "--virtual", "--out", run]) == 0
@@ -127,7 +127,7 @@ def careless(part, resume=None):
 
 def test_a_check_of_words_that_raises_is_found_with_the_word():
     rules = {"life": f"{__name__}:careless"}
-    parts = {i: Part(i, "run", (j,), (j,), {}, rules) for i, j in ("ab", "ba")}
+    parts = {i: AgentConfig(i, "run", (j,), (j,), {}, rules) for i, j in ("ab", "ba")}
     found = malformed.answered(parts)
     assert found.number == 2  # a dict and an array
     assert found.reason.startswith("agent a, round 0 (wishes): TypeError")
@@ -147,14 +147,14 @@ def installed(monkeypatch):
 
     def install(*entries):
         asked = lambda group: entries if group == "vicinal.mechanisms" else ()  # noqa: E731
-        monkeypatch.setattr(families, "_entry_points", lambda: SimpleNamespace(select=asked))
-        families._places.cache_clear()
-        families.family.cache_clear()
+        monkeypatch.setattr(plugins, "_entry_points", lambda: SimpleNamespace(select=asked))
+        plugins._places.cache_clear()
+        plugins.family.cache_clear()
 
     yield install
     monkeypatch.undo()
-    families._places.cache_clear()
-    families.family.cache_clear()
+    plugins._places.cache_clear()
+    plugins.family.cache_clear()
 
 
 def test_a_name_that_is_taken_is_refused_with_both_packages(installed):

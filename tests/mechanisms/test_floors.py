@@ -8,13 +8,13 @@ import numpy as np
 import pytest
 
 from docs.checks import share_bounds
+from vicinal.interface.errors import ScenarioError
 from vicinal.mechanisms.goods.checking import accuracy, planner
-from vicinal.mechanisms.goods.optimum import PrivateGoods
+from vicinal.mechanisms.goods.optimum import PrivateGoodsProblem
 from vicinal.node.utilities import build
 from vicinal.runner import run
 from vicinal.runner.errors import UserError
 from vicinal.topologies import load_scenario
-from vicinal.topologies.errors import ScenarioError
 
 AGENTS = ("a0", "a1", "a2", "a3")
 # a0 wants little: without a floor it gives five units that it does not have.
@@ -28,13 +28,13 @@ def four(environment="", mechanism="summary"):
 
 
 def law(result, name):
-    return next((law for law in result.laws if law.name == name), None)
+    return next((law for law in result.checks if law.name == name), None)
 
 
 @pytest.mark.parametrize("mechanism", ["private-goods", "summary"])
 def test_a_negative_share_that_nobody_asked_for_is_named(mechanism):
     found = run("ring-12", overrides=four("", mechanism), lockstep=True, plot=False)
-    assert found.kept_promise
+    assert found.passed
     assert found.allocation["a0"][0] == pytest.approx(-5.0, abs=1e-5)
     said = law(found, "negative share")
     assert said.value == "-5"
@@ -44,7 +44,7 @@ def test_a_negative_share_that_nobody_asked_for_is_named(mechanism):
 @pytest.mark.parametrize("mechanism", ["private-goods", "summary"])
 def test_with_a_floor_shares_are_those_of_the_constrained_planner(mechanism):
     found = run("ring-12", overrides=four(", floor=0.0", mechanism), lockstep=True, plot=False)
-    assert found.kept_promise
+    assert found.passed
     shares = [found.allocation[i][0] for i in AGENTS]
     assert shares == pytest.approx([0.0, 4 / 3, 4 / 3, 4 / 3], abs=1e-6)
     assert found.optimal_allocation["a1"][0] == pytest.approx(4 / 3, rel=1e-14)
@@ -56,7 +56,7 @@ def test_with_a_floor_shares_are_those_of_the_constrained_planner(mechanism):
 def test_a_battery_has_bounds_of_its_own_and_the_others_keep_theirs():
     bounds = ", floor=0.0, floors={a0=-2.0}, ceilings={a1=1.5}"
     found = run("ring-12", overrides=four(bounds), lockstep=True, plot=False)
-    assert found.kept_promise
+    assert found.passed
     shares = [found.allocation[i][0] for i in AGENTS]
     assert shares == pytest.approx([-2.0, 1.5, 2.25, 2.25], abs=1e-6)
     assert law(found, "negative share") is None
@@ -86,7 +86,10 @@ def test_the_constrained_optimum_is_that_of_a_convex_program(seed):
         for i in range(7)
     }
     utilities, capacities = {i: build(spec) for i, spec in specs.items()}, np.array([4.0, 3.0])
-    theirs, own = planner.private_goods(specs, capacities), PrivateGoods(capacities, utilities).optimum()
+    theirs, own = (
+        planner.private_goods(specs, capacities),
+        PrivateGoodsProblem(capacities, utilities).optimum(),
+    )
     bound = accuracy.private_goods(theirs, utilities, capacities)
     assert bound < 1e-6
     assert max(float(np.abs(theirs[i] - x).max()) for i, x in own.allocation.items()) <= bound

@@ -45,7 +45,7 @@ def test_closed_forms_hold_in_every_unit(tmp_path, problem, how, expected, welfa
         out = tmp_path / str(unit)
         result = solve(out, {j: s * unit for j, s in links.items()}, needs, **how)
         assert [result.allocation[i][0] / unit for i in needs] == pytest.approx(expected, rel=1e-5)
-        assert result.kept_promise
+        assert result.passed
         assert not judge(out).failed
         rounds.append(result.play_rounds)
     assert max(rounds) <= min(min(rounds) + 2, 100)
@@ -66,7 +66,7 @@ def test_random_coefficients_meet_the_conditions_of_optimality(tmp_path, seed):
     jobs = np.array([traded.allocation[i][0] for i in needs])
     gradient = jobs ** (rho - 1.0)
     assert -linprog(-gradient, matrix.T, supplies).fun == pytest.approx(gradient @ jobs, rel=2e-6)
-    assert traded.kept_promise
+    assert traded.passed
 
     fair = solve(tmp_path / "fair", links, needs, "maxmin")
     used = np.array([fair.allocation[i] for i in needs]) * matrix / supplies
@@ -74,7 +74,7 @@ def test_random_coefficients_meet_the_conditions_of_optimality(tmp_path, seed):
     largest = np.where(matrix > 0, shares[:, None], 0.0).max(axis=0)
     # Max-min fairness: every agent has a full link on which no other user has a larger dominant share.
     assert ((matrix > 0) & full & (shares[:, None] >= largest - 1e-12)).any(axis=1).all()
-    assert fair.kept_promise
+    assert fair.passed
 
 
 def test_oscillating_momentum_stalls_and_the_default_falls_back(tmp_path, monkeypatch):
@@ -99,7 +99,7 @@ def test_oscillating_momentum_stalls_and_the_default_falls_back(tmp_path, monkey
 def test_a_long_plateau_is_no_stall(tmp_path):
     result = solve(tmp_path / "run", {"l1": 1.0, "l2": 1.00004}, {"a1": ["l1", "l2"], "a2": ["l1", "l2"]})
     assert 512 < result.play_rounds < 1000
-    assert result.kept_promise
+    assert result.passed
 
 
 def test_a_vanishing_amount_is_accepted_and_an_underflowing_one_refused(tmp_path):
@@ -137,7 +137,7 @@ def test_every_law_fails_beyond_its_limit(tmp_path, name, number, law):
     result = solve(tmp_path / "run", *JOBS, name)
     result.numbers[number] = 2e-6
     family = load_scenario(tmp_path / "run" / "resolved.json").family
-    assert [line.name for line in family.laws(result) if line.verdict == "fail"] == [law]
+    assert [line.name for line in family.checks(result) if line.verdict == "fail"] == [law]
 
 
 @pytest.mark.parametrize("name", ["trading-links-10", "maxmin-links-10"])

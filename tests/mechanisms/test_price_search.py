@@ -8,16 +8,16 @@ import numpy as np
 import pytest
 
 from tests.mechanisms.goods_problems import column, play, random_problem, scenario
+from vicinal.interface.errors import ScenarioError
+from vicinal.interface.strategies import STRATEGIES
 from vicinal.mechanisms.goods.judge import environment_of
-from vicinal.mechanisms.strategies import STRATEGIES
-from vicinal.mechanisms.strategies.answers import allocating
+from vicinal.mechanisms.goods.strategies import allocating
 from vicinal.mechanisms.testing import undetected_alterations
 from vicinal.node.protocol import lockstep
 from vicinal.node.utilities import Custom
-from vicinal.runner.commands.check.evidence import gather
 from vicinal.runner.commands.check.judging import judge
 from vicinal.runner.errors import UserError
-from vicinal.topologies.errors import ScenarioError
+from vicinal.runner.judge.recorded_run import gather
 
 DISPATCH = ([-0.004, -0.005, -0.01], [-8, -7, -6], 650), {"floors": [50, 50, 20], "ceilings": [400, 400, 150]}
 CHARGERS = ([-0.5] * 4, [30, 28, 4, 3], 22), {"floors": 0, "ceilings": 11}
@@ -55,7 +55,7 @@ def test_known_answers_in_every_unit(name, summary, tmp_path):
     for amount, money in ((1e9, 1e-6), (1e-6, 1e9)):
         out = tmp_path / str(amount)
         result = play(scenario(*problem, **bounds, summary=summary, amount=amount, money=money), out)
-        assert result.kept_promise
+        assert result.passed
         assert column(result.allocation) / amount == pytest.approx(shares, rel=1e-6, abs=3e-6)
         assert result.prices["a0"][0] * amount / money == pytest.approx(price, abs=1e-5)
         lines = judge(out).lines
@@ -73,7 +73,7 @@ def test_round_numbers_reach_the_welfare_of_a_convex_program(seed, tmp_path):
     constraints = [total, x >= problem["floors"], x <= np.minimum(problem["ceilings"], 100)]
     welfare = cp.Maximize(problem["sigma"] @ x + problem["theta"] @ cp.square(x))
     result = play(scenario(**problem), tmp_path / "run")
-    assert result.kept_promise
+    assert result.passed
     assert result.welfare == pytest.approx(cp.Problem(welfare, constraints).solve(cp.CLARABEL), abs=1e-5)
 
 
@@ -107,7 +107,7 @@ def test_every_line_of_check_can_fail(tmp_path):
     play(dispatch(), tmp_path / "run")
     evidence = gather(tmp_path / "run")
     evidence.results["a0"].update(allocation=[230.0], tax=1000.0)
-    lines = list(evidence.loaded.family.checked(evidence))
+    lines = list(evidence.loaded.family.verify(evidence))
     assert [line.name for line in lines if line.verdict != "fail"] == ["contraction"]
     assert "agent a0 reports allocation" in lines[0].flaw
 
@@ -123,14 +123,14 @@ def test_optimality_rejects_a_feasible_allocation_that_is_not_optimal(tmp_path):
 def test_a_search_that_is_cut_short_fails(tmp_path):
     result = play(dispatch(), tmp_path / "run", ["stopping.max_rounds=1"])
     assert result.play_rounds == 1
-    assert "optimality" in [law.name for law in result.laws if law.verdict == "fail"]
+    assert "optimality" in [law.name for law in result.checks if law.verdict == "fail"]
 
 
 def test_cycling_best_responses_stop_together_and_say_why(tmp_path):
     problem = scenario(*CHARGERS[0], **CHARGERS[1])
     problem["topology"]["edges"].append(["a3", "a0"])
     settings = ["mechanism.solver=best-response", "mechanism.unguaranteed=true", "record.every=0"]
-    assert not play(problem, tmp_path / "run", [*settings, "stopping.max_rounds=9000"]).kept_promise
+    assert not play(problem, tmp_path / "run", [*settings, "stopping.max_rounds=9000"]).passed
     accounts = list(map(json.loads, (tmp_path / "run" / "accounts.jsonl").read_text().splitlines()))
     assert len({account["rounds"] for account in accounts}) == 1
     assert all("no progress" in account["result"]["stalled"] for account in accounts)
@@ -164,7 +164,7 @@ def test_the_search_stalls_if_the_remaining_agents_cannot_use_the_capacity(summa
     problem = scenario([-1] * 4, [4, 9, 7, 5], 7, floors=0, ceilings=2, summary=summary)
     problem["faults"] = {"event": [{"kind": "leave", "at": 0.01, "agents": ["a3"]}]}
     result = play(problem, tmp_path / "run", how="virtual")
-    assert not result.kept_promise
+    assert not result.passed
     assert "no price makes the demands for good 0 add up to 7" in result.stalled
 
 
@@ -177,6 +177,6 @@ def test_a_misreport_moves_the_search_but_does_not_pay_against_fixed_messages(tm
     agents = {i: allocating(part, None, shift(-15.0 if i == "a0" else 0.0)) for i, part in parts.items()}
     liar = lockstep.run(agents, {i: part.hears for i, part in parts.items()}).results["a0"]
     assert (*liar.allocation, *liar.price) == pytest.approx((50.0, -35.0))
-    payoff = evidence.loaded.family.lies.held(game, evidence.results, ["a0"])["a0"]
+    payoff = evidence.loaded.family.deviations.unilateral_payoffs(game, evidence.results, ["a0"])["a0"]
     assert payoff(shift(0.0), 1) - payoff(shift(-15.0), 1) == pytest.approx(1000.0)
     assert payoff(STRATEGIES["exaggerate"](1.25), 1) == pytest.approx(payoff(shift(0.0), 1))  # at its ceiling

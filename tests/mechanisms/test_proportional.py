@@ -11,7 +11,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from tests.mechanisms.markets import play, program, scenario, tight
-from vicinal.mechanisms.family import Game
+from vicinal.interface.game import Game
+from vicinal.interface.reproduction import ReproduceOptions
 from vicinal.mechanisms.proportional.agent import proportional
 from vicinal.mechanisms.proportional.bidding import Answer
 from vicinal.mechanisms.proportional.equilibrium import Players
@@ -19,7 +20,6 @@ from vicinal.mechanisms.proportional.guarantee import worst_ratio
 from vicinal.mechanisms.proportional.market import payoff, regret
 from vicinal.mechanisms.proportional.roots import crossing
 from vicinal.node.protocol import Heard, lockstep
-from vicinal.runner.commands.reproduce.claims import Wish
 from vicinal.runner.virtual.virtual_time import run_virtual
 from vicinal.topologies import ScenarioError, load_scenario
 
@@ -33,7 +33,7 @@ SOLVED = 1e-6
 def test_prices_and_amounts_are_those_of_a_convex_program(answers, seed):
     found = play(LOG, [f"mechanism.answers={answers}"], seed=seed)
     amounts, price = program(load_scenario(LOG, seed=seed), strategic=answers == "strategic")
-    assert found.kept_promise
+    assert found.passed
     assert found.price[0] == pytest.approx(price, rel=SOLVED)
     assert max(abs(found.allocation[i][0] - x) for i, x in amounts.items()) < SOLVED
 
@@ -42,13 +42,13 @@ def test_prices_and_amounts_are_those_of_a_convex_program(answers, seed):
 def test_all_dynamics_end_in_the_same_equilibrium(dynamics):
     changes = [f"mechanism.dynamics={dynamics}", "environment.consumers=3", "environment.suppliers=3"]
     found = play(LOG, changes, seed=3)
-    assert found.kept_promise
+    assert found.passed
     assert found.allocation_error < 1e-6
 
 
 def test_the_tight_instance_comes_near_the_worst_ratio(tmp_path):
     found = play(scenario(tmp_path, tight(3, 5)))
-    assert found.kept_promise
+    assert found.passed
     assert found.ratio == pytest.approx(0.634730421, abs=1e-8)
     assert found.least_ratio == pytest.approx(0.617476626839, abs=1e-12)
 
@@ -206,7 +206,7 @@ def test_a_curve_of_the_users_is_tried_out(tmp_path, value, slope, said):
     players["s0"] = players["s1"] = {"cost": {"form": f"{name}:Cost", "arguments": {"size": 1.0}}}
     path = scenario(tmp_path, players)
     if said is None:
-        assert play(path).kept_promise
+        assert play(path).passed
         assert load_scenario(path).own_modules == (tmp_path / f"{name}.py",)
     else:
         with pytest.raises(ScenarioError, match=said):
@@ -217,7 +217,7 @@ def test_no_trade_is_an_equilibrium_where_nobody_gains_by_one(tmp_path):
     players = {"c": {"valuation": {"form": "linear", "slope": 1.0}}}
     players |= {f"s{k}": {"cost": {"form": "linear", "slope": 2.0}} for k in range(2)}
     found = play(scenario(tmp_path, players))
-    assert found.kept_promise
+    assert found.passed
     assert [found.allocation[i] for i in players] == [[0.0]] * 3
     assert found.ratio is None
 
@@ -239,15 +239,17 @@ def test_the_market_plays_the_same_over_a_network_in_trouble():
 
 
 def test_published_figures_come_from_recorded_runs(tmp_path, monkeypatch):
-    from vicinal.mechanisms.proportional.reproduction import instances, markets
+    from vicinal.mechanisms.proportional.reproduction import instances, reproduction
 
-    few = [instances.Case("worst", f"R = {r}", q, instances.worst(r, q)) for r in (2, 10) for q in (10, 30)]
+    few = [
+        instances.MarketCase("worst", f"R = {r}", q, instances.worst(r, q)) for r in (2, 10) for q in (10, 30)
+    ]
     alone = instances.monopsony(5, 0.72)
     for how, rounds in (("posting", 7), ("sequential", 4), ("damped", 32)):
-        few.append(instances.Case("rounds", "monopsony, R=5", 0.0, alone, dynamics=how, target=rounds))
-    monkeypatch.setattr(markets, "cases", lambda quick: few)
-    wish = Wish(tmp_path, None, quick=False, over=None, jobs=1, quiet=True, told=print)
-    found = markets.Markets()
+        few.append(instances.MarketCase("rounds", "monopsony, R=5", 0.0, alone, dynamics=how, target=rounds))
+    monkeypatch.setattr(reproduction, "cases", lambda quick: few)
+    wish = ReproduceOptions(tmp_path, None, quick=False, over=None, jobs=1, quiet=True, told=print)
+    found = reproduction.Markets()
     found.play(wish)
     claims, figures = found.report(tmp_path, print)
     said = {claim.claim: claim for claim in claims}

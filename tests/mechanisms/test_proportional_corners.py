@@ -10,11 +10,11 @@ from scipy.optimize import minimize_scalar
 
 import vicinal
 from vicinal.mechanisms.proportional._search import PriceSearch
-from vicinal.mechanisms.proportional.posting import StepByStep
+from vicinal.mechanisms.proportional.posting import IncrementalPricing
 from vicinal.mechanisms.testing import undetected_alterations
-from vicinal.runner.commands.check.evidence import gather
 from vicinal.runner.commands.check.judging import judge
 from vicinal.runner.errors import UserError
+from vicinal.runner.judge.recorded_run import gather
 from vicinal.topologies import ScenarioError
 
 HUB, GOSSIP, NETWORK = VARIANTS = ("proportional", "proportional-gossip", "proportional-network")
@@ -48,7 +48,7 @@ def trade(out, players, name=HUB, **mechanism):
 
 
 def amounts(result):
-    assert result.kept_promise, result.verdict
+    assert result.passed, result.verdict
     return [x for _, (x,) in sorted(result.allocation.items())]
 
 
@@ -127,7 +127,7 @@ def test_cycling_bids_stall(tmp_path, more):
 
 
 def test_stuck_edge_prices_stall(tmp_path, monkeypatch):
-    monkeypatch.setattr(StepByStep, "hear", lambda self, excess: None)
+    monkeypatch.setattr(IncrementalPricing, "hear", lambda self, excess: None)
     trade(tmp_path / "r", [buyer(1), seller(1), seller(1)], NETWORK)
     assert_all_stalled(tmp_path / "r")
 
@@ -167,7 +167,7 @@ def test_a_wrong_bid_breaks_the_laws(tmp_path, name, bid, laws):
     accounts = copy.deepcopy(evidence.accounts)
     accounts["p00"]["result"].update(bid)
     assert laws <= {
-        law.name for law in replace(evidence, accounts=accounts).judged().laws if law.verdict == "fail"
+        law.name for law in replace(evidence, accounts=accounts).judged().checks if law.verdict == "fail"
     }
 
 

@@ -16,7 +16,7 @@ GOSSIP = "two-sided-gossip-12"
 def test_players_alone_find_the_equilibrium_of_a_convex_program(sums):
     found = play(GOSSIP, [f"mechanism.sums={sums}"], seed=3)
     amounts, price = program(load_scenario(GOSSIP, seed=3), strategic=True)
-    assert found.kept_promise
+    assert found.passed
     assert found.price[0] == pytest.approx(price, rel=1e-6)
     assert max(abs(found.allocation[i][0] - x) for i, x in amounts.items()) < 1e-6
 
@@ -32,7 +32,7 @@ def test_everybody_holds_the_same_bits_of_the_price(sums):
 
 def test_best_bids_find_it_without_posted_prices():
     changes = ["mechanism.sums=tree", "mechanism.dynamics=damped", "stopping.tolerance=1e-4"]
-    assert play(GOSSIP, changes).kept_promise
+    assert play(GOSSIP, changes).passed
 
 
 def test_players_want_a_graph_of_their_own():

@@ -52,7 +52,7 @@ def test_on_a_path_the_equilibrium_is_the_one_of_the_closed_form(tmp_path):
 
 def test_nobody_gains_by_other_bids_on_the_diamond():
     found = play(DIAMOND)
-    assert found.kept_promise
+    assert found.passed
     assert found.allocation_error < 1e-6
     assert max(found.regrets.values()) < 1e-6
     assert 0.588727 <= found.ratio <= 1.0
@@ -141,9 +141,9 @@ def test_a_resolved_network_is_the_same_one(tmp_path):
 
 
 def test_storms_change_nothing_and_no_lie_pays():
-    from vicinal.mechanisms.testing import check_family
+    from vicinal.mechanisms.testing import check_scenario
 
-    check_family(DIAMOND, storms=1).raise_if_broken()
+    check_scenario(DIAMOND, storms=1).raise_if_broken()
 
 
 @pytest.mark.parametrize(
@@ -160,6 +160,6 @@ def test_storms_change_nothing_and_no_lie_pays():
 def test_who_has_no_market_left_gets_nothing_and_the_others_go_on(tmp_path, gone, without):
     leaves = f"faults.event=[{{kind='leave',at=0.2,agents=['{gone}']}}]"
     result = run(DIAMOND, overrides=[leaves], virtual=True, plot=False, out=tmp_path / "run")
-    assert result.kept_promise
+    assert result.passed
     assert {i for i, (x,) in result.allocation.items() if x == 0.0} == without
     assert result.allocation_error < 1e-4

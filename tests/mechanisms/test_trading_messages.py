@@ -7,9 +7,9 @@ import pytest
 from benchmarks.lossy import Lossy
 from tests.mechanisms.links import play, scenario
 from tests.twins import assert_goes_on_from_snapshots
-from vicinal.mechanisms.trading.bidder import Bidder
+from vicinal.mechanisms.trading.bidder import LinkBidder
 from vicinal.mechanisms.trading.freely import trading_freely
-from vicinal.mechanisms.trading.link import Link
+from vicinal.mechanisms.trading.link import LinkMarket
 from vicinal.runner import run
 from vicinal.runner.commands.simulate.simulate import run_seed
 from vicinal.topologies import load_scenario
@@ -36,7 +36,7 @@ CONTRACT = {"rho": 0.0, "response": "price", "stopping": {"tolerance": 1e-6}}
     ],
 )
 def test_a_link_takes_bids_within_budget_and_supply(bid, good):
-    assert Link(CONTRACT, 2.0).accepts(bid) == good
+    assert LinkMarket(CONTRACT, 2.0).accepts(bid) == good
 
 
 @pytest.mark.parametrize(
@@ -54,12 +54,12 @@ def test_a_link_takes_bids_within_budget_and_supply(bid, good):
 )
 def test_an_agent_takes_prices_from_who_holds_the_link(tmp_path, src, grants, good):
     loaded = scenario(tmp_path, "line3")
-    assert Bidder(loaded.parts("test")["a2"]).accepts(grants, src) == good
+    assert LinkBidder(loaded.parts("test")["a2"]).accepts(grants, src) == good
 
 
 @pytest.mark.parametrize("response", ["price", "momentum"])
 def test_numbers_without_sense_end_nothing(response):
-    link = Link({**CONTRACT, "rho": -10.0, "response": response}, 2.0)
+    link = LinkMarket({**CONTRACT, "rho": -10.0, "response": response}, 2.0)
     for _ in range(5):
         bids = {"a1": (1e-300, 1e13, 1e-6, 1e-14), "a2": (None, 1e-13, 1.0, 0.0)}
         assert all(link.accepts(bid) for bid in bids.values())
@@ -75,14 +75,14 @@ def test_the_others_share_what_one_leaves(tmp_path):
     gone = faults('{kind="leave",at=0.3,agents=["a08"]}')
     result = run("trading-links-10", overrides=[gone], virtual=True, plot=False, out=tmp_path / "run")
     assert "a08" not in result.allocation
-    assert result.kept_promise
+    assert result.passed
 
 
 def test_who_needs_a_link_that_is_gone_gets_nothing_and_uses_nothing(tmp_path):
     gone = faults('{kind="leave",at=0.3,agents=["l06"]}')
     result = run("trading-links-10", overrides=[gone], virtual=True, plot=False, out=tmp_path / "run")
     assert [i for i, x in result.allocation.items() if x == [0.0]] == ["a00", "a02", "a05", "a08", "a09"]
-    assert result.kept_promise
+    assert result.passed
     assert result.welfare > 0
 
 
@@ -98,9 +98,9 @@ def test_crashes_change_no_bit(tmp_path):
 def test_without_rounds_prices_come_to_the_same(tmp_path):
     how = ['synchrony.mode="free"', "stopping.tolerance=1e-4"]
     result = run("trading-links-10", overrides=how, virtual=True, plot=False, out=tmp_path / "run")
-    assert result.kept_promise
+    assert result.passed
     assert result.allocation_error < 1e-4
-    assert next(law for law in result.laws if law.name == "efficiency").verdict == "shown"
+    assert next(law for law in result.checks if law.name == "efficiency").verdict == "shown"
 
 
 def lossy(loaded):
@@ -141,7 +141,7 @@ def test_without_rounds_storms_leave_what_is_promised(tmp_path):
 
 
 def test_bids_whose_costs_add_up_to_more_than_a_budget_are_found(tmp_path):
-    from vicinal.mechanisms.family import Played
+    from vicinal.interface.game import FinishedRun
     from vicinal.mechanisms.trading.judge import judge
     from vicinal.runner.judge.components import Component
 
@@ -149,8 +149,8 @@ def test_bids_whose_costs_add_up_to_more_than_a_budget_are_found(tmp_path):
     ended, _ = play(loaded)
     results = {i: asdict(result) for i, result in ended.results.items()}
     whole = Component(loaded.agents, (), 0, 2, ended.rounds, None)
-    assert judge(Played(loaded.game(), (whole,), results))["budget"] < 1e-12
+    assert judge(FinishedRun(loaded.game(), (whole,), results))["budget"] < 1e-12
     cheat = replace(ended.results["a1"], costs=dict.fromkeys(("l1", "l2", "l3"), 0.9))
-    found = judge(Played(loaded.game(), (whole,), {**results, "a1": asdict(cheat)}))
+    found = judge(FinishedRun(loaded.game(), (whole,), {**results, "a1": asdict(cheat)}))
     assert found["budget"] == pytest.approx(1.7)
     assert found["misreport"] > 0.1

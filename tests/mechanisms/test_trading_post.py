@@ -170,7 +170,7 @@ def test_the_value_of_the_dual_program_never_rises_with_curvature(tmp_path):
     loaded = scenario(tmp_path, "rand10x8", 0.5, response="curvature", environment={"opening": 3})
     links, needs = optimum.links_of(loaded.utilities), optimum.needs_of(loaded.game())
     from vicinal.mechanisms.trading.bids import affordable, split
-    from vicinal.mechanisms.trading.prices import Curvature, Wanted
+    from vicinal.mechanisms.trading.prices import BidderDemand, Curvature
 
     rules = {j: Curvature(supply, 0.5, momentum=False) for j, supply in links.items()}
     prices, last = dict.fromkeys(links, 1.0), math.inf
@@ -184,7 +184,7 @@ def test_the_value_of_the_dual_program_never_rises_with_curvature(tmp_path):
         costs = {i: split({j: prices[j] for j in own}) for i, own in needs.items()}
         wanted = {
             j: [
-                Wanted(
+                BidderDemand(
                     affordable([prices[k] for k in own], 0.5),
                     0.5 * ((costs[i][j] or 0.0) + 1.0 / len(own)),
                     costs[i][j] or 0.0,

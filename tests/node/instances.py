@@ -1,6 +1,6 @@
 """Seeded instances, and the model of spec 04 section 0 written down a second time, from networkx distances.
 
-Nothing here uses the code under test but its plain data types (``Part``, ``Routes``) and the generators it
+Nothing here uses the code under test but its plain data types (``AgentConfig``, ``Routes``) and the generators it
 is given to step.
 """
 
@@ -14,7 +14,7 @@ import networkx as nx
 import numpy as np
 
 from vicinal.node.protocol import Heard, Say
-from vicinal.node.protocol.part import Part
+from vicinal.node.protocol.part import AgentConfig
 from vicinal.node.protocol.routes import Routes
 
 ETA = 25.0
@@ -196,9 +196,11 @@ def thesis(graph: nx.DiGraph, seed: int, goods: int = 1, eta: float = ETA) -> Qu
     return Quadratics(agents, theta, rng.uniform(10, 20, shape))
 
 
-def parts(graph: nx.DiGraph, utilities: Quadratics | Forms, contract: dict[str, Any]) -> dict[str, Part]:
+def parts(
+    graph: nx.DiGraph, utilities: Quadratics | Forms, contract: dict[str, Any]
+) -> dict[str, AgentConfig]:
     return {
-        i: Part(
+        i: AgentConfig(
             agent=i,
             run="test",
             hears=tuple(sorted(graph.successors(i))),

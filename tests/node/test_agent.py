@@ -18,7 +18,7 @@ from vicinal.node.driver import status
 from vicinal.node.driver.agent import LINGER, Agent
 from vicinal.node.driver.states import GONE, JOINING, LINGERING, PLAYING
 from vicinal.node.driver.status import DOWN, Status
-from vicinal.node.process.switchboard import Switchboard
+from vicinal.node.process.switchboard import Dispatcher
 from vicinal.node.protocol import Say
 from vicinal.node.protocol.errors import AgentError, ContractMismatch, DuplicateAgent, Misaligned
 from vicinal.runner.testing import Network, parts_of
@@ -350,7 +350,7 @@ def test_an_agent_that_is_started_again_after_its_clock_was_set_back_is_heard(vi
     again = Agent(
         part, lambda part, resume: mix(part), client.publish, lambda: net.now, "today", forgotten=10**17
     )
-    switchboard = Switchboard(part.run, [again])
+    switchboard = Dispatcher(part.run, [again])
     client.on_message = switchboard.deliver
     client.subscribe(switchboard.topics())
     net.call_later(0.01, again.hello)
@@ -363,7 +363,7 @@ def test_two_processes_of_one_agent_in_a_network_end_the_later_one_only(virtual_
     net.run_until(lambda: net.agents["b"].round > 2)
     client, part = net.client("b again"), net.parts["b"]
     second = Agent(part, lambda part, resume: mix(part), client.publish, lambda: net.now, nonce="later")
-    switchboard = Switchboard(part.run, [second])
+    switchboard = Dispatcher(part.run, [second])
     client.on_message = switchboard.deliver
     client.subscribe(switchboard.topics())
     net.call_later(0.01, second.hello)
@@ -431,7 +431,7 @@ def test_noise_on_the_wire_changes_nothing(virtual_network):
 def test_over_a_cut_link_nothing_comes_in_until_it_is_healed():
     wire = Wire()
     wire.start()
-    switchboard = Switchboard("test", [wire.agent])
+    switchboard = Dispatcher("test", [wire.agent])
     topics_ = switchboard.topics()
     word = codec.encode(codec.Prefix("test", "a", 0), 0, 0, "mix", np.zeros(2))
     switchboard.cut({("b", "a")})
@@ -459,7 +459,7 @@ def test_words_and_statuses_of_an_earlier_launch_are_counted_and_dropped():
     assert wire.agent.rejected == {"foreign-run": 2}
     assert not wire.agent.neighbours.greeted
 
-    switchboard = Switchboard(replace(parts_of(PATH, directed=True)["b"], seal="two").voice, [wire.agent])
+    switchboard = Dispatcher(replace(parts_of(PATH, directed=True)["b"], seal="two").voice, [wire.agent])
     for seal, dropped in (("one", 3), ("two", 3)):
         voice = replace(parts_of(PATH, directed=True)["a"], seal=seal).voice
         word = codec.encode(codec.Prefix(voice, "a", 0), 0, 0, "mix", np.zeros(2))

@@ -23,6 +23,7 @@ from tests.node.instances import (
     thesis,
     tree,
 )
+from vicinal.mechanisms.goods.agent import AllocationResult, allocate
 from vicinal.mechanisms.goods.private_contraction import (
     BLOCK_NORM,
     NoGuarantee,
@@ -33,7 +34,6 @@ from vicinal.mechanisms.goods.private_contraction import (
     proof_ratio,
     tuned_delta,
 )
-from vicinal.mechanisms.goods.protocol import Allocated, allocate
 from vicinal.node.protocol import Heard
 from vicinal.node.protocol.errors import TooFew
 from vicinal.node.protocol.lockstep import run
@@ -372,7 +372,7 @@ def test_relabelling_the_agents_changes_nothing_but_the_labels():
 def test_result_survives_a_trip_through_plain_data():
     got = allocated(SMALL, thesis(SMALL, 1), rules()).results["n00"]
     plain = asdict(got)
-    assert Allocated(**plain) == got
+    assert AllocationResult(**plain) == got
     assert all(type(v) in (tuple, dict, str, int, float, bool, type(None)) for v in plain.values())
     assert all(type(v) is float for v in (*got.allocation, *got.price, got.tax))
 

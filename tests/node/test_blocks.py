@@ -10,7 +10,7 @@ import pytest
 
 from benchmarks.exchange import exchange, in_arrays
 from vicinal.broker import codec
-from vicinal.mechanisms.registry import block_of, longest, longest_shared, protocol_of
+from vicinal.interface.registry import block_of, longest, longest_shared, protocol_of
 from vicinal.node.consensus.census import named
 from vicinal.node.consensus.counters import counters
 from vicinal.node.protocol import Say, lockstep

@@ -7,10 +7,10 @@ from dataclasses import replace
 import networkx as nx
 import pytest
 
-from vicinal.mechanisms.registry import protocol_of
-from vicinal.node.driver.store import DiskStore, Saved
+from vicinal.interface.registry import protocol_of
+from vicinal.node.driver.store import DiskStore, StoredState
 from vicinal.node.process._stores import open_store
-from vicinal.node.protocol import Part
+from vicinal.node.protocol import AgentConfig
 from vicinal.runner.testing import Network
 from vicinal.topologies.from_python import load
 
@@ -49,11 +49,13 @@ def test_other_neighbours_and_edited_code_discard_the_saved_state(tmp_path, monk
     module = tmp_path / "edited_comfort.py"
     module.write_text("class Comfort: slope = 1")
     monkeypatch.syspath_prepend(tmp_path)
-    part = Part("a", "run", ("b",), ("b",), {"family": "custom", "class": "edited_comfort:Comfort"}, {})
+    part = AgentConfig(
+        "a", "run", ("b",), ("b",), {"family": "custom", "class": "edited_comfort:Comfort"}, {}
+    )
     with closing(open_store(part, tmp_path, sync=False)) as store:
         store.begin(0)
-        store.reset(Saved(3))
-    assert open_store(part, tmp_path, sync=False).load() == (0, Saved(3))
+        store.reset(StoredState(3))
+    assert open_store(part, tmp_path, sync=False).load() == (0, StoredState(3))
     assert open_store(replace(part, hears=("c",)), tmp_path, sync=False).load() == (0, None)
     module.write_text("class Comfort: slope = 2")
     assert open_store(part, tmp_path, sync=False).load() == (0, None)
@@ -63,7 +65,7 @@ def test_other_neighbours_and_edited_code_discard_the_saved_state(tmp_path, monk
 def test_a_store_of_format_2_opens_whole_and_adopts_the_inputs(tmp_path):
     for name, content in FORMAT_2.items():
         (tmp_path / name).write_bytes(bytes.fromhex(content))
-    saved = Saved(1, 64, b"state", absent=("c",), log=[(b"heard",)])
+    saved = StoredState(1, 64, b"state", absent=("c",), log=[(b"heard",)])
     with closing(DiskStore(tmp_path, "run/a", sync=False, inputs="first")) as store:
         assert store.load() == (4, saved)
         store.begin(5)

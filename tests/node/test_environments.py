@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from scipy.optimize import minimize, root
 
 from tests.node import user_utilities as users
-from vicinal.mechanisms.goods.optimum import PrivateGoods, PublicGoods
+from vicinal.mechanisms.goods.optimum import PrivateGoodsProblem, PublicGoodsProblem
 from vicinal.node.utilities import Custom, LogCosh, Quadratic, QuadraticForm, UtilityError
 
 EPS = float(np.finfo(float).eps)
@@ -66,7 +66,7 @@ def instances():
 def test_the_private_optimum_is_that_of_a_convex_solver(mix, k, seed):
     utilities = drawn(mix, k, seed)
     n, c = len(utilities), np.array([14.0, -3.0])[:k]
-    got = PrivateGoods(c.tolist(), utilities).optimum()
+    got = PrivateGoodsProblem(c.tolist(), utilities).optimum()
 
     # Agent n8 takes what the others leave, so that there is no constraint.
     def rows(flat):
@@ -95,7 +95,7 @@ def test_the_private_optimum_is_that_of_a_convex_solver(mix, k, seed):
 def test_the_private_optimum_meets_its_conditions_to_rounding(mix, k, seed):
     utilities = drawn(mix, k, seed)
     c = np.array([14.0, -3.0])[:k]
-    got = PrivateGoods(c.tolist(), utilities).optimum()
+    got = PrivateGoodsProblem(c.tolist(), utilities).optimum()
     x = np.array([got.allocation[i] for i in utilities])
     exact = not any(
         isinstance(u, Custom) for u in utilities.values()
@@ -112,7 +112,7 @@ def test_the_private_optimum_meets_its_conditions_to_rounding(mix, k, seed):
 @pytest.mark.parametrize("seed", range(3))
 def test_the_public_optimum_is_that_of_a_root_finder_and_of_a_minimiser(mix, k, seed):
     utilities = drawn(mix, k, seed)
-    got = PublicGoods(k, utilities).optimum()
+    got = PublicGoodsProblem(k, utilities).optimum()
     solved = root(lambda x: sum(u.gradient(x) for u in utilities.values()), np.zeros(k), tol=1e-13)
     x = got.allocation["n0"]
     assert np.abs(x - solved.x).max() <= 1e-10 * (1 + np.abs(x).max())
@@ -124,7 +124,7 @@ def test_the_public_optimum_is_that_of_a_root_finder_and_of_a_minimiser(mix, k, 
 @pytest.mark.parametrize("seed", range(5))
 def test_the_public_optimum_meets_its_conditions_to_rounding(mix, k, seed):
     utilities = drawn(mix, k, seed)
-    got = PublicGoods(k, utilities).optimum()
+    got = PublicGoodsProblem(k, utilities).optimum()
     x = got.allocation["n0"]
     assert all(share.tolist() == x.tolist() for share in got.allocation.values())
     prices = np.array([got.prices[i] for i in utilities])
@@ -144,7 +144,7 @@ def test_the_public_optimum_meets_its_conditions_to_rounding(mix, k, seed):
 def test_the_private_optimum_is_found_for_any_capacity(seed, k, capacities, mix):
     utilities = drawn(mix, k, seed, agents=5)
     c = np.array(capacities[:k])
-    got = PrivateGoods(c.tolist(), utilities).optimum()
+    got = PrivateGoodsProblem(c.tolist(), utilities).optimum()
     x = np.array([got.allocation[i] for i in utilities])
     size = np.abs(x).sum(axis=0) + 1
     assert (np.abs(x.sum(axis=0) - c) <= 1e-10 * size).all()
@@ -154,8 +154,8 @@ def test_the_order_of_agents_does_not_change_a_bit():
     utilities = drawn("all", 2, 4)
     turned = dict(reversed(utilities.items()))
     for one, two in (
-        (PrivateGoods([5.0, 6.0], utilities), PrivateGoods([5.0, 6.0], turned)),
-        (PublicGoods(2, utilities), PublicGoods(2, turned)),
+        (PrivateGoodsProblem([5.0, 6.0], utilities), PrivateGoodsProblem([5.0, 6.0], turned)),
+        (PublicGoodsProblem(2, utilities), PublicGoodsProblem(2, turned)),
     ):
         a, b = one.optimum(), two.optimum()
         assert a.welfare.hex() == b.welfare.hex()
@@ -167,23 +167,23 @@ def test_a_thousand_agents_take_a_few_evaluations_each(monkeypatch):
     calls = []
     demand = LogCosh.demand
     monkeypatch.setattr(LogCosh, "demand", lambda self, *a: calls.append(1) or demand(self, *a))
-    PrivateGoods([900.0], utilities).optimum()
+    PrivateGoodsProblem([900.0], utilities).optimum()
     assert len(calls) <= 40 * len(utilities)
 
 
 def test_an_agent_whose_utility_breaks_its_word_is_named():
     utilities = drawn("log-cosh", 1, 2, agents=4) | {"zoe": Custom(users.Broken(30.0), 1, "Broken")}
     with pytest.raises(UtilityError, match=r"agent zoe: good 0: the curvature -v'' is .* between x = "):
-        PrivateGoods([60.0], utilities).optimum()
+        PrivateGoodsProblem([60.0], utilities).optimum()
     with pytest.raises(UtilityError, match="agent zoe: NotANumber: good 0: gradient"):
-        PublicGoods(1, utilities | {"zoe": Custom(users.NotANumber(30.0), 1, "NotANumber")}).optimum()
+        PublicGoodsProblem(1, utilities | {"zoe": Custom(users.NotANumber(30.0), 1, "NotANumber")}).optimum()
 
 
 def test_what_makes_no_environment_is_refused():
     utilities = drawn("quadratics", 2, 1)
     with pytest.raises(ValueError, match="n0: a utility of 2 goods, expected 3"):
-        PublicGoods(3, utilities)
+        PublicGoodsProblem(3, utilities)
     with pytest.raises(ValueError, match="features = 0; expected at least 1"):
-        PublicGoods(0, {})
+        PublicGoodsProblem(0, {})
     with pytest.raises(ValueError, match="capacities must be finite"):
-        PrivateGoods([float("nan"), 1.0], utilities)
+        PrivateGoodsProblem([float("nan"), 1.0], utilities)

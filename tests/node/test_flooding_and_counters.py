@@ -13,7 +13,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from tests.node.instances import GRAPHS, hears, one_way_ring, random_graph, routes, step, thesis, tree
-from vicinal.mechanisms import learning
+from vicinal.interface import learning
 from vicinal.mechanisms.game.play import repeated_play
 from vicinal.mechanisms.goods.private_contraction import tuned_delta
 from vicinal.mechanisms.goods.private_goods import PrivateGoods

@@ -18,7 +18,7 @@ from vicinal.node.consensus.windows import windows
 from vicinal.node.driver.agent import Agent
 from vicinal.node.driver.states import GONE, JOINING, LINGERING, PLAYING
 from vicinal.node.driver.status import Status
-from vicinal.node.driver.store import MemoryStore, Saved
+from vicinal.node.driver.store import MemoryStore, StoredState
 from vicinal.node.driver.ticks import JITTER
 from vicinal.node.protocol import Say, together
 from vicinal.node.protocol.in_rounds import in_rounds, throughout
@@ -373,7 +373,7 @@ def test_a_clean_network_costs_a_message_a_tick_and_no_copies_before_the_end():
 def test_a_store_of_another_form_counts_as_none():
     store = MemoryStore()
     store.begin(0)
-    store.reset(Saved(0, 0))
+    store.reset(StoredState(0, 0))
     store.append([b"nothing of ours"])
     wire = Wire(store=store)
     assert wire.agent.amnesic

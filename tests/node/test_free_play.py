@@ -12,12 +12,13 @@ import pytest
 from benchmarks.lossy import Lossy
 from tests.node.instances import erdos_renyi, hears, named, one_way_ring, parts, random_graph, thesis, tree
 from tests.twins import assert_goes_on_from_snapshots
-from vicinal.mechanisms.game.contract import Outcome
-from vicinal.mechanisms.game.free_play import allocate_freely, free_play
-from vicinal.mechanisms.game.play import Diverged, Played, Rest
-from vicinal.mechanisms.goods.protocol import Game
+from vicinal.interface.contract import Outcome
+from vicinal.mechanisms.game.play import ConvergenceTest, PlayResult
+from vicinal.mechanisms.goods.agent import LocalGame
+from vicinal.mechanisms.goods.free_play import allocate_freely, free_play
 from vicinal.node.consensus.counters import counters
 from vicinal.node.protocol import Heard, Say, together
+from vicinal.node.protocol.errors import Diverged
 from vicinal.node.protocol.in_rounds import in_rounds, throughout
 from vicinal.runner.testing import Network
 
@@ -80,7 +81,7 @@ class Affines:
         )
 
     def play(self, i, extra, make):
-        game = Game(self.contracts[i], Rest(THRESHOLD), {})
+        game = LocalGame(self.contracts[i], ConvergenceTest(THRESHOLD), {})
         return together(
             lambda r: make(game, len(self.hears[i]), None, r),
             lambda r: in_rounds(lambda q: counters(extra, q), self.hears[i], throughout, r),
@@ -113,7 +114,7 @@ def without_anchor(game, neighbours, max_ticks=None, resume=None):
         heard = yield Say(message, kind="play", report=quiet, snapshot=())
         if len(heard.said) == neighbours:
             if heard.verdict is not None:
-                return Played(Outcome(message[0], np.zeros(1), 0.0), 0, 0.0, True)
+                return PlayResult(Outcome(message[0], np.zeros(1), 0.0), 0, 0.0, True)
             reply = game.contract.best_response(game.contract.view(heard.said))
             quiet = float(np.abs(reply - message).max()) <= game.rest.threshold
             message = reply
@@ -144,7 +145,7 @@ def test_play_without_an_anchor_breaks_the_promise():
 
 
 def test_an_agent_says_its_opening_until_all_neighbours_were_heard_and_is_at_rest_only_near_its_anchor():
-    g = free_play(Game(Affine(1.0, {"a": 0.5, "b": 0.0}), Rest(0.2), {"fact": 1.0}), 2)
+    g = free_play(LocalGame(Affine(1.0, {"a": 0.5, "b": 0.0}), ConvergenceTest(0.2), {"fact": 1.0}), 2)
     said = next(g)
     assert (float(said.body[0, 0]), said.report, said.record) == (0.0, False, {"fact": 1.0})
 
@@ -162,7 +163,7 @@ def test_an_agent_says_its_opening_until_all_neighbours_were_heard_and_is_at_res
 
 
 def test_play_that_grows_without_bound_is_named():
-    g = free_play(Game(Affine(0.0, {"a": 1e60}), Rest(0.2), {}), 1)
+    g = free_play(LocalGame(Affine(0.0, {"a": 1e60}), ConvergenceTest(0.2), {}), 1)
     next(g)
     with pytest.raises(Diverged, match="the largest number to be said is 1e\\+120"):
         g.send(Heard({"a": np.array([[1e60]])}))

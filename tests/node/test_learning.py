@@ -21,15 +21,16 @@ from tests.node.instances import (
     thesis,
     tree,
 )
-from vicinal.mechanisms import learning
-from vicinal.mechanisms.game.play import Diverged, Rest, repeated_play
+from vicinal.interface import learning
+from vicinal.interface.learning import OWN, Cournot, Exponential, KPeriod
+from vicinal.interface.registry import block_of
+from vicinal.mechanisms.game.play import ConvergenceTest, repeated_play
+from vicinal.mechanisms.goods.agent import allocate
 from vicinal.mechanisms.goods.private_contraction import BLOCK_NORM
 from vicinal.mechanisms.goods.private_goods import PrivateGoods
-from vicinal.mechanisms.goods.protocol import allocate
 from vicinal.mechanisms.goods.public_goods import PublicGoods
-from vicinal.mechanisms.learning import OWN, Cournot, Exponential, KPeriod
-from vicinal.mechanisms.registry import block_of
 from vicinal.node.protocol import Heard
+from vicinal.node.protocol.errors import Diverged
 from vicinal.node.protocol.lockstep import play, run
 from vicinal.node.utilities import LogCosh, Quadratic
 
@@ -328,7 +329,7 @@ def test_the_residual_is_that_of_the_message_just_said(kind, name):
     )
     rng = np.random.default_rng(1)
     heard = [{j: rng.normal(0, 5, (8, 1)) for j in near} for _ in range(9)]
-    says = play_of(contract, learning.build(RULES[name]), heard, Rest(1e-3, 1.0))
+    says = play_of(contract, learning.build(RULES[name]), heard, ConvergenceTest(1e-3, 1.0))
     for k, said in enumerate(heard):
         best = contract.best_response(contract.view(said))
         expected = float(np.abs(best - says[k].body).max())
@@ -346,7 +347,7 @@ def test_an_agent_that_still_remembers_something_far_is_not_at_rest(name):
     route, near = routes(graph)["n01"], hears(graph)["n01"]
     contract = PrivateGoods(route, near, Quadratic(np.array([-0.7]), np.array([12.0])), [5.0], 0.9, 12.0)
     same = {j: np.full((8, 1), 2.0) for j in near}
-    says = play_of(contract, learning.build(RULES[name]), [same] * 60, Rest(1e-6, 1e-3))
+    says = play_of(contract, learning.build(RULES[name]), [same] * 60, ConvergenceTest(1e-6, 1e-3))
     residuals = [say.record["residual"] for say in says[1:]]
     quiet = [say.report for say in says[1:]]
     # The opening was far off; from the next message on the belief is constant, so is the reply.
@@ -363,7 +364,7 @@ def test_without_memory_rest_is_the_residual_alone():
     route, near = routes(graph)["n01"], hears(graph)["n01"]
     contract = PrivateGoods(route, near, Quadratic(np.array([-0.7]), np.array([12.0])), [5.0], 0.9, 12.0)
     same = {j: np.full((8, 1), 2.0) for j in near}
-    says = play_of(contract, Cournot(), [same] * 4, Rest(1e-6, 1e-3))
+    says = play_of(contract, Cournot(), [same] * 4, ConvergenceTest(1e-6, 1e-3))
     assert [say.report for say in says] == [False, False, True, True, True]
 
 

@@ -8,7 +8,7 @@ from collections import Counter
 import numpy as np
 
 from vicinal.node.driver.liveness import GRACE, HEARTBEAT, PATIENCE, STARTS, Liveness
-from vicinal.node.driver.presence import QUIET, Announcer
+from vicinal.node.driver.presence import QUIET, Presence
 
 SILENCE = PATIENCE * HEARTBEAT
 PATH = [("a", "b"), ("b", "c"), ("c", "d")]
@@ -142,8 +142,8 @@ def test_agents_that_wait_for_one_another_in_one_process_say_next_to_no_heartbea
     virtual_network, monkeypatch
 ):
     said: Counter[str] = Counter()
-    beat = Announcer.beat
-    monkeypatch.setattr(Announcer, "beat", lambda self, now: (said.update([self._agent.id]), beat(self, now)))
+    beat = Presence.beat
+    monkeypatch.setattr(Presence, "beat", lambda self, now: (said.update([self._agent.id]), beat(self, now)))
     net = virtual_network(PATH, slow)
     net.run_until(lambda: net.agents["b"].round > 10)
     for agent in net.agents.values():

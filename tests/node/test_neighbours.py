@@ -7,14 +7,14 @@ import random
 import pytest
 
 from vicinal.broker import codec, topics
-from vicinal.mechanisms.registry import protocol_of
+from vicinal.interface.registry import protocol_of
 from vicinal.node.consensus.ratio import ratio
 from vicinal.node.driver.agent import Agent
 from vicinal.node.driver.neighbours import Neighbours
 from vicinal.node.driver.states import GONE, JOINING, PLAYING
 from vicinal.node.driver.status import Status
 from vicinal.node.protocol import Say, lockstep
-from vicinal.node.protocol.part import Part
+from vicinal.node.protocol.part import AgentConfig
 from vicinal.runner.testing import Network, parts_of
 
 GRACE = 3.0
@@ -281,7 +281,7 @@ class Wire:
 
     def __init__(self, on_down="continue", make=None):
         self.now, self.out = 0.0, []
-        self.part = Part("b", "test", ("a", "c"), ("a", "c"), {}, {}, on_down=on_down, grace=GRACE)
+        self.part = AgentConfig("b", "test", ("a", "c"), ("a", "c"), {}, {}, on_down=on_down, grace=GRACE)
         self.agent = Agent(self.part, make or self.talk, self.publish, lambda: self.now, nonce="mine")
         self.agent.hello()
         self.status("b", nonce="mine")
@@ -428,7 +428,7 @@ def test_too_few_agents_are_no_end_but_a_wait_for_others():
 
 
 def test_what_is_known_of_neighbours_is_ordered_and_costs_little():
-    part = Part("b", "test", ("c", "a"), ("c", "a"), {}, {}, on_down="continue")
+    part = AgentConfig("b", "test", ("c", "a"), ("c", "a"), {}, {}, on_down="continue")
     known = Neighbours(part, 0.0)
     assert known.part is part
     assert (known.everybody, known.peers, known.hears) == (("a", "c"),) * 3

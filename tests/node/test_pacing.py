@@ -9,11 +9,11 @@ import pytest
 
 from vicinal.node.driver.liveness import HEARTBEAT, PATIENCE, Liveness
 from vicinal.node.driver.pacing import EAGER, GROWTH, QUESTION, REMEMBERED, Pacer, pace_of
-from vicinal.node.driver.usual import Usual
+from vicinal.node.driver.usual import DurationEstimate
 
 
 def test_what_is_usual_is_seldom_exceeded_and_follows_a_change_within_some_samples():
-    rng, usual = random.Random(1), Usual()
+    rng, usual = random.Random(1), DurationEstimate()
     exceeded = 0
     for k in range(2000):
         took = rng.uniform(0.5, 1.5)

@@ -142,7 +142,7 @@ def test_only_arrays_of_the_right_shape_are_messages(body):
 
 def test_optimum_solves_the_kkt_system(setting):
     utilities = {i: build(setting.utilities.spec(i)) for i in setting.agents}
-    got = optimum.PrivateGoods(setting.c, utilities).optimum()
+    got = optimum.PrivateGoodsProblem(setting.c, utilities).optimum()
     x, multiplier = setting.utilities.optimum(setting.c)
     for k, i in enumerate(setting.agents):
         np.testing.assert_allclose(got.allocation[i], x[k], rtol=0, atol=1e-10)
@@ -176,7 +176,9 @@ def test_optimum_is_what_a_numerical_solver_finds():
         options={"ftol": 1e-14, "maxiter": 500},
     )
     assert found.success
-    got = optimum.PrivateGoods(capacities, {i: build(utilities.spec(i)) for i in utilities.agents}).optimum()
+    got = optimum.PrivateGoodsProblem(
+        capacities, {i: build(utilities.spec(i)) for i in utilities.agents}
+    ).optimum()
     x = np.array([got.allocation[i] for i in utilities.agents])
     # The solver stops when the loss changes by less than 1e-14 relative: x is good to its square root.
     np.testing.assert_allclose(x.ravel(), found.x, rtol=0, atol=1e-5)
@@ -184,7 +186,7 @@ def test_optimum_is_what_a_numerical_solver_finds():
 
 
 def test_welfare_of_an_allocation_is_the_sum_of_values():
-    environment = optimum.PrivateGoods(
+    environment = optimum.PrivateGoodsProblem(
         [3.0], {a: Quadratic(np.array([-1.0]), np.array([4.0])) for a in ("a", "b", "c")}
     )
     allocation = {"a": np.array([0.0]), "b": np.array([1.0]), "c": np.array([2.0])}
@@ -237,7 +239,7 @@ def test_capacity_that_is_not_finite_is_refused(capacity):
 @pytest.mark.parametrize("capacity", [math.nan, math.inf, -math.inf])
 def test_environment_with_a_capacity_that_is_not_finite_is_refused(capacity):
     with pytest.raises(ValueError, match=rf"(?<![\d-]){capacity!r}"):
-        optimum.PrivateGoods(
+        optimum.PrivateGoodsProblem(
             (capacity,), {a: Quadratic(np.array([-1.0]), np.array([10.0])) for a in ("a", "b", "c")}
         )
 
@@ -249,7 +251,7 @@ def test_utility_of_other_goods_is_refused():
 
 def test_environment_with_a_utility_of_other_goods_is_refused():
     with pytest.raises(ValueError, match=r"2.*1|1.*2"):
-        optimum.PrivateGoods(
+        optimum.PrivateGoodsProblem(
             (5.0, 6.0), {a: Quadratic(np.array([-1.0]), np.array([10.0])) for a in ("a", "b", "c")}
         )
 

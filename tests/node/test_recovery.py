@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 
 from vicinal.broker.virtual import Stalled
 from vicinal.node.consensus.counters import counters
-from vicinal.node.driver.store import DiskStore, MemoryStore, Saved, StoreMismatch
+from vicinal.node.driver.store import DiskStore, MemoryStore, StoredState, StoreMismatch
 from vicinal.node.protocol import Say, together
 from vicinal.runner.testing import Network, parts_of
 
@@ -161,7 +161,7 @@ def disk(tmp_path, identity="run/agent", sync=True):
     return DiskStore(tmp_path / "agent", identity, sync=sync)
 
 
-FILLED = Saved(0, 3, b"snapshot", b"previous", telemetry=b"rows")
+FILLED = StoredState(0, 3, b"snapshot", b"previous", telemetry=b"rows")
 HEARD = [(b"x", b"yy"), (b"", b"z" * 5000)]
 
 
@@ -225,10 +225,10 @@ def test_a_log_of_an_older_snapshot_is_not_replayed(tmp_path):
     path = tmp_path / "agent" / "log"
     old = path.read_bytes()
     store = disk(tmp_path)
-    store.reset(Saved(0, 9, b"newer", None))
+    store.reset(StoredState(0, 9, b"newer", None))
     store.close()
     path.write_bytes(old)
-    assert disk(tmp_path).load()[1] == Saved(0, 9, b"newer", None)
+    assert disk(tmp_path).load()[1] == StoredState(0, 9, b"newer", None)
 
 
 def test_a_store_of_another_run_or_agent_is_refused_by_name(tmp_path):

@@ -17,14 +17,14 @@ from tests.node.summary import spanning_tree
 from tests.node.test_summary_contract import random_tree
 from tests.twins import assert_goes_on_from_snapshots
 from vicinal.broker import codec
-from vicinal.mechanisms.game.outcome import Allocated
-from vicinal.mechanisms.goods.optimum import PrivateGoods, PublicGoods
+from vicinal.mechanisms.game.outcome import AllocationResult
+from vicinal.mechanisms.goods.optimum import PrivateGoodsProblem, PublicGoodsProblem
 from vicinal.mechanisms.goods.private_contraction import NoGuarantee
+from vicinal.mechanisms.summary.agent import scalable, scalable_freely
 from vicinal.mechanisms.summary.place import roles
-from vicinal.mechanisms.summary.protocol import scalable, scalable_freely
 from vicinal.node.protocol import Heard
 from vicinal.node.protocol.lockstep import run
-from vicinal.node.protocol.part import Part
+from vicinal.node.protocol.part import AgentConfig
 from vicinal.node.utilities import build
 from vicinal.runner.testing import Network
 
@@ -84,7 +84,7 @@ def parts(graph, contract, family=quadratic, seed=0, record_every=0):
     rng = np.random.default_rng(seed)
     goods = contract["features"] if "features" in contract else len(contract["capacities"])
     return {
-        i: Part(i, "test", near, near, family(rng, goods), contract, record_every)
+        i: AgentConfig(i, "test", near, near, family(rng, goods), contract, record_every)
         for i, near in hears(graph).items()
     }
 
@@ -98,8 +98,8 @@ def optimum(all_parts):
     contract = next(iter(all_parts.values())).contract
     utilities = {i: build(part.utility) for i, part in all_parts.items()}
     if "features" in contract:
-        return PublicGoods(contract["features"], utilities).optimum()
-    return PrivateGoods(contract["capacities"], utilities).optimum()
+        return PublicGoodsProblem(contract["features"], utilities).optimum()
+    return PrivateGoodsProblem(contract["capacities"], utilities).optimum()
 
 
 def check(graph, contract, family=quadratic, seed=0):
@@ -227,7 +227,7 @@ def test_work_and_words_of_an_agent_do_not_grow_with_the_network():
 
 def test_result_is_plain_data():
     got = played(parts(GRAPHS["tree"], rules())).results["n00"]
-    assert Allocated(**asdict(got)) == got
+    assert AllocationResult(**asdict(got)) == got
     assert all(type(v) in (tuple, dict, str, int, float, bool, type(None)) for v in asdict(got).values())
 
 
@@ -416,7 +416,7 @@ def test_public_goods_have_the_anchored_variant_only():
 def test_a_directed_graph_is_refused():
     graph = random_graph(6, 1, directed=True)
     i = next(i for i in sorted(graph) if set(graph.successors(i)) != set(graph.predecessors(i)))
-    part = Part(
+    part = AgentConfig(
         i,
         "test",
         tuple(sorted(graph.successors(i))),

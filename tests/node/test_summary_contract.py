@@ -12,8 +12,14 @@ from hypothesis import strategies as st
 
 from tests.node.instances import hears, named, random_graph
 from tests.node.summary import Literal, Message, spanning_tree
-from vicinal.mechanisms.goods.optimum import PrivateGoods, PublicGoods
-from vicinal.mechanisms.summary import Anchored, AnchoredPublic, Echoed, contribution, terms
+from vicinal.mechanisms.goods.optimum import PrivateGoodsProblem, PublicGoodsProblem
+from vicinal.mechanisms.summary import (
+    AnchoredContract,
+    AnchoredPublicContract,
+    EchoContract,
+    contribution,
+    terms,
+)
 from vicinal.mechanisms.summary.place import roles
 from vicinal.mechanisms.summary.variants import most_capped
 from vicinal.node.consensus.spanning_tree import convergecast
@@ -87,7 +93,13 @@ class Network:
         for i, (tree, place) in lockstep.run({i: prepare(i) for i in graph}, hears(graph)).results.items():
             self.trees[i], self.places[i] = tree, place
         self.terms = {i: terms(self.trees[i], own[i], rules, self.public) for i in self.agents}
-        kind = AnchoredPublic if self.public else Anchored if variant == "anchored" else Echoed
+        kind = (
+            AnchoredPublicContract
+            if self.public
+            else AnchoredContract
+            if variant == "anchored"
+            else EchoContract
+        )
         share = np.zeros(goods) if self.public else self.c / len(self.agents)
         self.contracts = {i: kind(self.places[i], utilities[i], self.terms[i], share) for i in self.agents}
         some = self.terms[self.agents[0]]
@@ -118,8 +130,8 @@ class Network:
 
     def optimum(self):
         if self.public:
-            return PublicGoods(self.c.size, self.utilities).optimum()
-        return PrivateGoods(self.c, self.utilities).optimum()
+            return PublicGoodsProblem(self.c.size, self.utilities).optimum()
+        return PrivateGoodsProblem(self.c, self.utilities).optimum()
 
     def nash(self):
         optimum = self.optimum()

@@ -10,7 +10,7 @@ from tests.node.instances import both_ways
 from vicinal.broker import codec, topics
 from vicinal.node.driver.agent import Agent
 from vicinal.node.driver.status import Status
-from vicinal.node.process.switchboard import Switchboard
+from vicinal.node.process.switchboard import Dispatcher
 from vicinal.node.protocol import Say
 from vicinal.runner.testing import parts_of
 
@@ -69,7 +69,7 @@ class Wire:
         prefix = codec.Prefix("test", src, 0)
         copies = [codec.encode(prefix, 0, k, "mix", np.zeros(2)) for k in rounds]
         payload = codec.encode_again(asks, copies)
-        Switchboard("test", [self.agent]).deliver(topics.to("test", src, self.agent.id), payload)
+        Dispatcher("test", [self.agent]).deliver(topics.to("test", src, self.agent.id), payload)
 
     def copies(self):
         """What was said again: (to whom, rounds, whether with a question)."""

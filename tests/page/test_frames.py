@@ -12,7 +12,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from vicinal.runner.record import parquet as record
-from vicinal.runner.show.page.frames import CAPACITY, Aim, Frames
+from vicinal.runner.show.page.frames import CAPACITY, ConvergenceTarget, Frames
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -83,7 +83,7 @@ def test_newer_epoch_starts_anew_and_an_older_one_is_ignored() -> None:
 
 
 def test_error_is_the_largest_distance_over_goods_relative_to_the_scale() -> None:
-    frames = Frames(AGENTS, Aim("allocation", {"a": [4.0, 1.0]}, 4.0))
+    frames = Frames(AGENTS, ConvergenceTarget("allocation", {"a": [4.0, 1.0]}, 4.0))
     add(frames, "a", [0, 1], **{"allocation.0": [6.0, 4.0], "allocation.1": [1.0, 0.0]})
     add(frames, "b", [0, 1], **{"allocation.0": [6.0, 4.0], "allocation.1": [1.0, 0.0]})
     assert frames.values["error"][:2, 0].tolist() == [0.5, 0.25]

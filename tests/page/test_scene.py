@@ -195,7 +195,7 @@ def test_agents_may_be_called_like_those_who_look_on(tmp_path: Path) -> None:
         'environment = { kind = "private-goods", capacities = [3.0] }\n'
     )
     result = run(tmp_path / "named.toml", hosts=1, out=tmp_path / "run", plot=False)
-    assert result.kept_promise
+    assert result.passed
     follower = Follower(scene.read(tmp_path / "run"))
     follower.open()
     last = follower.frames.values["allocation"][follower.frames.used - 1]

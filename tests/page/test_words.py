@@ -7,8 +7,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from vicinal.mechanisms.family import Quantity
-from vicinal.mechanisms.legend import Legend, ends_of
+from vicinal.interface.legend import Legend, Quantity, ends_of
 from vicinal.runner import run
 from vicinal.runner.show.page import scene, words
 from vicinal.runner.show.page.follow import Follower
@@ -28,7 +27,7 @@ def opened(run_dir: Path) -> Follower:
 def test_a_broken_promise_is_told_as_in_the_terminal(tmp_path: Path) -> None:
     limits = ["stopping.max_rounds=20"]
     result = run("star-9", lockstep=True, plot=False, out=tmp_path / "run", overrides=limits)
-    assert not result.kept_promise
+    assert not result.passed
     said = opened(tmp_path / "run").sketch()["verdict"]
     assert (said["kept"], said["text"]) == (False, result.verdict)
     broken = [row["name"] for group in said["groups"] for row in group["rows"] if row["holds"] is False]

@@ -10,10 +10,10 @@ if TYPE_CHECKING:
     from collections.abc import Generator
 
     from vicinal.node.protocol import Heard
-    from vicinal.node.protocol.part import Part
+    from vicinal.node.protocol.part import AgentConfig
 
 
-def raises(part: Part, resume: Any = None) -> Generator[Say, Heard, Any]:
+def raises(part: AgentConfig, resume: Any = None) -> Generator[Say, Heard, Any]:
     """Agent a03 fails in round 7; the others would go on for ever."""
     round_ = 0
     while True:
@@ -23,15 +23,15 @@ def raises(part: Part, resume: Any = None) -> Generator[Say, Heard, Any]:
         round_ += 1
 
 
-def raises_at_once(part: Part, resume: Any = None) -> Generator[Say, Heard, Any]:
+def raises_at_once(part: AgentConfig, resume: Any = None) -> Generator[Say, Heard, Any]:
     """Every agent fails before it says anything."""
     raise LookupError(f"{part.agent} lost its notes")
     yield Say()
 
 
-def little_room(part: Part, resume: Any = None) -> Generator[Say, Heard, Any]:
+def little_room(part: AgentConfig, resume: Any = None) -> Generator[Say, Heard, Any]:
     """What the rules say, with files of at most ``room`` bytes for two of the agents."""
-    from vicinal.mechanisms.registry import protocol_of
+    from vicinal.interface.registry import protocol_of
 
     if part.agent in ("a01", "a04"):
         import resource

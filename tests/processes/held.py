@@ -7,19 +7,19 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from vicinal.mechanisms.registry import protocol_of
+from vicinal.interface.registry import protocol_of
 
 if TYPE_CHECKING:
     from collections.abc import Generator
 
     from vicinal.node.protocol import Accepts, Heard, Say
-    from vicinal.node.protocol.part import Part
+    from vicinal.node.protocol.part import AgentConfig
 
 # Names the file that holds the number of that round.
 GATE = "VICINAL_TESTS_GATE"
 
 
-def held(part: Part, resume: Any = None) -> Generator[Say, Heard, Any]:
+def held(part: AgentConfig, resume: Any = None) -> Generator[Say, Heard, Any]:
     """What the rules say. In its last round the agent cannot read what is said, and asks for it again."""
     gate = Path(os.environ[GATE])
     play = protocol_of(part, resume)

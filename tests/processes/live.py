@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Self
 import tests
 from tests.processes.held import GATE
 from tests.processes.table import WAIT
-from vicinal.node.protocol import Part
+from vicinal.node.protocol import AgentConfig
 from vicinal.runner import run_async
 from vicinal.runner.launch import launch
 
@@ -69,7 +69,7 @@ class Spy:
                 super().__init__(*args, **options)
                 spy.brokers.append(self)
 
-        class SpiedScribe(launch.Scribe):
+        class SpiedScribe(launch.RecorderProcess):
             def __init__(self, *args: Any, **options: Any) -> None:
                 super().__init__(*args, **options)
                 spy.scribes.append(self)
@@ -82,7 +82,7 @@ class Spy:
         real_grants = launch.grants_of
         monkeypatch.setattr(launch, "Hosts", SpiedHosts)
         monkeypatch.setattr(launch, "EmbeddedBroker", SpiedBroker)
-        monkeypatch.setattr(launch, "Scribe", SpiedScribe)
+        monkeypatch.setattr(launch, "RecorderProcess", SpiedScribe)
         monkeypatch.setattr(launch, "grants_of", grants)
 
     @property
@@ -98,7 +98,7 @@ class Spy:
     @property
     def voice(self) -> str:
         """How the agents' messages name the run."""
-        return Part.from_dict(self.starts[0]["agents"][0]["part"]).voice
+        return AgentConfig.from_dict(self.starts[0]["agents"][0]["part"]).voice
 
     def hold(self, agent: str, round_: float, folder: Path) -> None:
         """Have an agent of the run that is about to be started stay in this round, and so all others soon

@@ -6,7 +6,7 @@ import asyncio
 from typing import TYPE_CHECKING, Any
 
 from vicinal.runner.launch.faults import Chaos
-from vicinal.runner.launch.progress_heard import Launched
+from vicinal.runner.launch.progress_heard import LaunchState
 
 if TYPE_CHECKING:
     import pytest
@@ -25,9 +25,9 @@ def strike_in_rounds(monkeypatch: pytest.MonkeyPatch) -> None:
     round that is named and the fault, and the run must be longer than that.
     """
     furthest = 0
-    take_in = Launched.heard
+    take_in = LaunchState.heard
 
-    def heard(self: Launched, host: int, message: dict[str, Any]) -> None:
+    def heard(self: LaunchState, host: int, message: dict[str, Any]) -> None:
         nonlocal furthest
         take_in(self, host, message)
         furthest = max([furthest, *(info["round"] for info in self.progress.values())])
@@ -37,5 +37,5 @@ def strike_in_rounds(monkeypatch: pytest.MonkeyPatch) -> None:
         while at > furthest:  # noqa: ASYNC110  # a test looks, and nobody calls it
             await asyncio.sleep(LOOK_EVERY)
 
-    monkeypatch.setattr(Launched, "heard", heard)
+    monkeypatch.setattr(LaunchState, "heard", heard)
     monkeypatch.setattr(Chaos, "_until", until)

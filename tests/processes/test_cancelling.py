@@ -78,6 +78,6 @@ async def test_two_runs_side_by_side_do_not_meet(spy, tmp_path):
         run_async("star-9", out=tmp_path / "one", plot=False),
         run_async("directed-8", out=tmp_path / "other", plot=False),
     )
-    assert one.kept_promise
-    assert other.kept_promise
+    assert one.passed
+    assert other.passed
     assert one.dropped.keys() | other.dropped.keys() <= {"duplicate"}

@@ -30,7 +30,7 @@ def test_help_imports_nothing_heavy(arguments):
 
 def test_agent_imports_only_what_it_plays_with():
     modules = imported(
-        "import vicinal.node.process.runner_line, vicinal.node.__main__, vicinal.mechanisms.goods.protocol\n"
+        "import vicinal.node.process.runner_line, vicinal.node.__main__, vicinal.mechanisms.goods.agent\n"
         "import vicinal.broker.mqtt; from vicinal.broker.transport import Address\n"
         "vicinal.broker.mqtt.make_transport('gmqtt', Address('h', 1), 'c', print)"
     )

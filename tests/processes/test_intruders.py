@@ -18,13 +18,13 @@ from vicinal.broker.embedded import EmbeddedBroker
 from vicinal.broker.mqtt import make_transport
 from vicinal.broker.transport import BrokerError, NotPermitted
 from vicinal.broker.virtual import VirtualNetwork
-from vicinal.mechanisms.goods.protocol import allocate
+from vicinal.mechanisms.goods.agent import allocate
 from vicinal.node.driver.agent import Agent
 from vicinal.node.driver.states import GONE
 from vicinal.node.process.host import BEAT
-from vicinal.node.process.switchboard import Switchboard
+from vicinal.node.process.switchboard import Dispatcher
 from vicinal.node.protocol.errors import DuplicateAgent
-from vicinal.runner.judge.facts import Ended
+from vicinal.runner.judge.facts import RunReports
 from vicinal.runner.judge.result import judge
 from vicinal.runner.launch.processes import Hosts
 from vicinal.runner.record import parquet as record
@@ -41,7 +41,7 @@ def expected():
     """The outcome of the undisturbed run."""
     loaded = load_scenario("star-9")
     reports, seconds = run_virtual(loaded.parts("undisturbed"), seed=1)
-    return outcome(judge(loaded, Ended("undisturbed", "virtual", reports, seconds)))
+    return outcome(judge(loaded, RunReports("undisturbed", "virtual", reports, seconds)))
 
 
 @pytest.fixture
@@ -148,7 +148,7 @@ def test_of_two_that_join_at_the_same_time_one_stays(seed):
     def join(name, part):
         client = network.connect(name, lambda *_: None)
         agent = agents[name] = Agent(part, allocate, client.publish, network.clock, nonce=name)
-        switchboard = Switchboard(part.run, [agent])
+        switchboard = Dispatcher(part.run, [agent])
 
         def deliver(topic, payload):
             try:

@@ -34,7 +34,7 @@ def test_the_others_find_the_optimum_of_those_that_are_left(monkeypatch, tmp_pat
     assert result.allocation_error <= result.tolerance
     assert sum(x for (x,) in result.allocation.values()) == pytest.approx(6.0, abs=1e-5)
     assert result.stranded == ["d"]
-    assert not result.kept_promise
+    assert not result.passed
     assert result.component_size == {"a": 3, "b": 3, "f": 3, "d": 1}
 
 
@@ -50,7 +50,7 @@ async def test_whoever_is_ended_by_sigterm_or_killed_does_not_end_the_run(monkey
         result = await live.result()
     assert (list(result.left), list(result.died)) == (["c"], ["d"])
     assert [part.agents for part in result.components] == [("a", "b", "e", "f")]
-    assert result.kept_promise
+    assert result.passed
     assert "agent c has left for good; the others go on without it" in live.warnings
 
 

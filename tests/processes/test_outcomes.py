@@ -12,10 +12,10 @@ from tests.processes.commands import NO_PLOT
 from tests.processes.live import Live, outcome
 from vicinal.broker.embedded import find_server
 from vicinal.broker.transport import BrokerError
-from vicinal.mechanisms.goods.protocol import allocate
+from vicinal.mechanisms.goods.agent import allocate
 from vicinal.node.protocol import lockstep
 from vicinal.runner import run, run_async
-from vicinal.runner.judge.facts import Ended
+from vicinal.runner.judge.facts import RunReports
 from vicinal.runner.judge.result import judge
 from vicinal.runner.record import parquet as record
 from vicinal.runner.virtual.virtual_time import run_virtual
@@ -113,7 +113,7 @@ def test_processes_equal_the_sequential_simulation(by_command):
 def test_virtual_network_equals_the_sequential_simulation(by_command, seed):
     loaded, _ = by_command
     reports, seconds = run_virtual(loaded.parts("virtual"), seed)
-    assert outcome(judge(loaded, Ended("virtual", "virtual", reports, seconds))) == sequential(loaded)
+    assert outcome(judge(loaded, RunReports("virtual", "virtual", reports, seconds))) == sequential(loaded)
 
 
 @pytest.mark.parametrize(
@@ -160,7 +160,7 @@ def by_function(tmp_path_factory):
 
 def test_both_functions_give_the_same_result(by_function):
     _, first, second = by_function
-    assert first.kept_promise
+    assert first.passed
     assert outcome(first) == outcome(second) == sequential(load_scenario("star-9"))
 
 

@@ -14,7 +14,7 @@ from tests.processes import table
 from vicinal.broker.access import recorder_grant
 from vicinal.broker.embedded import EmbeddedBroker
 from vicinal.broker.transport import Address
-from vicinal.runner.record.recorder_process import Scribe
+from vicinal.runner.record.recorder_process import RecorderProcess
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator
@@ -36,7 +36,7 @@ async def silent() -> AsyncIterator[Address]:
     await server.wait_closed()
 
 
-def scribe(broker: Address, directory: Path, warnings: list[str], **told: Any) -> Scribe:
+def scribe(broker: Address, directory: Path, warnings: list[str], **told: Any) -> RecorderProcess:
     config = {
         "run": "r",
         "directory": str(directory),
@@ -47,10 +47,10 @@ def scribe(broker: Address, directory: Path, warnings: list[str], **told: Any) -
         "place": broker.place(),
         "agents": ["n1"],
     }
-    return Scribe(config, warnings.append, restart=True, **told)
+    return RecorderProcess(config, warnings.append, restart=True, **told)
 
 
-async def stand_still(mine: Scribe) -> None:
+async def stand_still(mine: RecorderProcess) -> None:
     """Wait for the recorder's process, and stop it: it answers to nothing but SIGKILL."""
     while mine._life is None or "recorder" not in table.by_role():  # noqa: ASYNC110  # nothing tells of it
         await asyncio.sleep(0)

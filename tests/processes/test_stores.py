@@ -18,7 +18,7 @@ from tests.broker.failing import REASON, spoil
 from tests.processes.live import Live, outcome
 from tests.processes.stage import SLOWLY, strike_in_rounds
 from vicinal.broker import place
-from vicinal.node.driver.store import DiskStore, Saved
+from vicinal.node.driver.store import DiskStore, StoredState
 from vicinal.runner import RunFailed, UserError, run_async
 from vicinal.runner.launch import launch, restart_broker
 from vicinal.runner.virtual.virtual_time import run_virtual
@@ -40,7 +40,7 @@ async def test_store_of_another_run_is_refused_by_name_and_left_as_it_is(spy, tm
         made.update(real(*how))
         foreign = DiskStore(made["a03"], "another run/a03", sync=False)
         foreign.begin(4)
-        foreign.reset(Saved(0, 9, b"snapshot"))
+        foreign.reset(StoredState(0, 9, b"snapshot"))
         foreign.close()
         before.update(contents())
         return made

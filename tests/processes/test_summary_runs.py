@@ -20,10 +20,10 @@ SAME = ("allocation", "prices", "taxes", "rounds", "play_rounds", "parameters", 
 def test_two_hosts_over_a_broker_come_to_the_bits_of_lockstep(name, tmp_path):
     scenario, *overrides = SCENARIOS[name]
     expected = run(scenario, overrides=overrides, out=tmp_path / "lockstep", lockstep=True, plot=False)
-    assert expected.kept_promise
+    assert expected.passed
     shared = [*overrides, "broker.connections=host", "record.agents=10"]
     got = run(scenario, overrides=shared, out=tmp_path / "hosts", hosts=2, plot=False)
-    assert got.kept_promise
+    assert got.passed
     for fact in SAME:
         assert repr(getattr(got, fact)) == repr(getattr(expected, fact)), fact
     assert 0 < got.bytes < 400 * got.messages  # a wave's account and a message of play are a few numbers each

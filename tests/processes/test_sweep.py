@@ -9,7 +9,7 @@ import pyarrow.parquet as pq
 import pytest
 
 from tests.processes import table
-from vicinal.runner.commands.sweep.cell import Plan, work
+from vicinal.runner.commands.sweep.cell import SweepPlan, work
 from vicinal.runner.commands.sweep.grid import Cell
 from vicinal.runner.commands.sweep.pool import play_all
 
@@ -110,7 +110,7 @@ def test_a_sweep_that_is_killed_goes_on_where_it_was_and_survives_the_death_of_a
     ]
     # Both rules are the same one, and what a run says that no sweep is about is the same.
     for row in rows:
-        alone = work(Plan(str(ring), ("record.plot=false",), False), Cell((), row["seed"]))
+        alone = work(SweepPlan(str(ring), ("record.plot=false",), False), Cell((), row["seed"]))
         own = {name: row[name] for name in ("cpu_seconds", "hash")}
         assert {**alone, **own} == {name: row[name] for name in alone}
 
@@ -129,7 +129,7 @@ def test_ctrl_c_ends_a_sweep_and_keeps_what_is_there(vicinal, sweep, tmp_path):
 def test_a_run_that_kills_its_process_is_recorded_and_the_others_are_played(ring):
     rules = ("cournot", "deadly:Deadly", "exponential")
     cells = [Cell((("learning.dynamics", rule),), 0) for rule in rules]
-    found = dict(play_all(Plan(str(ring), (), True), cells, 2))
+    found = dict(play_all(SweepPlan(str(ring), (), True), cells, 2))
     errors = {cell.values[0][1]: row["error"] for cell, row in found.items()}
     assert errors == {
         "cournot": None,

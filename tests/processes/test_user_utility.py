@@ -13,7 +13,7 @@ from tests.processes.commands import NO_PLOT
 from tests.runner.user_run import write
 from vicinal.runner import RunFailed, run_async
 from vicinal.runner.record import parquet as record
-from vicinal.runner.record.recorder_process import Scribe
+from vicinal.runner.record.recorder_process import RecorderProcess
 
 
 def test_agents_find_the_class_beside_the_scenario_and_play_as_in_virtual_time(vicinal, tmp_path):
@@ -54,7 +54,7 @@ def test_a_utility_that_breaks_its_word_ends_a_run_of_processes_with_its_record(
 
 
 async def test_an_agent_that_fails_before_the_recorder_has_started_is_recorded(tmp_path, monkeypatch):
-    stands, start = asyncio.Event(), Scribe.start
+    stands, start = asyncio.Event(), RecorderProcess.start
 
     def watch(agent, progress):
         if progress["kind"].startswith("play"):  # it fails within a few rounds
@@ -64,7 +64,7 @@ async def test_an_agent_that_fails_before_the_recorder_has_started_is_recorded(t
         await stands.wait()
         await start(scribe)
 
-    monkeypatch.setattr(Scribe, "start", late)
+    monkeypatch.setattr(RecorderProcess, "start", late)
     with pytest.raises(RunFailed, match="CurvatureLeft"):
         await run_async(write(tmp_path, "edge = -1.0, press = 4.0"), out=tmp_path / "run", watch=watch)
     assert "a1" in record.read(tmp_path / "run").agents

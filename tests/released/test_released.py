@@ -75,7 +75,7 @@ def test_a_run_s_result_reads_as_its_numbers_are(run):
     assert {key: found[key] for key in stored if key not in ("finished", "errors", "regrets")} == {
         key: value for key, value in stored.items() if key not in ("finished", "errors", "regrets")
     }
-    assert opened.result.kept_promise
+    assert opened.result.passed
 
 
 def bind_old_calls(target, parameters):

@@ -6,11 +6,18 @@ from functools import cache
 
 import numpy as np
 
-from vicinal.mechanisms.goods.chapter4 import published
-from vicinal.mechanisms.goods.chapter4.cases import DYNAMICS, GRAPHS, MECHANISMS, SEEDS, WITNESS, Case
-from vicinal.mechanisms.goods.chapter4.curve import Curve
-from vicinal.mechanisms.goods.chapter4.play import kept
-from vicinal.mechanisms.goods.chapter4.verdicts import Agreed
+from vicinal.mechanisms.goods.reproduction import published
+from vicinal.mechanisms.goods.reproduction.cases import (
+    DYNAMICS,
+    GRAPHS,
+    MECHANISMS,
+    SEEDS,
+    WITNESS,
+    GoodsCase,
+)
+from vicinal.mechanisms.goods.reproduction.curve import Curve
+from vicinal.mechanisms.goods.reproduction.play import kept
+from vicinal.mechanisms.goods.reproduction.verdicts import AgreedParameters
 
 # As far from the median as the instances may be: the middle one is seed 2.
 SPREAD = {0: -2, 1: -1, 2: 0, 3: 1, 4: 2}
@@ -24,7 +31,7 @@ def grid(last: int) -> np.ndarray:
     return np.array([n for n in range(last + 1) if kept(n) or n == last])
 
 
-def curve(case: Case, reached: int | None, over: str = "lockstep", played: int | None = None) -> Curve:
+def curve(case: GoodsCase, reached: int | None, over: str = "lockstep", played: int | None = None) -> Curve:
     """A distance that falls geometrically and meets the tolerance in the round ``reached``."""
     last = reached if reached is not None else played or 60_000
     rounds = grid(last)
@@ -45,7 +52,7 @@ def curve(case: Case, reached: int | None, over: str = "lockstep", played: int |
     )
 
 
-def fast_enough(case: Case) -> int:
+def fast_enough(case: GoodsCase) -> int:
     """Rounds with the tabled medians, but with k = 10 on random graphs so fast that the thesis is right."""
     rounds = published.MEDIANS[case.mechanism, case.graph, case.dynamics] + SPREAD[case.seed]
     if case.parameters == "tuned":
@@ -53,27 +60,29 @@ def fast_enough(case: Case) -> int:
     return rounds
 
 
-def curves() -> dict[Case, Curve]:
+def curves() -> dict[GoodsCase, Curve]:
     """All runs of the seeds 0 to 4."""
     found = [
-        Case(mechanism, graph, dynamics, seed)
+        GoodsCase(mechanism, graph, dynamics, seed)
         for mechanism in MECHANISMS
         for graph in GRAPHS
         for dynamics in DYNAMICS
         for seed in SEEDS
     ]
-    found += [Case("private-goods", "tree", "cournot", seed, "tuned") for seed in SEEDS]
+    found += [GoodsCase("private-goods", "tree", "cournot", seed, "tuned") for seed in SEEDS]
     return {case: curve(case, fast_enough(case)) for case in found}
 
 
-def agreed() -> list[Agreed]:
+def agreed() -> list[AgreedParameters]:
     """What Table 1 says, with other graphs' price scales around it."""
     rows = []
     for (mechanism, graph), (eps, delta) in published.TABLE_ONE.items():
         xi, number = 1.0 - float(eps.text), float(delta.text)
         if graph == "tree":
-            rows.append(Agreed(mechanism, graph, 0, xi, number))
+            rows.append(AgreedParameters(mechanism, graph, 0, xi, number))
         else:
-            rows += [Agreed(mechanism, graph, seed, xi, number * (1.02 + 0.01 * seed)) for seed in SEEDS]
-            rows.append(Agreed(mechanism, graph, WITNESS, xi, number))
+            rows += [
+                AgreedParameters(mechanism, graph, seed, xi, number * (1.02 + 0.01 * seed)) for seed in SEEDS
+            ]
+            rows.append(AgreedParameters(mechanism, graph, WITNESS, xi, number))
     return rows

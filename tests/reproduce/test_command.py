@@ -8,16 +8,16 @@ import sys
 import pytest
 
 from tests.reproduce import samples
-from vicinal.mechanisms.goods.chapter4 import figures, over_broker, reproduction
-from vicinal.mechanisms.goods.chapter4.cases import Case
-from vicinal.mechanisms.goods.chapter4.play import play
-from vicinal.mechanisms.goods.chapter4.verdicts import judge, same_bits
+from vicinal.mechanisms.goods.reproduction import figures, over_broker, reproduction
+from vicinal.mechanisms.goods.reproduction.cases import GoodsCase
+from vicinal.mechanisms.goods.reproduction.play import play
+from vicinal.mechanisms.goods.reproduction.verdicts import judge, same_bits
 from vicinal.runner.commands import cli
 from vicinal.runner.commands.reproduce import command
 
 SMALL = [
-    Case("public-goods", "tree", "cournot", 0, agents=7),
-    Case("public-goods", "er", "exponential", 0, agents=7),
+    GoodsCase("public-goods", "tree", "cournot", 0, agents=7),
+    GoodsCase("public-goods", "er", "exponential", 0, agents=7),
 ]
 
 
@@ -61,7 +61,7 @@ def test_all_figures_are_drawn_light_enough_for_a_page(tmp_path):
 
 
 def test_a_figure_without_curves_is_not_drawn(tmp_path):
-    case = Case("public-goods", "tree", "cournot", 0)
+    case = GoodsCase("public-goods", "tree", "cournot", 0)
     drawn = figures.draw_all({case: samples.curve(case, 150)}, 0, tmp_path)
     assert [path.name for path in drawn] == ["figure-15.png"]
 
@@ -113,7 +113,7 @@ def test_the_table_says_published_ours_and_verdict(capsys, tmp_path):
 @pytest.mark.broker
 @pytest.mark.processes
 def test_over_a_real_broker_the_curve_has_the_same_bits(tmp_path):
-    lockstep = play(Case("public-goods", "tree", "exponential", 0, agents=7))
+    lockstep = play(GoodsCase("public-goods", "tree", "exponential", 0, agents=7))
     (tmp_path / "run").mkdir()
     curve = over_broker.play_over_broker(lockstep, tmp_path / "run", hosts=2)
     assert same_bits(curve, lockstep).verdict == "same"

@@ -10,32 +10,32 @@ import pytest
 from tests.spec import game
 from tests.spec.model import binary_tree, erdos_renyi, thesis
 from tests.spec.test_table import table_instance
-from vicinal.mechanisms.goods.chapter4.cases import (
+from vicinal.mechanisms.goods.reproduction.cases import (
     DYNAMICS,
     GRAPHS,
     MECHANISMS,
     SEEDS,
-    Case,
+    GoodsCase,
     cases,
     is_longest,
     table_one,
 )
-from vicinal.mechanisms.goods.chapter4.curve import load
-from vicinal.mechanisms.goods.chapter4.over_broker import curve_of, traced
-from vicinal.mechanisms.goods.chapter4.play import kept, play
-from vicinal.mechanisms.goods.chapter4.verdicts import same_bits
+from vicinal.mechanisms.goods.reproduction.curve import load
+from vicinal.mechanisms.goods.reproduction.over_broker import curve_of, traced
+from vicinal.mechanisms.goods.reproduction.play import kept, play
+from vicinal.mechanisms.goods.reproduction.verdicts import same_bits
 from vicinal.runner.record import parquet as record
 from vicinal.runner.record.parquet import RecordError
 from vicinal.runner.virtual.virtual_time import run_virtual
 
-SMALL = Case("public-goods", "tree", "exponential", 3, agents=7)
+SMALL = GoodsCase("public-goods", "tree", "exponential", 3, agents=7)
 
 
 @pytest.mark.parametrize("mechanism", MECHANISMS)
 @pytest.mark.parametrize("graph", GRAPHS)
 @pytest.mark.parametrize("seed", SEEDS)
 def test_scenarios_draw_the_instances_of_the_table(mechanism, graph, seed):
-    loaded = Case(mechanism, graph, "cournot", seed).scenario()
+    loaded = GoodsCase(mechanism, graph, "cournot", seed).scenario()
     v = thesis(31, seed)
     drawn = [loaded.utilities[i] for i in loaded.agents]
     np.testing.assert_array_equal([2 * u["theta"][0] for u in drawn], v.H[:, 0, 0])
@@ -53,7 +53,7 @@ def test_scenarios_draw_the_instances_of_the_table(mechanism, graph, seed):
     [("er", "cournot", 1), ("er", "exponential", "exponential"), ("tree", "cournot", 1)],
 )
 def test_public_runs_take_the_rounds_of_the_independent_program(graph, dynamics, memory):
-    curve = play(Case("public-goods", graph, dynamics, 0))
+    curve = play(GoodsCase("public-goods", graph, dynamics, 0))
     mechanism, nash, tolerance = table_instance("public", graph, 0)
     assert curve.reached == game.rounds(mechanism, nash, tolerance, 400, memory)
     assert curve.xi == pytest.approx(mechanism.xi, rel=1e-15)
@@ -62,7 +62,7 @@ def test_public_runs_take_the_rounds_of_the_independent_program(graph, dynamics,
 
 @pytest.mark.parametrize("kind", ["private", "public"])
 def test_distances_are_those_of_the_independent_program_in_every_round(kind):
-    case = Case(f"{kind}-goods", "er", "cournot", 1)
+    case = GoodsCase(f"{kind}-goods", "er", "cournot", 1)
     curve = play(case, limit=40)
     mechanism, nash, _ = table_instance(kind, "er", 1)
     m = mechanism.zero()
@@ -127,7 +127,7 @@ def test_curves_keep_some_hundred_rounds_of_every_doubling():
 def test_a_seed_is_thirteen_runs_of_which_quick_leaves_out_the_longest():
     found, quick = cases([0]), cases([0], quick=True)
     assert len(set(found)) == 13
-    assert [case for case in found if case not in quick] == [Case("private-goods", "tree", "k10", 0)]
+    assert [case for case in found if case not in quick] == [GoodsCase("private-goods", "tree", "k10", 0)]
     assert is_longest(found[0])
     assert {case.dynamics for case in found} == set(DYNAMICS)
     assert len({case.name for case in cases(SEEDS)}) == 65

@@ -8,8 +8,15 @@ import numpy as np
 import pytest
 
 from tests.reproduce import samples
-from vicinal.mechanisms.goods.chapter4.cases import DYNAMICS, GRAPHS, MECHANISMS, SEEDS, WITNESS, Case
-from vicinal.mechanisms.goods.chapter4.verdicts import Line, failed, judge, same_bits, tail_fit
+from vicinal.mechanisms.goods.reproduction.cases import (
+    DYNAMICS,
+    GRAPHS,
+    MECHANISMS,
+    SEEDS,
+    WITNESS,
+    GoodsCase,
+)
+from vicinal.mechanisms.goods.reproduction.verdicts import Line, failed, judge, same_bits, tail_fit
 
 GRAPH = {"tree": "tree", "er": "ER"}
 KNOWN = "any on ER before any on tree"
@@ -66,7 +73,7 @@ def test_the_range_of_our_own_graphs_is_told_beside_the_printed_price_scale():
 @pytest.mark.parametrize("graph", GRAPHS)
 def test_a_bent_curve_is_not_straight(mechanism, graph):
     curves = samples.curves()
-    case = Case(mechanism, graph, "k10", 3)
+    case = GoodsCase(mechanism, graph, "k10", 3)
     n = curves[case].rounds / curves[case].rounds[-1]
     curves[case] = replace(curves[case], message=curves[case].message[0] * np.exp(-20 * n**4))
     where = {"private-goods": "Fig. 12", "public-goods": "Fig. 15"}[mechanism]
@@ -78,7 +85,7 @@ def test_a_bent_curve_is_not_straight(mechanism, graph):
 
 def test_a_curve_that_rises_in_a_straight_line_differs():
     curves = samples.curves()
-    case = Case("public-goods", "tree", "cournot", 0)
+    case = GoodsCase("public-goods", "tree", "cournot", 0)
     curves[case] = replace(curves[case], message=curves[case].message[::-1].copy())
     assert lines_of(curves)["Fig. 15", "tree: straight in semi-log"].verdict == "differs"
 
@@ -106,7 +113,7 @@ def test_points_count_for_the_rounds_that_they_stand_for():
 )
 def test_one_seed_in_the_wrong_order_is_enough_to_differ(mechanism, slow, claim):
     curves = samples.curves()
-    case = Case(mechanism, *slow, 4)
+    case = GoodsCase(mechanism, *slow, 4)
     curves[case] = samples.curve(case, 59_000)
     line = lines_of(curves)["Fig. 12" if mechanism == "private-goods" else "Fig. 15", claim]
     assert line.verdict == "differs"
@@ -118,15 +125,17 @@ def test_one_seed_in_the_wrong_order_is_enough_to_differ(mechanism, slow, claim)
 def test_the_claim_known_to_differ_would_hold_if_the_numbers_said_so(mechanism):
     curves = samples.curves()
     for seed in SEEDS:
-        case = Case(mechanism, "er", "k10", seed)
-        curves[case] = samples.curve(case, curves[Case(mechanism, "er", "exponential", seed)].reached + 1)
+        case = GoodsCase(mechanism, "er", "k10", seed)
+        curves[case] = samples.curve(
+            case, curves[GoodsCase(mechanism, "er", "exponential", seed)].reached + 1
+        )
     where = "Fig. 12" if mechanism == "private-goods" else "Fig. 15"
     assert lines_of(curves)[where, KNOWN].verdict == "same"
 
 
 def test_a_run_that_was_given_up_is_slower_than_one_that_was_not_and_two_cannot_be_told_apart():
     curves = samples.curves()
-    tree, er = Case("private-goods", "tree", "k10", 2), Case("private-goods", "er", "k10", 2)
+    tree, er = GoodsCase("private-goods", "tree", "k10", 2), GoodsCase("private-goods", "er", "k10", 2)
     curves[tree] = samples.curve(tree, None)
     assert lines_of(curves)["Fig. 12", "ER before tree, each dynamic"].verdict == "same"
     curves[er] = samples.curve(er, None)
@@ -136,7 +145,7 @@ def test_a_run_that_was_given_up_is_slower_than_one_that_was_not_and_two_cannot_
 @pytest.mark.parametrize(("mechanism", "where"), [("private-goods", "Fig. 12"), ("public-goods", "Fig. 15")])
 def test_a_relative_distance_of_another_order_differs(mechanism, where):
     curves = samples.curves()
-    case = Case(mechanism, "er", "k10", 1)
+    case = GoodsCase(mechanism, "er", "k10", 1)
     curves[case] = replace(curves[case], nash_norm1=curves[case].nash_norm1 / 5)
     before, after = lines_of(samples.curves()), lines_of(curves)
     assert changed(before, after) == {
@@ -149,7 +158,7 @@ def test_a_relative_distance_of_another_order_differs(mechanism, where):
 @pytest.mark.parametrize("dynamics", DYNAMICS)
 def test_a_median_one_round_off_differs(mechanism, graph, dynamics):
     curves = samples.curves()
-    case = Case(mechanism, graph, dynamics, 2)
+    case = GoodsCase(mechanism, graph, dynamics, 2)
     curves[case] = samples.curve(case, curves[case].reached + 1)
     curves[replace(case, seed=1)] = samples.curve(replace(case, seed=1), curves[case].reached)
     names = {"tree": "tree", "er": "ER", "cournot": "Cournot", "exponential": "exponential", "k10": "k = 10"}
@@ -161,7 +170,7 @@ def test_a_median_survives_two_runs_that_were_given_up_and_not_three():
     curves = samples.curves()
     key = ("rounds", "private, tree, k = 10")
     for seed, verdict in ((3, "same"), (4, "same"), (2, "differs")):
-        case = Case("private-goods", "tree", "k10", seed)
+        case = GoodsCase("private-goods", "tree", "k10", seed)
         curves[case] = samples.curve(case, None)
         assert lines_of(curves)[key].verdict == verdict
 
@@ -177,14 +186,14 @@ def test_a_median_needs_all_five_instances():
 def test_a_tuned_price_scale_that_gains_less_than_seven_times_differs():
     curves = samples.curves()
     for seed in SEEDS:
-        case = Case("private-goods", "tree", "cournot", seed, "tuned")
+        case = GoodsCase("private-goods", "tree", "cournot", seed, "tuned")
         curves[case] = samples.curve(case, 10269 // 7 + 5)
     key = ("rounds", "private, tree: tuned / proof")
     assert changed(lines_of(samples.curves()), lines_of(curves)) == {key}
 
 
 def test_one_differing_bit_over_the_broker_is_found():
-    case = Case("public-goods", "tree", "exponential", 0)
+    case = GoodsCase("public-goods", "tree", "exponential", 0)
     one, other = samples.curve(case, 230, "broker"), samples.curve(case, 230)
     assert same_bits(one, other).verdict == "same"
     for name in ("message", "allocation", "price"):

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from vicinal.mechanisms import families
+from vicinal.interface import plugins
 from vicinal.runner.commands.cli import main
 from vicinal.topologies.reporting import dotted_keys
 
@@ -48,7 +48,7 @@ def printed(shell: str) -> str:
         (["plot", "r", "--what", "alloc"], ["allocations"]),
         (["plot", "r", "--what", "prices,ta"], ["prices,taxes"]),
         (["plot", "r", "--format", ""], ["pdf", "png", "svg"]),
-        (["reproduce", ""], sorted(families.reproductions())),
+        (["reproduce", ""], sorted(plugins.reproductions())),
         (["show", "there"], ["there.toml"]),
     ],
 )

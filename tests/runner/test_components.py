@@ -63,7 +63,7 @@ def test_two_that_ended_with_the_same_lost_agent_in_different_epochs_contradict_
 def test_an_agent_that_was_gone_before_it_told_its_result_has_taken_part():
     reports = {i: WHOLE[i] for i in "abc"}
     (part,) = components_of(reports, RING)
-    assert (part.size, part.heard, part.unheard) == (4, ("a", "b", "c"), ("d",))
+    assert (part.size, part.reported, part.unheard) == (4, ("a", "b", "c"), ("d",))
 
 
 def test_two_neighbours_that_are_both_gone_have_taken_part_if_the_count_says_so():
@@ -140,4 +140,4 @@ def test_whoever_leaves_after_the_end_takes_the_result_of_those_behind_along_if_
     assert result.stranded == ["d"]
     assert set(result.allocation) == {"a", "b", "f"}
     assert result.allocation_error <= result.tolerance
-    assert not result.kept_promise
+    assert not result.passed

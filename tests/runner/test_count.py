@@ -6,14 +6,14 @@ import io
 
 from rich.console import Console
 
-from vicinal.runner.show.count import LINE_EVERY, Count
+from vicinal.runner.show.count import LINE_EVERY, ProgressCounter
 
 
 def work(*, terminal: bool, quiet: bool = False) -> str:
     """What three pieces say, of which one fails; each takes six seconds."""
     now, file = [0.0], io.StringIO()
     console = Console(file=file, force_terminal=terminal, width=100)
-    with Count(console, "seeds", 3, quiet=quiet, clock=lambda: now[0]) as count:
+    with ProgressCounter(console, "seeds", 3, quiet=quiet, clock=lambda: now[0]) as count:
         for failed in (0, 1, 1):
             now[0] += 0.6 * LINE_EVERY
             count.advance(f"{failed} failed" if failed else "")

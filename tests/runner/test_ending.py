@@ -6,12 +6,12 @@ import numpy as np
 
 from vicinal.mechanisms.network.judging.record import last_step, to_outcome
 from vicinal.runner.record.batch import Batch
-from vicinal.runner.record.parquet import PartWriter, read
+from vicinal.runner.record.parquet import ChunkWriter, read
 
 
 def recorded(tmp_path, *rows):
     """Rows of (agent, epoch, round, step); allocations are 10 times the step."""
-    writer = PartWriter(tmp_path, "r")
+    writer = ChunkWriter(tmp_path, "r")
     for agent, epoch, at, step in rows:
         values = np.array([[float(step), 10.0 * step]])
         rounds = np.array([at])

@@ -118,7 +118,7 @@ def test_a_run_without_an_equilibrium_breaks_its_promise_and_has_a_cross(tmp_pat
         out = tmp_path / name
         result = run(name, overrides=(*chosen, "record.every=0"), lockstep=True, plot=False, out=out)
         assert result.allocation_error <= result.tolerance
-        assert not result.kept_promise
+        assert not result.passed
         assert words in result.verdict
         text = io.StringIO()
         print_result(result, Console(file=text, width=200))
@@ -130,11 +130,11 @@ def test_a_run_without_an_equilibrium_breaks_its_promise_and_has_a_cross(tmp_pat
 def test_what_is_left_to_gain_after_an_early_stop_is_explained_by_the_distance(tmp_path, name):
     chosen = ("stopping.tolerance=0.3", "record.every=0")
     result = run(name, overrides=chosen, lockstep=True, plot=False, out=tmp_path / "run")
-    assert result.kept_promise, result.verdict
+    assert result.passed, result.verdict
     assert result.temptation <= 1e-9
     # A gain of a millionth of the payoff that the distance does not explain is too much.
-    assert not dataclasses.replace(result, numbers={**result.numbers, "temptation": 1e-6}).kept_promise
-    assert not dataclasses.replace(result, numbers={**result.numbers, "loss": 1.0}).kept_promise
+    assert not dataclasses.replace(result, numbers={**result.numbers, "temptation": 1e-6}).passed
+    assert not dataclasses.replace(result, numbers={**result.numbers, "loss": 1.0}).passed
 
 
 def test_an_accuracy_below_what_rounding_leaves_to_be_proved_is_refused_with_the_least():

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from vicinal.runner.errors import RunFailed
-from vicinal.runner.judge.facts import Ended
+from vicinal.runner.judge.facts import RunReports
 from vicinal.runner.judge.result import judge
 from vicinal.runner.virtual.virtual_time import run_virtual
 from vicinal.topologies import load_scenario
@@ -19,10 +19,10 @@ def test_reports_with_different_ticks_are_judged_by_the_scenario_that_was_played
     reports, seconds = run_virtual(free.parts("r1"), 3, None)
     ticks = {report["rounds"] for report in reports.values()}
     assert len(ticks) > 1
-    ended = Ended("r1", "observed", reports, seconds)
+    ended = RunReports("r1", "observed", reports, seconds)
     result = judge(free, ended)
     assert result.rounds == max(ticks)
-    assert result.kept_promise
+    assert result.passed
     # `vicinal record` given the scenario without the `--set` that the agents were started with.
     with pytest.raises(RunFailed, match="ran freely, but the scenario that judges it"):
         judge(load_scenario(scenario, SMALL), ended)

@@ -14,7 +14,7 @@ import pytest
 
 import vicinal
 from tests.docs.blocks import DOCS
-from vicinal.mechanisms import families
+from vicinal.interface import plugins
 from vicinal.topologies import ScenarioError, from_python, load_scenario
 
 if TYPE_CHECKING:
@@ -102,7 +102,7 @@ EVERY = {
 
 
 def test_every_mechanism_is_in_the_next_test():
-    assert set(EVERY) == set(families.names())
+    assert set(EVERY) == set(plugins.names())
 
 
 @pytest.mark.parametrize("mechanism", EVERY)
@@ -120,7 +120,7 @@ def test_a_mechanism_of_one_s_own_gets_what_the_bundled_ones_have(tmp_path, monk
     claims = pd.DataFrame({"agent": range(4), "claim": [0.5, 3.0, 0.25, 2.0]})
     own = {"mechanism": "levelling:Levelling", "environment": {"supply": 2.75}}
     result = vicinal.run(RING, utilities=claims, **own, lockstep=True, plot=False)
-    assert result.kept_promise
+    assert result.passed
     assert result.to_frame("pyarrow").column("allocation").to_pylist() == [0.5, 1.0, 0.25, 1.0]
     assert "largest |amount - optimum|" in result._repr_html_()
     assert result.plot("graph", nodes="allocations").axes

@@ -10,8 +10,8 @@ import pytest
 
 from tests.node.instances import GRAPHS, Forms, forms, routes, thesis
 from tests.node.test_norms import Joint
-from vicinal.mechanisms.goods.forecast import LARGEST, outlook, spectral_radius
-from vicinal.mechanisms.goods.protocol import allocate
+from vicinal.mechanisms.goods.agent import allocate
+from vicinal.mechanisms.goods.precheck import LARGEST, outlook, spectral_radius
 from vicinal.node.consensus import robustness
 from vicinal.node.protocol import lockstep
 from vicinal.node.utilities import LogCosh, build

@@ -7,9 +7,9 @@ from dataclasses import replace
 import numpy as np
 
 from tests.runner.results import result_of
-from vicinal.mechanisms.goods.protocol import allocate
+from vicinal.mechanisms.goods.agent import allocate
 from vicinal.node.protocol import lockstep
-from vicinal.runner.judge.facts import Ended
+from vicinal.runner.judge.facts import RunReports
 from vicinal.runner.judge.result import judge
 from vicinal.runner.virtual import lockstep as stepped
 from vicinal.topologies import load_scenario
@@ -17,9 +17,9 @@ from vicinal.topologies import load_scenario
 
 def test_taxes_that_come_to_nothing_are_balanced_however_they_round():
     """Where all agents are alike nobody pays anybody: the sum of |tax| is rounding, too."""
-    assert result_of(tax_sum=3e-16, tax_scale=3e-16).kept_promise
-    assert not result_of(tax_sum=1.0, tax_scale=2.0).kept_promise
-    assert result_of(tax_sum=1.0, tax_scale=2.0, guaranteed=False).kept_promise
+    assert result_of(tax_sum=3e-16, tax_scale=3e-16).passed
+    assert not result_of(tax_sum=1.0, tax_scale=2.0).passed
+    assert result_of(tax_sum=1.0, tax_scale=2.0, guaranteed=False).passed
 
 
 def test_a_last_word_said_otherwise_to_one_neighbour_is_no_kept_promise():
@@ -49,11 +49,11 @@ def test_a_last_word_said_otherwise_to_one_neighbour_is_no_kept_promise():
         protocols = {i: lying(part, extra) if i == victim else allocate(part) for i, part in parts.items()}
         ended = lockstep.run(protocols, _hears(parts))
         reports = {name: stepped._account(part, ended, 0) for name, part in parts.items()}
-        verdicts[extra] = judge(loaded, Ended("test", "lockstep", reports, 1.0))
+        verdicts[extra] = judge(loaded, RunReports("test", "lockstep", reports, 1.0))
     honest, lied = verdicts.values()
     assert lied.allocation == honest.allocation
-    assert honest.kept_promise
-    assert not lied.kept_promise
+    assert honest.passed
+    assert not lied.passed
     assert lied.imbalance > 0.1
     assert lied.verdict.startswith("taxes ")
 

@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from vicinal.runner.record.batch import Batch
-from vicinal.runner.record.receipts import STREAMS, Ledger
+from vicinal.runner.record.receipts import STREAMS, AcknowledgedRows
 
 
 def batch(first, count, last=False, **other):
@@ -29,7 +29,7 @@ def test_whatever_is_lost_repeated_and_overtaken_every_row_is_taken_in_once_and_
     starts = np.cumsum([0, *sizes])
     batches = [batch(int(start), size) for start, size in zip(starts, sizes, strict=False)]
     batches.append(batch(int(starts[-1]), 0, last=True))
-    rng, ledger, taken = random.Random(seed), Ledger(["a", "b"]), []
+    rng, ledger, taken = random.Random(seed), AcknowledgedRows(["a", "b"]), []
     while "a" in ledger.missing:
         # All that is not acknowledged is published again, and may arrive as it likes.
         arriving = [one for one in batches for _ in range(rng.randint(1, 2)) if rng.random() >= loss]
@@ -44,7 +44,7 @@ def test_whatever_is_lost_repeated_and_overtaken_every_row_is_taken_in_once_and_
 
 
 def test_a_batch_that_reaches_back_gives_only_what_is_new():
-    ledger = Ledger(["a"])
+    ledger = AcknowledgedRows(["a"])
     ledger.accept(batch(0, 3))
     new = ledger.accept(batch(1, 4))
     assert new is not None
@@ -54,7 +54,7 @@ def test_a_batch_that_reaches_back_gives_only_what_is_new():
 
 
 def test_a_gap_stays_open_until_it_is_filled_or_given_up():
-    ledger = Ledger(["a"])
+    ledger = AcknowledgedRows(["a"])
     assert ledger.accept(batch(4, 2)) is None
     assert ledger.gaps == 1
     new = ledger.accept(batch(4, 2, floor=4))
@@ -64,7 +64,7 @@ def test_a_gap_stays_open_until_it_is_filled_or_given_up():
 
 
 def test_streams_are_counted_apart_and_the_oldest_is_forgotten_first():
-    ledger = Ledger(["a"])
+    ledger = AcknowledgedRows(["a"])
     for epoch in range(STREAMS + 1):
         assert ledger.accept(batch(0, 1, epoch=epoch)) is not None
     assert ledger.accept(batch(0, 1, epoch=1)) is None
@@ -73,9 +73,9 @@ def test_streams_are_counted_apart_and_the_oldest_is_forgotten_first():
 
 
 def test_a_second_ledger_goes_on_where_the_receipts_of_the_first_one_end():
-    ledger = Ledger(["a"])
+    ledger = AcknowledgedRows(["a"])
     ledger.accept(batch(0, 3))
-    second = Ledger(["a"], ledger.receipts())
+    second = AcknowledgedRows(["a"], ledger.receipts())
     assert second.accept(batch(0, 3, floor=0)) is None
     assert second.accept(batch(3, 1, floor=3)) is not None
     assert not second.lost.total()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from vicinal.runner import run
-from vicinal.runner.record.counters import Lives
+from vicinal.runner.record.counters import IncarnationCounters
 
 
 def account(life, *, sent=0, rejected=None, first=None, heard=None, **other):
@@ -20,7 +20,7 @@ def account(life, *, sent=0, rejected=None, first=None, heard=None, **other):
 
 
 def test_the_newest_account_of_every_life_is_added_up():
-    lives = Lives()
+    lives = IncarnationCounters()
     lives.heard("a", account(0, sent=3, rejected={"ahead": 1}))
     lives.heard("a", account(0, sent=5, rejected={"ahead": 1, "body": 2}, first=7.0, heard={"b": 4}))
     lives.restarted("a")  # killed before it gave any account

@@ -5,11 +5,11 @@ import math
 import pytest
 
 import vicinal
+from vicinal.interface.errors import ScenarioError
 from vicinal.mechanisms.goods.checking import planner
 from vicinal.mechanisms.testing import undetected_alterations
-from vicinal.runner.commands.check.evidence import gather
 from vicinal.runner.errors import UserError
-from vicinal.topologies.errors import ScenarioError
+from vicinal.runner.judge.recorded_run import gather
 
 MECHANISMS = ("unicast", "multicast", "linear")
 
@@ -35,12 +35,12 @@ def play(out, mechanism, links, utilities, overrides=None):
 
 def verdicts(out):
     evidence = gather(out / "run")
-    return {line.name: line.verdict for line in evidence.loaded.family.checked(evidence)}
+    return {line.name: line.verdict for line in evidence.loaded.family.verify(evidence)}
 
 
 def assert_optimal(result, out, expected):
     assert [x for (x,) in result.allocation.values()] == pytest.approx(expected, abs=1e-6 * max(expected))
-    assert result.kept_promise
+    assert result.passed
     checked = verdicts(out)
     assert checked["efficiency"] == "pass"
     assert set(checked.values()) <= {"pass", "does not apply"}
@@ -127,7 +127,7 @@ def test_a_stall_is_reported_and_fails_efficiency_without_a_second_solver(tmp_pa
         raise planner.NotSolved("no progress")
 
     tiny_steps = {"mechanism.prices": "constant", "mechanism.gamma": 1e-12}
-    assert not play(tmp_path, "unicast", {"ab": 10}, logs(1, 2), tiny_steps).kept_promise
+    assert not play(tmp_path, "unicast", {"ab": 10}, logs(1, 2), tiny_steps).passed
     (reason,) = {result["stalled"] for result in gather(tmp_path / "run").results.values()}
     assert "hardly fallen in 600 price moves" in reason
     monkeypatch.setattr(planner, "network", give_up)

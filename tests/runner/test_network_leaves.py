@@ -29,7 +29,7 @@ def played(tmp_path, name, *overrides):
 
 def test_a_run_is_held_against_the_optimum_of_those_that_are_left(tmp_path):
     result = played(tmp_path, "network-corn-5", leaves(("a2", 0.4)))
-    assert result.kept_promise, result.verdict
+    assert result.passed, result.verdict
     assert result.agents == 4
     assert list(result.left) == ["a2"]
     assert [part.size for part in result.components] == [4]
@@ -82,7 +82,7 @@ def test_parts_that_share_a_link_have_no_result_and_those_that_share_none_have_o
         (("c", "d", "e", "f"), False),
         (("a", "b"), True),
     ]
-    assert not apart.kept_promise
+    assert not apart.passed
     assert "4 agents have no result" in apart.verdict
     assert apart.overshoot == 0.0
     assert apart.allocation_error <= apart.tolerance

@@ -10,7 +10,7 @@ import re
 import pytest
 from rich.console import Console
 
-from vicinal.mechanisms.former_results import NetworkResult
+from vicinal._compat.results import NetworkResult
 from vicinal.runner import run
 from vicinal.runner.show.table import print_result
 
@@ -23,7 +23,7 @@ def played(tmp_path, name, *overrides, **options):
 def test_a_virtual_run_keeps_its_promise_and_reports_errors_and_regrets(tmp_path, name):
     result = played(tmp_path, name, "mechanism.moves=1", virtual=True)
     assert isinstance(result, NetworkResult)
-    assert result.kept_promise, result.verdict
+    assert result.passed, result.verdict
     assert result.proved
     assert result.overshoot == 0.0
     assert result.worst_payoff >= 0.0
@@ -44,7 +44,7 @@ def test_strategic_play_warns_reports_error_and_regret_of_every_step_and_breaks_
     told = []
     result = played(tmp_path, "network-corn-strategic-5", virtual=True, warn=told.append)
     assert any("They do not converge here" in text for text in told)
-    assert not result.kept_promise
+    assert not result.passed
     assert result.steps == 40
     assert list(result.errors) == list(result.regrets) == list(range(39))
     assert result.errors[38] == result.allocation_error
@@ -62,12 +62,12 @@ def test_strategic_play_of_the_other_mechanisms_warns_and_breaks_its_promise_but
     chosen = ("mechanism.prices=strategic", "stopping.max_rounds=12")
     result = played(tmp_path, name, *chosen, virtual=True, warn=told.append)
     assert any("They do not converge here" in text for text in told)
-    assert not result.kept_promise
+    assert not result.passed
     assert result.steps == 12
     assert min(result.errors.values()) > 0.1
     assert min(result.regrets.values()) > 1e-2
     assert result.overshoot == 0.0
-    assert next(law for law in result.laws if law.name == "proved gap").verdict == "pass"
+    assert next(law for law in result.checks if law.name == "proved gap").verdict == "pass"
 
 
 def test_regrets_of_a_long_run_are_those_of_every_kth_step(tmp_path, monkeypatch):
@@ -82,7 +82,7 @@ def test_regrets_of_a_long_run_are_those_of_every_kth_step(tmp_path, monkeypatch
 
 def test_a_run_that_is_cut_short_breaks_its_promise(tmp_path):
     result = played(tmp_path, "network-abilene-18", "stopping.max_rounds=4", "record.every=0", virtual=True)
-    assert not result.kept_promise
+    assert not result.passed
     assert not result.proved
     assert result.stopped_unsatisfied == 18
     assert "18 agents stopped unsatisfied" in result.verdict
@@ -103,16 +103,16 @@ def test_an_observed_end_comes_sooner_and_says_that_nothing_is_proved(tmp_path):
     later = run("network-wireless-8", overrides=overrides, virtual=True, out=tmp_path / "b")
     assert sooner.steps < later.steps
     assert (sooner.proved, later.proved) == (False, True)
-    assert sooner.kept_promise
-    assert later.kept_promise
+    assert sooner.passed
+    assert later.passed
 
 
 def test_taxes_that_do_not_balance_break_the_promise_and_are_crossed_out(tmp_path):
     result = played(tmp_path, "network-corn-5", "record.every=0", virtual=True)
-    assert result.kept_promise
+    assert result.passed
     assert result.imbalance <= 1e-14
     broken = dataclasses.replace(result, numbers={**result.numbers, "imbalance": 2e-9})
-    assert not broken.kept_promise
+    assert not broken.passed
     assert broken.verdict.startswith("taxes ")
     for shown, mark in ((result, "✓"), (broken, "✗")):
         text = io.StringIO()
@@ -123,7 +123,7 @@ def test_taxes_that_do_not_balance_break_the_promise_and_are_crossed_out(tmp_pat
 
 def test_weak_balance_is_broken_by_a_deficit_alone(tmp_path):
     result = played(tmp_path, "network-corn-5", "mechanism.balance=weak", "record.every=0", virtual=True)
-    assert result.kept_promise
+    assert result.passed
     assert result.tax_sum > 1.0
     assert result.imbalance == 0.0
 
@@ -142,7 +142,7 @@ def test_the_table_shows_outcome_and_promises(tmp_path):
 def test_processes_over_a_broker_come_to_the_bits_of_the_virtual_run(tmp_path):
     real = run("network-corn-5", overrides=("record.every=0",), hosts=2, out=tmp_path / "real")
     virtual = run("network-corn-5", overrides=("record.every=0",), virtual=True, out=tmp_path / "virtual")
-    assert real.kept_promise
+    assert real.passed
     for fact in ("allocation", "taxes", "prices", "steps", "gap", "rounds"):
         assert getattr(real, fact) == getattr(virtual, fact), fact
 
@@ -169,6 +169,6 @@ def test_an_exact_result_that_rounding_keeps_from_being_proved_is_no_broken_prom
     result = run(path, virtual=True, out=tmp_path / "run", plot=False)
     assert result.allocation["b"] == pytest.approx([8.0], rel=1e-9)
     assert not result.proved
-    assert result.kept_promise
-    said = next(law for law in result.laws if law.name == "accuracy")
+    assert result.passed
+    said = next(law for law in result.checks if law.name == "accuracy")
     assert said.value == "not provable"

@@ -3,7 +3,7 @@
 import pytest
 
 import vicinal
-from vicinal.mechanisms.registry import protocol_of
+from vicinal.interface.registry import protocol_of
 from vicinal.runner.commands.check.judging import judge as check
 from vicinal.runner.record import accounts
 from vicinal.runner.testing import Network
@@ -45,7 +45,7 @@ def totals(result):
 @pytest.mark.parametrize("name", DIVISIBLE)
 def test_a_capacity_that_is_used_twice_fails_run_and_check(name, tmp_path):
     result, failed = play(tmp_path, DIVISIBLE[name])
-    assert not result.kept_promise
+    assert not result.passed
     assert 'use 42 of 21 (set recovery.capacity = "members")' in result.verdict
     assert failed == ("shared-capacity",)
 
@@ -69,7 +69,7 @@ def test_each_component_has_its_own_table_of_taxes(tmp_path):
 def test_an_upper_limit_fails_only_if_the_total_demand_exceeds_it(limit, expected, tmp_path):
     result, failed = play(tmp_path, {**SUMMARY, "environment": {"capacities": [limit], "at_most": True}})
     assert totals(result) == pytest.approx([46.0, 24.0])
-    assert (result.kept_promise, failed) == (not expected, expected)
+    assert (result.passed, failed) == (not expected, expected)
 
 
 def test_check_judges_every_component(tmp_path):
@@ -96,7 +96,7 @@ def test_the_share_of_a_dead_agent_is_reserved_on_request(capacity, total, tmp_p
 def test_an_agent_that_leaves_can_split_the_network(capacity, expected, tmp_path):
     path = {**SUMMARY, "topology": {"generator": "path", "agents": 7}, "recovery": {"capacity": capacity}}
     result, failed = play(tmp_path, path, None, [{"kind": "leave", "at": 0.01, "agents": ["a03"]}])
-    assert (result.kept_promise, failed) == (not expected, expected)
+    assert (result.passed, failed) == (not expected, expected)
 
 
 def test_an_item_cannot_go_to_two_components(tmp_path):

@@ -2,13 +2,13 @@
 
 import time
 
-from vicinal.runner.launch.patience import Patience
+from vicinal.runner.launch.patience import StallTimer
 
 
 def test_an_hour_in_which_the_process_was_stopped_does_not_count(monkeypatch):
     now = 100.0
     monkeypatch.setattr(time, "monotonic", lambda: now)
-    patience = Patience(60.0)
+    patience = StallTimer(60.0)
     now += 3600.0
     assert not patience.is_over(100.0)
     now += 1.0

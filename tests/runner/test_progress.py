@@ -8,7 +8,7 @@ from typing import Any
 
 from rich.console import Console
 
-from vicinal.runner.launch.progress_heard import Storms
+from vicinal.runner.launch.progress_heard import RestartStormDetector
 from vicinal.runner.show.progress import Progress
 
 FACTS = {"xi": 0.9927, "delta": 15.96, "contraction_bound": 0.992717}
@@ -209,7 +209,7 @@ def test_who_makes_others_start_again_is_named_with_who_says_so():
 
 def test_a_storm_of_restarts_is_warned_of_once_for_each_neighbour_that_is_named():
     warned: list[str] = []
-    storms = Storms(warned.append)
+    storms = RestartStormDetector(warned.append)
     few = {"rejected": {"duplicate": 3}, "restarted_by": {"c": 5}}
     many = {"rejected": {"epoch-storm": 3}, "restarted_by": {"c": 35, "b": 1}}
     for agent, account in (("a", few), ("a", many), ("a", many), ("b", many)):

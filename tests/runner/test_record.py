@@ -27,7 +27,7 @@ from vicinal.broker.transport import Address, BrokerUnreachable, Transport
 from vicinal.runner.record import parquet as module
 from vicinal.runner.record import recorder as recorder_module
 from vicinal.runner.record.batch import Batch, decode_batch
-from vicinal.runner.record.parquet import SCHEMA, PartWriter, RecordError, merge, read
+from vicinal.runner.record.parquet import SCHEMA, ChunkWriter, RecordError, merge, read
 from vicinal.runner.record.recorder import Config, Recorder, record
 
 if TYPE_CHECKING:
@@ -139,7 +139,7 @@ def test_an_empty_directory_is_an_empty_record(tmp_path: Path):
 
 
 def test_parts_follow_the_schema_and_stand_alone(tmp_path: Path):
-    writer = PartWriter(tmp_path, "r1")
+    writer = ChunkWriter(tmp_path, "r1")
     writer.append(batch("b", [0, 1]))
     first = writer.flush()
     writer.append(batch("a", [2]))
@@ -156,7 +156,7 @@ def test_parts_follow_the_schema_and_stand_alone(tmp_path: Path):
 
 
 def test_series_put_agents_in_order_and_nan_where_nothing_was_measured(tmp_path: Path):
-    writer = PartWriter(tmp_path, "r1")
+    writer = ChunkWriter(tmp_path, "r1")
     writer.append(batch("b", [0, 1]))
     writer.flush()
     writer.append(batch("a", [1, 2], offset=5.0))
@@ -175,7 +175,7 @@ def test_series_put_agents_in_order_and_nan_where_nothing_was_measured(tmp_path:
 
 
 def test_several_goods_become_one_array(tmp_path: Path):
-    writer = PartWriter(tmp_path, "r1")
+    writer = ChunkWriter(tmp_path, "r1")
     writer.append(batch("a", [4, 5], columns=("price.0", "price.1", "price.2")))
     writer.flush()
     rounds, values, _ = read(tmp_path).goods("price")
@@ -184,7 +184,7 @@ def test_several_goods_become_one_array(tmp_path: Path):
 
 
 def test_the_writer_flushes_by_itself_at_its_limit(tmp_path: Path):
-    writer = PartWriter(tmp_path, "r1", limit=6)
+    writer = ChunkWriter(tmp_path, "r1", limit=6)
     for k in range(7):
         writer.append(batch("a", [k]))
     assert (writer.parts, writer.rows) == (2, 2)
@@ -193,14 +193,14 @@ def test_the_writer_flushes_by_itself_at_its_limit(tmp_path: Path):
 
 def test_a_second_writer_continues_the_numbering(tmp_path: Path):
     for k in range(2):
-        writer = PartWriter(tmp_path, "r1")
+        writer = ChunkWriter(tmp_path, "r1")
         writer.append(batch("a", [k]))
         writer.flush()
     assert read(tmp_path).series("price")[0].tolist() == [0, 1]
 
 
 def test_merge_sorts_drops_repetitions_and_removes_the_parts(tmp_path: Path):
-    writer = PartWriter(tmp_path, "r1")
+    writer = ChunkWriter(tmp_path, "r1")
     for one in (batch("b", [1, 0]), batch("a", [0, 1]), batch("b", [1], offset=7.0)):
         writer.append(one)
         writer.flush()
@@ -219,7 +219,7 @@ def test_merge_sorts_drops_repetitions_and_removes_the_parts(tmp_path: Path):
 
 
 def test_a_record_keeps_every_epoch_and_shows_the_last_one(tmp_path: Path):
-    writer = PartWriter(tmp_path, "r1")
+    writer = ChunkWriter(tmp_path, "r1")
     writer.append(batch("a", [0, 1, 2]))
     writer.append(replace(batch("a", [0, 1], offset=5.0), epoch=1))
     writer.append(replace(batch("b", [0, 1]), epoch=1))
@@ -237,7 +237,7 @@ def test_records_of_the_same_rows_are_equal_but_for_time(tmp_path: Path):
     tables = []
     for place, order in (("one", (0, 1, 2)), ("two", (2, 0, 1))):
         (tmp_path / place).mkdir()
-        writer = PartWriter(tmp_path / place, "r1")
+        writer = ChunkWriter(tmp_path / place, "r1")
         for k in order:
             writer.append(batch("abc"[k], [0, 1, 2]))
             writer.flush()
@@ -248,7 +248,7 @@ def test_records_of_the_same_rows_are_equal_but_for_time(tmp_path: Path):
 
 
 def test_a_merge_killed_before_it_removed_the_parts_counts_nothing_twice(tmp_path: Path):
-    writer = PartWriter(tmp_path, "r1")
+    writer = ChunkWriter(tmp_path, "r1")
     writer.append(batch("a", [0, 1]))
     part = writer.flush()
     assert part is not None
@@ -262,7 +262,7 @@ def test_a_merge_killed_before_it_removed_the_parts_counts_nothing_twice(tmp_pat
 
 
 def test_a_torn_or_foreign_file_is_skipped_and_named(tmp_path: Path):
-    writer = PartWriter(tmp_path, "r1")
+    writer = ChunkWriter(tmp_path, "r1")
     writer.append(batch("a", [0]))
     good = writer.flush()
     assert good is not None
@@ -278,7 +278,7 @@ def test_a_torn_or_foreign_file_is_skipped_and_named(tmp_path: Path):
 
 def test_a_record_too_long_to_sort_stays_in_its_parts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr(module, "MERGE_ROWS", 3)
-    writer = PartWriter(tmp_path, "r1")
+    writer = ChunkWriter(tmp_path, "r1")
     writer.append(batch("a", [0, 1]))
     writer.flush()
     assert merge(tmp_path) is None
@@ -288,13 +288,13 @@ def test_a_record_too_long_to_sort_stays_in_its_parts(tmp_path: Path, monkeypatc
 def test_a_directory_that_cannot_hold_parts_is_named(tmp_path: Path):
     (tmp_path / "telemetry").write_text("a file")
     with pytest.raises(RecordError, match=r"telemetry: File exists"):
-        PartWriter(tmp_path, "r1")
+        ChunkWriter(tmp_path, "r1")
     with pytest.raises(RecordError, match=r"No such file"):
-        PartWriter(tmp_path / "absent", "r1")
+        ChunkWriter(tmp_path / "absent", "r1")
 
 
 def test_a_part_that_cannot_be_written_names_path_and_cause(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
-    writer = PartWriter(tmp_path, "r1")
+    writer = ChunkWriter(tmp_path, "r1")
     writer.append(batch("a", [0]))
 
     def full(*_: Any, **__: Any) -> None:
@@ -332,7 +332,7 @@ def test_the_configuration_names_what_is_missing(tmp_path: Path):
 
 
 def test_the_recorder_counts_what_it_refuses_by_kind(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
-    writer = PartWriter(tmp_path, "r1", limit=None)
+    writer = ChunkWriter(tmp_path, "r1", limit=None)
     calls: list[None] = []
     one = Recorder(config(tmp_path), writer, lambda: calls.append(None))
     one.receive(topics.telemetry("r1", "a"), payload())

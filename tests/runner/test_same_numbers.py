@@ -6,13 +6,13 @@ from pathlib import Path
 
 import pytest
 
-from vicinal.mechanisms import families
+from vicinal.interface import plugins
 from vicinal.runner import run
-from vicinal.runner.commands.check.evidence import gather
 from vicinal.runner.commands.deviate.experiment import honestly
-from vicinal.runner.commands.deviate.play import Stage
-from vicinal.runner.commands.sweep.cell import Plan, work
+from vicinal.runner.commands.deviate.play import ExperimentSetup
+from vicinal.runner.commands.sweep.cell import SweepPlan, work
 from vicinal.runner.commands.sweep.grid import Cell
+from vicinal.runner.judge.recorded_run import gather
 from vicinal.runner.show.page import scene
 from vicinal.runner.show.page.follow import Follower
 from vicinal.topologies import load_scenario
@@ -44,7 +44,7 @@ SCENARIOS = {
 
 
 def test_every_mechanism_has_a_scenario():
-    assert set(SCENARIOS) == set(families.names())
+    assert set(SCENARIOS) == set(plugins.names())
 
 
 def assert_page_ends_on(result):
@@ -74,15 +74,15 @@ def test_all_commands_agree(mechanism, tmp_path):
     assert result.mechanism == mechanism
     assert_page_ends_on(result)
 
-    row = work(Plan(source, overrides, lockstep=True), Cell((), loaded.spec.seed))
+    row = work(SweepPlan(source, overrides, lockstep=True), Cell((), loaded.spec.seed))
     assert (row["rounds"], row["play_rounds"], row["welfare"]) == (result.rounds, result.play_rounds, welfare)
 
     checked = gather(tmp_path / "run").judged()
     assert (checked.rounds, checked.play_rounds) == (result.rounds, result.play_rounds)
     assert checked.numbers.get("welfare") == welfare
 
-    if loaded.family.lies is not None:
-        honest, _ = honestly(Stage.of(loaded), ())
+    if loaded.family.deviations is not None:
+        honest, _ = honestly(ExperimentSetup.of(loaded), ())
         if "steps" in result.numbers:  # deviate plays networks by a stricter stopping rule
             assert honest.unit == "steps"
             assert honest.welfare == pytest.approx(welfare, rel=result.tolerance)

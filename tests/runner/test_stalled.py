@@ -3,7 +3,7 @@
 import json
 
 import vicinal
-from vicinal.runner.judge.facts import Ended
+from vicinal.runner.judge.facts import RunReports
 from vicinal.runner.judge.result import judge, read
 from vicinal.runner.record import accounts
 from vicinal.runner.show.table import groups
@@ -16,7 +16,7 @@ def test_a_stall_appears_in_verdict_json_and_table(tmp_path):
     reports = accounts.read(tmp_path / "run", loaded.agents)
     for report in reports.values():
         report["result"] |= {"satisfied": False, "stalled": reason}
-    result = judge(loaded, Ended("run", "lockstep", reports, 0.0))
+    result = judge(loaded, RunReports("run", "lockstep", reports, 0.0))
     assert result.verdict.startswith(f"stalled: {reason}")
     assert read(tmp_path, json.loads(json.dumps(result.as_dict())), loaded).stalled == reason
     assert [row.remark for _, rows in groups(result) for row in rows if row.name == "stalled"] == [reason]

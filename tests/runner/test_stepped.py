@@ -41,7 +41,7 @@ def rows(directory):
 
 def test_a_run_in_lockstep_is_judged_like_any_other(tmp_path):
     result = run("summary-tree-31", out=tmp_path / "run", lockstep=True, plot=False)
-    assert result.kept_promise
+    assert result.passed
     assert (result.mode, result.bytes, result.messages) == ("lockstep", 0, 60 * result.rounds)
     assert json.loads((tmp_path / "run" / "meta.json").read_text())["settings"]["lockstep"] is True
     assert result.observed_rate is None or result.observed_rate < 1

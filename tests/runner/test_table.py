@@ -9,7 +9,7 @@ import pytest
 from rich.console import Console
 
 from tests.runner.results import result_of
-from vicinal.mechanisms.former_results import ConsensusResult
+from vicinal._compat.results import ConsensusResult
 from vicinal.runner.judge.components import Component
 from vicinal.runner.show.table import agent_rows, bytes_text, print_result, seconds_text
 
@@ -128,7 +128,7 @@ def test_without_a_guarantee_nothing_is_promised_and_nothing_is_judged():
     ],
 )
 def test_where_nothing_is_promised_only_rest_is_expected(facts: dict[str, Any], kept: bool):
-    assert result_of(**facts).kept_promise == kept
+    assert result_of(**facts).passed == kept
 
 
 def test_what_is_unknown_is_left_out():
@@ -234,7 +234,7 @@ def test_a_consensus_run_is_held_against_the_truth():
     assert "ratio against the truth" in text
     assert "84 of play" in text
     assert "promised 1.0e-09" in text
-    assert consensus_result().kept_promise
+    assert consensus_result().passed
 
 
 @pytest.mark.parametrize(
@@ -247,7 +247,7 @@ def test_a_consensus_run_is_held_against_the_truth():
     ],
 )
 def test_a_broken_promise_of_consensus_is_seen(broken):
-    assert not consensus_result(**broken).kept_promise
+    assert not consensus_result(**broken).passed
 
 
 def test_a_consensus_that_fell_apart_says_what_each_part_found():

@@ -48,7 +48,7 @@ def write(folder, attribute="Thirds"):
 def test_a_dynamic_beside_the_scenario_is_played_and_kept_with_the_record(tmp_path):
     path, name = write(tmp_path)
     result = run(path, virtual=True, plot=False, out=tmp_path / "run")
-    assert result.kept_promise
+    assert result.passed
     assert result.allocation_error <= 1e-6
     assert (tmp_path / "run" / f"{name}.py").read_text() == CODE
 

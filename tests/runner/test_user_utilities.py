@@ -9,7 +9,7 @@ import numpy as np
 import pytest
 
 from tests.runner.user_run import write
-from vicinal.mechanisms.registry import protocol_of
+from vicinal.interface.registry import protocol_of
 from vicinal.node.protocol.errors import AgentError
 from vicinal.runner import RunFailed, run
 from vicinal.runner.record import parquet as record
@@ -19,7 +19,7 @@ from vicinal.topologies import load_scenario
 
 def test_a_class_beside_the_scenario_is_played_and_its_optimum_reached(tmp_path):
     result = run(write(tmp_path), virtual=True, plot=False, out=tmp_path / "run")
-    assert result.kept_promise
+    assert result.passed
     assert result.multiplier == pytest.approx([10.0])
     assert result.allocation_error <= 1e-6
 

@@ -30,7 +30,7 @@ def comfort(tmp_path):
 
 def test_the_example_runs_and_reaches_its_optimum(comfort):
     result = run(comfort, virtual=True, plot=False, out=comfort.parent / "run")
-    assert result.kept_promise
+    assert result.passed
     assert sum(x for (x,) in result.allocation.values()) == pytest.approx(10.0, abs=1e-6)
     assert result.multiplier[0] > 0
 

@@ -6,15 +6,15 @@ from dataclasses import replace
 
 from vicinal.node.driver.agent import Agent
 from vicinal.node.driver.membership import Membership
-from vicinal.node.driver.rounds import Rounds
+from vicinal.node.driver.rounds import RoundSynchroniser
 from vicinal.node.driver.states import JOINING, LINGERING
-from vicinal.node.driver.ticks import Free
+from vicinal.node.driver.ticks import TickSynchroniser
 
 
 class OneRound(Agent):
     """Keeps the newest round's messages only: a neighbour one round behind never gets what it lost."""
 
-    class Keeper(Rounds):
+    class Keeper(RoundSynchroniser):
         def _repeat(self, *what, **how):
             conversation = self.agent.conversation
             conversation.kept = conversation.kept[-1:]
@@ -29,7 +29,7 @@ class AcknowledgesReceipt(Agent):
 
     delivered: set = set()  # noqa: RUF012 - of all agents of the run, like the wire
 
-    class Keeper(Rounds):
+    class Keeper(RoundSynchroniser):
         def _repeat(self, *what, **how):
             agent = self.agent
             kept, newest = agent.conversation.kept, agent.round
@@ -134,7 +134,7 @@ class Raises(Agent):
 class Trusting(Agent):
     """Runs freely and believes a neighbour that has come back, whatever it may have forgotten."""
 
-    class Keeper(Free):
+    class Keeper(TickSynchroniser):
         def take(self, message):
             super().take(replace(message, since=2**60))
 
@@ -145,7 +145,7 @@ class Trusting(Agent):
 class Silent(Agent):
     """Runs freely and says nothing more once it has its result."""
 
-    class Keeper(Free):
+    class Keeper(TickSynchroniser):
         def again(self):
             if self.agent.playing:
                 super().again()

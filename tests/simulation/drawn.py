@@ -4,7 +4,7 @@ import contextlib
 from unittest import mock
 
 from vicinal.runner.commands.simulate.cases import draw
-from vicinal.runner.commands.simulate.instances import Instance
+from vicinal.runner.commands.simulate.instances import SimulationInstance
 
 
 class _Unwanted(Exception):
@@ -13,7 +13,7 @@ class _Unwanted(Exception):
 
 def cases_of(seeds, agents, free=None):
     """The cases of these seeds that have so many agents at most; if ``free`` is given, in that mode."""
-    played = Instance.reference
+    played = SimulationInstance.reference
 
     def reference(instance):
         if len(instance.parts) > agents or free not in (None, instance.free):
@@ -22,7 +22,7 @@ def cases_of(seeds, agents, free=None):
 
     for seed in seeds:
         case = None
-        with mock.patch.object(Instance, "reference", reference), contextlib.suppress(_Unwanted):
+        with mock.patch.object(SimulationInstance, "reference", reference), contextlib.suppress(_Unwanted):
             case = draw(seed)
         if case is not None:
             yield case

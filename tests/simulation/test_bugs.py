@@ -8,7 +8,7 @@ import pytest
 
 from tests.simulation import bugs
 from tests.simulation.drawn import cases_of
-from vicinal.mechanisms.goods import protocol as allocating
+from vicinal.mechanisms.goods import agent as allocating
 from vicinal.node.consensus.counters import NEVER
 from vicinal.node.driver.agent import Agent
 from vicinal.node.protocol import Say

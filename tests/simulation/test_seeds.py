@@ -14,16 +14,17 @@ import pytest
 from tests.simulation.drawn import cases_of
 from vicinal.runner.commands import cli
 from vicinal.runner.commands.simulate.cases import draw
-from vicinal.runner.commands.simulate.command import failure, replay, seeds_of
+from vicinal.runner.commands.simulate.command import failure, replay
 from vicinal.runner.commands.simulate.instances import (
     TOPOLOGIES,
-    Instance,
     Reference,
+    SimulationInstance,
     instance,
     known,
     workloads,
 )
 from vicinal.runner.commands.simulate.simulate import run_seed, simulate, sweep
+from vicinal.runner.given import seeds_of
 from vicinal.topologies import load_scenario
 from vicinal.topologies.faults import Amnesia
 
@@ -51,7 +52,7 @@ def test_references_keep_their_own_promises(workload):
 
 def test_the_seeds_reach_every_topology_workload_store_and_kind_of_event(monkeypatch):
     # How long an instance plays decides when faults strike, and not which are drawn.
-    monkeypatch.setattr(Instance, "reference", lambda self: Reference({}, 100, {}, [], 1, 2.0))
+    monkeypatch.setattr(SimulationInstance, "reference", lambda self: Reference({}, 100, {}, [], 1, 2.0))
     cases = [draw(seed) for seed in range(80)]
     assert {case.instance.name.split("/")[0] for case in cases} == set(TOPOLOGIES)
     assert {case.store for case in cases} == {"memory", "disk", "torn", "full", "none"}

@@ -10,7 +10,13 @@ from tests.spec import contracts, game
 from tests.spec.literal_summary import AnchoredPrivate, Summary, Weighted
 from tests.spec.model import Quadratics, Tree, binary_tree, random_tree, rotated, thesis
 from tests.spec.test_summary import VARIANTS, C, limit, log_cosh, make, norm_weights, ranges, solution
-from vicinal.mechanisms.summary import Anchored, AnchoredPublic, Echoed, contribution, terms
+from vicinal.mechanisms.summary import (
+    AnchoredContract,
+    AnchoredPublicContract,
+    EchoContract,
+    contribution,
+    terms,
+)
 from vicinal.mechanisms.summary.place import roles
 from vicinal.mechanisms.summary.weights import most_capped
 from vicinal.mechanisms.testing import Common, Contraction, Shares, check_mechanism
@@ -67,10 +73,10 @@ def pair(graph, v, kind):
     tree = Tree(spanning, [names.index(found[me][1].echo) for me in names])
     literal = make(kind, tree, v, CAP)
     cls = {
-        "plain": Echoed,
-        "weighted": Echoed,
-        "anchored private": Anchored,
-        "anchored public": AnchoredPublic,
+        "plain": EchoContract,
+        "weighted": EchoContract,
+        "anchored private": AnchoredContract,
+        "anchored public": AnchoredPublicContract,
     }
     agreed = {me: terms(found[me][0], found[me][2], rules(kind), public) for me in names}
     share = literal.c / n

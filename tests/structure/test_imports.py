@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from vicinal.mechanisms import families, registry
+from vicinal.interface import plugins, registry
 
 ROOT = Path(__file__).parents[2]
 FLOORS = ("broker", "node", "mechanisms", "topologies", "runner")
@@ -73,7 +73,7 @@ def test_what_lies_below_does_not_know_what_stands_on_it(folder):
         if name.startswith("vicinal.") and part(name, 1) in above
     ]
     # The conformance kit takes a scenario, and what a result was once called is asked of results.
-    allowed = ("vicinal.mechanisms.testing", "vicinal.mechanisms.former_results")
+    allowed = ("vicinal.mechanisms.testing", "vicinal._compat.results")
     assert [pair for pair in wrong if not pair[0].startswith(allowed)] == []
 
 
@@ -90,7 +90,7 @@ def test_in_the_runner_everything_stands_on_what_is_judged_and_recorded():
 
 
 def test_no_family_is_imported_or_named_outside_mechanisms():
-    known = {*families.names(), *families.kinds()} - WORDS
+    known = {*plugins.names(), *plugins.kinds()} - WORDS
     found = []
     for path in modules("broker", "node", "topologies", "runner"):
         found += [(name_of(path), name) for name in imports(path) if is_family(name)]
@@ -100,11 +100,13 @@ def test_no_family_is_imported_or_named_outside_mechanisms():
     assert found == []
 
 
-@pytest.mark.parametrize("name", families.names())
+@pytest.mark.parametrize("name", plugins.names())
 def test_agents_import_neither_the_runner_nor_what_reads_scenarios(name):
-    family = families.family(name)
+    family = plugins.family(name)
     contract = {"mechanism": name}
-    todo = [life or registry.life_of(contract, free=mode == "free") for mode, life in family.lives.items()]
+    todo = [
+        life or registry.life_of(contract, free=mode == "free") for mode, life in family.protocols.items()
+    ]
     todo, seen, heavy = [life.partition(":")[0] for life in todo], set(), []
     while todo:
         module = todo.pop()
@@ -114,7 +116,7 @@ def test_agents_import_neither_the_runner_nor_what_reads_scenarios(name):
             continue
         seen.add(module)
         for one in imports(path, late=False):
-            heavy += [(module, one)] if one.startswith(families.HEAVY) or one.startswith("asyncio") else []
+            heavy += [(module, one)] if one.startswith(plugins.HEAVY) or one.startswith("asyncio") else []
             todo += [one, one.rpartition(".")[0]]
     assert heavy == []
 

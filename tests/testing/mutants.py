@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import numpy as np
 
-from vicinal.mechanisms.game.contract import OWN, Outcome
-from vicinal.mechanisms.goods.private_goods import PrivateGoods, View
+from vicinal.interface.contract import OWN, Outcome
+from vicinal.mechanisms.goods.private_goods import PrivateGoods, ProxyView
 from vicinal.mechanisms.testing import samples
 
 CAPACITY = 5.0
@@ -254,7 +254,7 @@ class PriceTaking(Mutant):
 class PaysForSilence(Mutant):
     """At the Nash messages of the others, and only there, saying nothing earns a prize."""
 
-    quiet_at: View  # set by the test
+    quiet_at: ProxyView  # set by the test
 
     def outcome(self, message, view):
         got = super().outcome(message, view)

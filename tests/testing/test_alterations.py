@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.check import tampering
-from vicinal.mechanisms import families
+from vicinal.interface import plugins
 from vicinal.mechanisms.testing import round_number_case, undetected_alterations
 from vicinal.runner import run
 
@@ -22,14 +22,14 @@ def record(mechanism, tmp_path):
     return tmp_path / "run"
 
 
-@pytest.mark.parametrize("mechanism", families.names())
+@pytest.mark.parametrize("mechanism", plugins.names())
 def test_every_alteration_is_detected(mechanism, tmp_path):
     assert [str(one) for one in undetected_alterations(record(mechanism, tmp_path))] == []
 
 
-@pytest.mark.parametrize("mechanism", families.names())
+@pytest.mark.parametrize("mechanism", plugins.names())
 def test_diagnostics_hide_no_outcome(mechanism):
-    assert families.family(mechanism).diagnostics <= DIAGNOSTICS
+    assert plugins.family(mechanism).diagnostics <= DIAGNOSTICS
 
 
 def test_unchecked_nested_field_is_found(tmp_path):

@@ -6,14 +6,14 @@ from dataclasses import replace
 
 import pytest
 
-from vicinal.mechanisms import families
+from vicinal.interface import plugins
 from vicinal.mechanisms.testing import SHAPES, check_case, round_number_case
 
 pytest.importorskip("cvxpy", reason="the convex program of `vicinal check`")
 
 
 @pytest.mark.parametrize("shape", SHAPES)
-@pytest.mark.parametrize("mechanism", families.names())
+@pytest.mark.parametrize("mechanism", plugins.names())
 def test_answer_and_verdict_do_not_depend_on_units(mechanism, shape):
     case = round_number_case(mechanism, shape)
     # The shapes take the units in turn, so each mechanism meets all of them.

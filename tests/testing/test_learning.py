@@ -5,8 +5,8 @@ from __future__ import annotations
 import numpy as np
 import pytest
 
-from vicinal.mechanisms.learning import Cournot, Exponential, Fictitious, KPeriod
-from vicinal.mechanisms.learning.dynamics import OWN
+from vicinal.interface.learning import Cournot, Exponential, Fictitious, KPeriod
+from vicinal.interface.learning.dynamics import OWN
 from vicinal.mechanisms.testing import BrokenLaw, check_learning, samples
 
 

@@ -9,13 +9,13 @@ from unittest import mock
 
 import pytest
 
-from vicinal.mechanisms import families
+from vicinal.interface import plugins
 from vicinal.mechanisms.testing import round_number_case
 from vicinal.runner import run
-from vicinal.runner.commands.check.evidence import gather
 from vicinal.runner.commands.check.judging import lines_of
 from vicinal.runner.errors import RunFailed, UserError
-from vicinal.runner.judge.facts import Ended
+from vicinal.runner.judge.facts import RunReports
+from vicinal.runner.judge.recorded_run import gather
 from vicinal.runner.judge.result import judge
 from vicinal.topologies.from_python import load
 
@@ -23,7 +23,7 @@ pytest.importorskip("cvxpy", reason="the convex program of `vicinal check`")
 
 # Shapes with two types of agents, and with bounds. The ticks that need other settings fail in
 # test_apex_fairness.py, test_partitions.py, test_probe.py and test_consistency.py.
-CASES = [(name, "zeros" if name == "fair" else "random") for name in families.names()]
+CASES = [(name, "zeros" if name == "fair" else "random") for name in plugins.names()]
 CASES += [("private-goods", "corner"), ("summary", "zeros")]
 
 
@@ -106,7 +106,7 @@ def faulty_runs(evidence, other_problems):
 
 
 def run_lines(evidence):
-    return judge(evidence.loaded, Ended("", "lockstep", evidence.accounts, 0.0), evidence.record).laws
+    return judge(evidence.loaded, RunReports("", "lockstep", evidence.accounts, 0.0), evidence.record).laws
 
 
 def ticks_that_never_fail(view, evidence, faults):

@@ -7,7 +7,7 @@ import pandas as pd
 import pyarrow as pa
 import pytest
 
-from vicinal.mechanisms import families
+from vicinal.interface import plugins
 from vicinal.topologies import Scenario, ScenarioError, bundled, load_scenario
 from vicinal.topologies.from_python import load
 from vicinal.topologies.given import holds_tables
@@ -118,12 +118,12 @@ def test_numbers_of_several_goods_are_columns_or_lists():
 
 
 def test_what_every_agent_wants_has_its_place_in_the_model():
-    found = {kind: families.environment(kind) for kind in families.kinds()}
+    found = {kind: plugins.environment(kind) for kind in plugins.kinds()}
     tables = {
         kind
         for kind, environment in found.items()
         if not environment.takes_utilities
-        and holds_tables(environment.section, environment.wants.split(".")[1:])
+        and holds_tables(environment.section, environment.agent_table.split(".")[1:])
     }
     assert tables == {"network", "typed-game", "two-sided-market", "two-sided-network"}
 

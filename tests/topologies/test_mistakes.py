@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from vicinal.mechanisms import families
+from vicinal.interface import plugins
+from vicinal.interface.section import Section
 from vicinal.topologies import ScenarioError, load_scenario
 from vicinal.topologies.families import FAMILIES, GIVEN
-from vicinal.topologies.generators import Section
 from vicinal.topologies.model import Explicit, GraphFile, Scenario
 from vicinal.topologies.reporting import GENERATORS, SECTIONS, keys_of
 
@@ -332,7 +332,7 @@ def test_every_key_of_the_format_says_what_it_expects() -> None:
 def test_the_manual_names_every_key_and_generator() -> None:
     pages = (Path(__file__).parents[2] / "docs").glob("*.md")  # each family's keys are on its own page
     text = "\n".join(page.read_text("utf-8") for page in sorted(pages))
-    kinds = [*families.sections("environment"), *families.sections("mechanism")]
+    kinds = [*plugins.sections("environment"), *plugins.sections("mechanism")]
     kinds += FAMILIES.values()
     tables = [
         Scenario,

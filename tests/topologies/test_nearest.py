@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from vicinal.topologies.nearest import did_you_mean, nearest
+from vicinal.interface.nearest import did_you_mean, nearest
 
 METRICS = ("convergence", "prices", "allocations", "taxes", "residuals", "messages", "graph")
 

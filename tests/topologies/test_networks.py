@@ -8,7 +8,7 @@ import re
 import networkx as nx
 import pytest
 
-from vicinal.mechanisms.network.protocol.facts import contract_of
+from vicinal.mechanisms.network.agent.facts import contract_of
 from vicinal.runner.commands.show import describe
 from vicinal.topologies import ScenarioError, load_scenario
 

@@ -71,7 +71,7 @@ async def test_agents_of_a_worker_that_is_lost_start_on_another(url, cluster, ex
     loaded = load_scenario("star-9", ["record.plot=false", "recovery.restart=true"])
     result = await placing.run_on_workers(loaded, url, None, api.Options(watch=watch, warn=warn))
     assert "was lost; started again on tcp://127.0.0." in "".join(said)
-    assert result.kept_promise
+    assert result.passed
     assert result.allocation == expected["allocation"]
     assert result.prices == expected["prices"]
 
@@ -90,7 +90,7 @@ async def test_a_run_that_is_called_off_leaves_nothing_on_the_workers(url, gate)
 
 
 def test_agents_that_are_killed_end_the_run_unless_they_may_start_again(url, capsys, monkeypatch):
-    monkeypatch.setattr(errands, "play", lambda *message: errands.Ended(-9, "it was killed"))
+    monkeypatch.setattr(errands, "play", lambda *message: errands.TaskExit(-9, "it was killed"))
     assert main(["run", *SCENARIO, "--workers", url, "--hosts", "1"]) == 1
     said = capsys.readouterr().err.splitlines()[-1]
     assert said.startswith("vicinal: agent a00, a01, a02, a03 ...: it was killed; with recovery.restart")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, NamedTuple
 
-from vicinal.topologies.files.sheet import Link, Sheet, Unreadable, counted
+from vicinal.topologies.files.sheet import FileEdge, GraphData, Unreadable, counted
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -79,14 +79,14 @@ def _is_header(cells: Sequence[str], below: Sequence[Sequence[str]]) -> bool:
     return numbers and not {cell for others in below for cell in others[:2]} & set(cells[:2])
 
 
-def read_edges(rows: Rows, columns: Columns) -> Sheet:
+def read_edges(rows: Rows, columns: Columns) -> GraphData:
     """Two nodes a row, and what the edge carries; without a header that stands in the third column, and a row
     with one node is a node.
 
     Raises:
         Unreadable: if an edge below a header lacks an end, naming the line.
     """
-    sheet, alone = Sheet(), dict[str, int]()
+    sheet, alone = GraphData(), dict[str, int]()
     text, fourth = 0, 0
     for k, cells in rows[columns.row + 1 :]:
         a, b = (cells[column] if column < len(cells) else "" for column in (columns.a, columns.b))
@@ -106,7 +106,7 @@ def read_edges(rows: Rows, columns: Columns) -> Sheet:
             elif len(cells) > 3:
                 fourth = fourth or k
         way = {"directed": True, "undirected": False}.get((_cell(cells, columns.kind) or "").casefold())
-        sheet.links.append(Link(a, b, capacity, way, k))
+        sheet.links.append(FileEdge(a, b, capacity, way, k))
     if columns.row > 0:
         sheet.notes.append(f"{counted(columns.row, 'row')} above the header left out")
     if text:

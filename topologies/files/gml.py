@@ -7,14 +7,14 @@ import html
 import re
 from typing import Any
 
-from vicinal.topologies.files.sheet import Link, Sheet, Unreadable
+from vicinal.topologies.files.sheet import FileEdge, GraphData, Unreadable
 
 DEEPEST = 100  # brackets within brackets; what tools write has five
 _TOKEN = re.compile(r'[\[\]]|"[^"]*"|#[^\n]*|[^\s\[\]"]+|"')
 Table = dict[str, list[Any]]
 
 
-def read(text: str) -> Sheet:
+def read(text: str) -> GraphData:
     """The first graph of a GML file; nodes are usually called by their labels.
 
     Raises:
@@ -26,7 +26,7 @@ def read(text: str) -> Sheet:
     if len(graphs) > 1:
         raise Unreadable(f"{len(graphs)} graphs in it, not one")
     graph, groups = graphs[0], set[str]()
-    sheet = Sheet(directed=_one(graph, "directed") == "1", by_label=True)
+    sheet = GraphData(directed=_one(graph, "directed") == "1", by_label=True)
     for node in graph.get("node", []):
         name = _needed(node, "id", "a node")
         sheet.add(name, _one(node, "label"))
@@ -34,7 +34,7 @@ def read(text: str) -> Sheet:
             groups.add(name)
     for edge in graph.get("edge", []):
         a, b = _needed(edge, "source", "an edge"), _needed(edge, "target", "an edge")
-        sheet.links.append(Link(a, b, _one(edge, "capacity")))
+        sheet.links.append(FileEdge(a, b, _one(edge, "capacity")))
     if not sheet.nodes and sheet.links:
         raise Unreadable("it has edges and no nodes")
     sheet.without_groups(groups)

@@ -6,7 +6,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, cast
 from xml.etree.ElementTree import Element, ParseError, XMLPullParser
 
-from vicinal.topologies.files.sheet import Link, Sheet, Unreadable
+from vicinal.topologies.files.sheet import FileEdge, GraphData, Unreadable
 from vicinal.topologies.files.sndlib import Capacities, demand_of
 
 if TYPE_CHECKING:
@@ -16,7 +16,7 @@ _PIECE = 1 << 16  # characters between two looks at what has been parsed, so tha
 DEEPEST = 100  # elements within elements
 
 
-def read(text: str) -> Sheet:
+def read(text: str) -> GraphData:
     """The graph of an XML file, whatever name space its elements are in.
 
     Raises:
@@ -66,10 +66,10 @@ def _needed(element: Element, key: str) -> str:
     return value
 
 
-def _graphml(events: Iterator[tuple[str, Element, list[Element]]]) -> Sheet:
+def _graphml(events: Iterator[tuple[str, Element, list[Element]]]) -> GraphData:
     """Nodes, those in groups, too; usually called by their ids. yEd says "directed" of every drawing; there
     it is the arrow heads that count."""
-    sheet, groups, keys = Sheet(directed=False), set[str](), dict[tuple[str, str], str]()
+    sheet, groups, keys = GraphData(directed=False), set[str](), dict[tuple[str, str], str]()
     arrows, graphs = list[bool](), 0
     for event, element, path in events:
         name = _name(element)
@@ -90,7 +90,7 @@ def _graphml(events: Iterator[tuple[str, Element, list[Element]]]) -> Sheet:
         elif name == "edge":
             ends = _needed(element, "source"), _needed(element, "target")
             way = {"true": True, "false": False}.get(element.get("directed", ""))
-            sheet.links.append(Link(*ends, _data(element, keys, "capacity"), way))
+            sheet.links.append(FileEdge(*ends, _data(element, keys, "capacity"), way))
             arrows += [
                 any(head.get(end, "none") != "none" for end in ("source", "target"))
                 for head in element.iter()
@@ -125,9 +125,9 @@ def _label(node: Element, keys: dict[tuple[str, str], str]) -> str | None:
     return _data(node, keys, "label") or _data(node, keys, "name") or next(drawn, None)
 
 
-def _gexf(events: Iterator[tuple[str, Element, list[Element]]]) -> Sheet:
+def _gexf(events: Iterator[tuple[str, Element, list[Element]]]) -> GraphData:
     """Nodes, those within others, too; usually called by their ids."""
-    sheet, groups, counts = Sheet(directed=False), set[str](), dict[str, str]()
+    sheet, groups, counts = GraphData(directed=False), set[str](), dict[str, str]()
     titles: dict[str, str] = {}
     for event, element, path in events:
         name = _name(element)
@@ -158,7 +158,7 @@ def _gexf(events: Iterator[tuple[str, Element, list[Element]]]) -> Sheet:
                 ),
                 None,
             )
-            sheet.links.append(Link(*ends, carries, way))
+            sheet.links.append(FileEdge(*ends, carries, way))
             element.clear()
     for what, seen in (("nodes", len(sheet.nodes)), ("edges", len(sheet.links))):
         if counts.get(what, str(seen)) != str(seen) and not groups:
@@ -167,9 +167,9 @@ def _gexf(events: Iterator[tuple[str, Element, list[Element]]]) -> Sheet:
     return sheet
 
 
-def _sndlib(events: Iterator[tuple[str, Element, list[Element]]]) -> Sheet:
+def _sndlib(events: Iterator[tuple[str, Element, list[Element]]]) -> GraphData:
     """Nodes, links and demands."""
-    sheet, carries = Sheet(), Capacities()
+    sheet, carries = GraphData(), Capacities()
     for event, element, _ in events:
         if event == "start":
             continue
@@ -186,7 +186,7 @@ def _sndlib(events: Iterator[tuple[str, Element, list[Element]]]) -> Sheet:
             more = [
                 part.text or "" for part in element.iterfind("{*}additionalModules/{*}addModule/{*}capacity")
             ]
-            sheet.links.append(Link(parts["source"], parts["target"], carries.of(installed, more)))
+            sheet.links.append(FileEdge(parts["source"], parts["target"], carries.of(installed, more)))
         elif name == "demand":
             numbers = parts.get("demandValue", "1"), parts.get("routingUnit", "1")
             sheet.demands[_needed(element, "id")] = demand_of(parts["source"], parts["target"], *numbers)

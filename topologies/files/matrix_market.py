@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from vicinal.topologies.files.sheet import Link, Sheet, Unreadable, mirrored, not_too_many
+from vicinal.topologies.files.sheet import FileEdge, GraphData, Unreadable, mirrored, not_too_many
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
 
-def read(text: str) -> Sheet:
+def read(text: str) -> GraphData:
     """Nodes are rows and columns, from 1; entries that are 0 are no edges. A matrix whose entries mirror one
     another is that of an undirected graph.
 
@@ -47,12 +47,12 @@ def read(text: str) -> Sheet:
         expected, there = (rest[0] if rest else -1), len(entries)
     if there != expected:
         raise Unreadable(f"line {k}: the number of its entries is {expected} here, and {there} are there")
-    sheet = Sheet(nodes=dict.fromkeys(map(str, range(1, n + 1))))
+    sheet = GraphData(nodes=dict.fromkeys(map(str, range(1, n + 1))))
     for k, words in entries:
         if len(words) < 2 or words[0] not in sheet.nodes or words[1] not in sheet.nodes:
             raise Unreadable(f"line {k}: {' '.join(words)[:40]!r} is no entry of this matrix")
         if len(words) == 2 or any(word.strip("+-0.eE") for word in words[2:]):
-            sheet.links.append(Link(words[0], words[1], words[2] if len(words) > 2 else None, None, k))
+            sheet.links.append(FileEdge(words[0], words[1], words[2] if len(words) > 2 else None, None, k))
     sheet.both_named = not half and mirrored(sheet.links)
     sheet.directed = not half and not sheet.both_named
     return sheet

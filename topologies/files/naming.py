@@ -14,10 +14,10 @@ from vicinal.topologies.files.sheet import counted
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from vicinal.topologies.files.sheet import Link, Sheet
+    from vicinal.topologies.files.sheet import FileEdge, GraphData
 
 Names = Literal["ids", "labels"]
-Pairs = dict[tuple[str, str], list["Link"]]
+Pairs = dict[tuple[str, str], list["FileEdge"]]
 
 _LONGEST = 64
 _OTHERS = re.compile(r"[^A-Za-z0-9-]+")
@@ -27,7 +27,7 @@ _LETTERS = str.maketrans(
 )
 
 
-def names_of(sheet: Sheet, names: Names | None) -> dict[str, str]:
+def names_of(sheet: GraphData, names: Names | None) -> dict[str, str]:
     """Node -> what it is called, all of them different. A node without a label is called by its id; a label
     that several have is followed by the id.
 
@@ -76,7 +76,7 @@ def on_one_line(text: str) -> str:
     return " ".join("".join(c if c.isprintable() else " " for c in text).split())
 
 
-def joined(sheet: Sheet, directed: bool | None) -> tuple[Pairs, bool, list[str]]:
+def joined(sheet: GraphData, directed: bool | None) -> tuple[Pairs, bool, list[str]]:
     """Which nodes are joined.
 
     Args:
@@ -117,5 +117,5 @@ def joined(sheet: Sheet, directed: bool | None) -> tuple[Pairs, bool, list[str]]
     return pairs, one_way, notes
 
 
-def _one_way(sheet: Sheet, link: Link) -> bool:
+def _one_way(sheet: GraphData, link: FileEdge) -> bool:
     return bool(sheet.directed) if link.one_way is None else link.one_way

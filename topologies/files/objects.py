@@ -5,13 +5,13 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING, Any
 
-from vicinal.topologies.files.sheet import Link, Sheet, Unreadable
+from vicinal.topologies.files.sheet import FileEdge, GraphData, Unreadable
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
 
-def read(text: str) -> Sheet:
+def read(text: str) -> GraphData:
     """The graph of a JSON file; nodes are usually called by their ids.
 
     Raises:
@@ -38,7 +38,7 @@ def read(text: str) -> Sheet:
     return _node_link(data, directed)
 
 
-def _node_link(data: Mapping[str, Any], directed: bool | None) -> Sheet:
+def _node_link(data: Mapping[str, Any], directed: bool | None) -> GraphData:
     """Nodes and links, which networkx calls edges. Without ids in the nodes, as in older files for d3, links
     have the positions of their ends in the list of nodes."""
     nodes = data.get("nodes")
@@ -48,7 +48,7 @@ def _node_link(data: Mapping[str, Any], directed: bool | None) -> Sheet:
     if not isinstance(nodes, list) or not isinstance(links, list):
         missing = "nodes" if not isinstance(nodes, list) else "links or edges"
         raise Unreadable(f"no list of {missing} in it")
-    sheet = Sheet(directed=directed)
+    sheet = GraphData(directed=directed)
     for k, node in enumerate(nodes):
         given = node if isinstance(node, dict) else {"id": node}
         key = next((key for key in ("id", "name") if key in given), None)
@@ -62,7 +62,7 @@ def _node_link(data: Mapping[str, Any], directed: bool | None) -> Sheet:
         if a not in sheet.nodes or b not in sheet.nodes:
             stranger = a if a not in sheet.nodes else b
             raise Unreadable(f"edge {(a, b)} ends at {stranger!r}, which is no node")
-        sheet.links.append(Link(a, b, _capacity(link)))
+        sheet.links.append(FileEdge(a, b, _capacity(link)))
     return sheet
 
 
@@ -75,32 +75,32 @@ def _end(link: Any, key: str, position: int) -> str:
     return _scalar(end["id"] if isinstance(end, dict) and "id" in end else end)  # as d3 leaves it in memory
 
 
-def _adjacency(data: Mapping[str, Any], directed: bool | None) -> Sheet:
+def _adjacency(data: Mapping[str, Any], directed: bool | None) -> GraphData:
     nodes, rows = data.get("nodes"), data["adjacency"]
     if not isinstance(nodes, list) or not isinstance(rows, list) or len(nodes) != len(rows):
         raise Unreadable("adjacency is not as long as the list of nodes")
-    sheet = Sheet(directed=directed, both_named=not directed)
+    sheet = GraphData(directed=directed, both_named=not directed)
     for node in nodes:
         sheet.add(_scalar(_of(node, "id")), _label(node))
     for a, row in zip(sheet.nodes, rows, strict=True):
         if not isinstance(row, list):
             raise Unreadable(f"the neighbours of {a!r} are no list")
-        sheet.links += [Link(a, _scalar(_of(other, "id")), _capacity(other)) for other in row]
+        sheet.links += [FileEdge(a, _scalar(_of(other, "id")), _capacity(other)) for other in row]
     return sheet
 
 
-def _cytoscape(elements: Any, directed: bool | None) -> Sheet:
+def _cytoscape(elements: Any, directed: bool | None) -> GraphData:
     if isinstance(elements, dict):
         nodes, edges = elements.get("nodes"), elements.get("edges", [])
         elements = [*nodes, *edges] if isinstance(nodes, list) and isinstance(edges, list) else None
     if not isinstance(elements, list):
         raise Unreadable("elements are neither a list nor a table of nodes and edges")
-    sheet, groups = Sheet(directed=directed), set[str]()
+    sheet, groups = GraphData(directed=directed), set[str]()
     for element in elements:
         data = _of(element, "data")
         if isinstance(data, dict) and "source" in data:
             ends = _scalar(data["source"]), _scalar(_of(data, "target"))
-            sheet.links.append(Link(*ends, _capacity(data)))
+            sheet.links.append(FileEdge(*ends, _capacity(data)))
         else:
             sheet.add(_scalar(_of(data, "id")), _label(data))
             if data.get("parent") is not None:
@@ -109,16 +109,16 @@ def _cytoscape(elements: Any, directed: bool | None) -> Sheet:
     return sheet
 
 
-def _tree(data: Mapping[str, Any]) -> Sheet:
+def _tree(data: Mapping[str, Any]) -> GraphData:
     """Children within children: by their ids, or, as d3's hierarchies have none, numbered."""
-    sheet = Sheet(directed=False)
+    sheet = GraphData(directed=False)
     waiting: list[tuple[str | None, Mapping[str, Any]]] = [(None, data)]
     while waiting:
         parent, node = waiting.pop()
         name = _scalar(node["id"]) if isinstance(node, dict) and "id" in node else str(len(sheet.nodes))
         sheet.add(name, _label(node))
         if parent is not None:
-            sheet.links.append(Link(parent, name))
+            sheet.links.append(FileEdge(parent, name))
         children = node.get("children") or []
         if not isinstance(children, list) or not all(isinstance(child, dict) for child in children):
             raise Unreadable(f"the children of {name!r} are no list of objects")

@@ -6,7 +6,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from vicinal.topologies.files.sheet import Link, Sheet, Unreadable, not_too_many
+from vicinal.topologies.files.sheet import FileEdge, GraphData, Unreadable, not_too_many
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -15,14 +15,14 @@ _WORD = re.compile(r'"([^"]*)"|(\S+)')
 Lines = list[tuple[int, list[str]]]
 
 
-def read(text: str) -> Sheet:
+def read(text: str) -> GraphData:
     """A network; vertices are usually called by their labels. With arcs it is directed, and its edges go both
     ways.
 
     Raises:
         Unreadable: naming the line.
     """
-    sheet = Sheet(by_label=True)
+    sheet = GraphData(by_label=True)
     for section, head, line, rows in _sections(text):
         match section:
             case "network" | "partition" | "vector" | "permutation":
@@ -44,9 +44,11 @@ def read(text: str) -> Sheet:
             if len(words) < 2:
                 raise Unreadable(f"line {k}: one vertex, where an edge needs two")
             if section.endswith("list"):
-                sheet.links += [Link(words[0], other, None, one_way, k) for other in words[1:]]
+                sheet.links += [FileEdge(words[0], other, None, one_way, k) for other in words[1:]]
             else:
-                sheet.links.append(Link(words[0], words[1], words[2] if len(words) > 2 else None, one_way, k))
+                sheet.links.append(
+                    FileEdge(words[0], words[1], words[2] if len(words) > 2 else None, one_way, k)
+                )
     if not sheet.nodes:
         raise Unreadable("no *Vertices in it")
     return sheet
@@ -71,7 +73,7 @@ def _sections(text: str) -> Iterator[tuple[str, list[str], int, Lines]]:
         yield name, head, start, rows
 
 
-def _vertices(sheet: Sheet, head: list[str], line: int, rows: Lines) -> None:
+def _vertices(sheet: GraphData, head: list[str], line: int, rows: Lines) -> None:
     """Vertices that have no line of their own are there, too, under their numbers."""
     try:
         count = int(head[0])
@@ -89,7 +91,7 @@ def _vertices(sheet: Sheet, head: list[str], line: int, rows: Lines) -> None:
         raise Unreadable(f"line {line}: vertices with numbers beyond *Vertices {count}")
 
 
-def _matrix(sheet: Sheet, rows: Lines, line: int) -> Lines:
+def _matrix(sheet: GraphData, rows: Lines, line: int) -> Lines:
     """The entries of an adjacency matrix that are not 0, as arcs."""
     nodes = list(sheet.nodes)
     if len(rows) != len(nodes) or any(len(words) != len(nodes) for _, words in rows):

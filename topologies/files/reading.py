@@ -8,9 +8,9 @@ import re
 import unicodedata
 from typing import TYPE_CHECKING, Literal
 
-from vicinal.topologies.errors import invalid, shown
+from vicinal.interface.errors import invalid, shown
 from vicinal.topologies.files import gml, markup, matrix_market, objects, pajek, sndlib, table
-from vicinal.topologies.files.sheet import Sheet, Unreadable
+from vicinal.topologies.files.sheet import GraphData, Unreadable
 from vicinal.topologies.text import NotText, decode
 
 if TYPE_CHECKING:
@@ -25,7 +25,7 @@ Format = Literal[
     "graphml", "gexf", "sndlib", "gml", "pajek", "json", "matrix-market", "edges", "adjacency", "matrix"
 ]
 
-_READERS: dict[str, Callable[[str], Sheet]] = {
+_READERS: dict[str, Callable[[str], GraphData]] = {
     "graphml": markup.read,
     "gexf": markup.read,
     "gml": gml.read,
@@ -36,7 +36,7 @@ _READERS: dict[str, Callable[[str], Sheet]] = {
     "adjacency": functools.partial(table.read, form="adjacency"),
     "matrix": functools.partial(table.read, form="matrix"),
 }
-SUFFIXES: dict[str, Callable[[str], Sheet]] = {
+SUFFIXES: dict[str, Callable[[str], GraphData]] = {
     ".graphml": markup.read,
     ".gexf": markup.read,
     ".xml": markup.read,
@@ -52,7 +52,7 @@ SUFFIXES: dict[str, Callable[[str], Sheet]] = {
     ".txt": table.read,
 }
 # How files of some formats begin, whatever their suffix is.
-_BEGINNINGS: tuple[tuple[str, Callable[[str], Sheet]], ...] = (
+_BEGINNINGS: tuple[tuple[str, Callable[[str], GraphData]], ...] = (
     *((mark, markup.read) for mark in ("<?xml", "<!", "<graphml", "<gexf", "<network")),
     ("{", objects.read),
     ("*network", pajek.read),
@@ -62,7 +62,9 @@ _BEGINNINGS: tuple[tuple[str, Callable[[str], Sheet]], ...] = (
 )
 
 
-def read(key: str, name: str, folder: Path, kind: str | None = None, encoding: str | None = None) -> Sheet:
+def read(
+    key: str, name: str, folder: Path, kind: str | None = None, encoding: str | None = None
+) -> GraphData:
     """What a graph file says.
 
     Args:
@@ -116,7 +118,7 @@ def _declared(data: bytes) -> str | None:
         raise Unreadable(f"line 1: nobody knows the encoding {match[1].decode()}") from None
 
 
-def _reader(text: str, suffix: str, kind: str | None) -> Callable[[str], Sheet]:
+def _reader(text: str, suffix: str, kind: str | None) -> Callable[[str], GraphData]:
     start = text[:200].lstrip().casefold()
     if kind == "sndlib":
         return sndlib.read if start.startswith("?") else markup.read

@@ -6,9 +6,9 @@ from typing import get_args
 
 from pydantic import Field
 
+from vicinal.interface.section import Section
 from vicinal.topologies.files.naming import Names  # noqa: TC001 - pydantic reads the annotations
 from vicinal.topologies.files.reading import Format
-from vicinal.topologies.generators import Section
 
 
 class FromFile(Section):

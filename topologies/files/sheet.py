@@ -17,7 +17,7 @@ class Unreadable(ValueError):
     """What is wrong with a graph file, naming the place."""
 
 
-class Link(NamedTuple):
+class FileEdge(NamedTuple):
     """One edge as the file has it.
 
     Attributes:
@@ -50,7 +50,7 @@ class Demand(NamedTuple):
 
 
 @dataclass
-class Sheet:
+class GraphData:
     """A graph file, read.
 
     Attributes:
@@ -65,7 +65,7 @@ class Sheet:
     """
 
     nodes: dict[str, str | None] = field(default_factory=dict)
-    links: list[Link] = field(default_factory=list)
+    links: list[FileEdge] = field(default_factory=list)
     directed: bool | None = None
     by_label: bool = False
     both_named: bool = False
@@ -126,7 +126,7 @@ def not_too_many(nodes: int) -> None:
         raise Unreadable(f"more than {MOST_NODES} nodes")
 
 
-def mirrored(links: Iterable[Link]) -> bool:
+def mirrored(links: Iterable[FileEdge]) -> bool:
     """Whether every edge is there in both directions."""
     pairs = {(link.a, link.b) for link in links}
     return all((b, a) in pairs for a, b in pairs)

@@ -6,7 +6,7 @@ import math
 import re
 from typing import TYPE_CHECKING
 
-from vicinal.topologies.files.sheet import Demand, Link, Sheet, Unreadable, counted
+from vicinal.topologies.files.sheet import Demand, FileEdge, GraphData, Unreadable, counted
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -15,13 +15,13 @@ _SECTION = re.compile(r"^\s*([A-Z_]+)\s*\(\s*$")
 _WORD = re.compile(r"[()]|[^\s()]+")
 
 
-def read(text: str) -> Sheet:
+def read(text: str) -> GraphData:
     """A network; the admissible paths and everything about costs are not read.
 
     Raises:
         Unreadable: naming the line.
     """
-    sheet, section = Sheet(), ""
+    sheet, section = GraphData(), ""
     carries = Capacities()
     for k, whole in enumerate(text.split("\n"), 1):
         line = whole.partition("#")[0].strip()
@@ -41,7 +41,7 @@ def read(text: str) -> Sheet:
             # DEMANDS: id ( source target ) routing unit, value, longest path
             match _WORD.findall(line):
                 case [_, "(", a, b, ")", installed, _, _, _, "(", *modules, ")"] if section == "LINKS":
-                    sheet.links.append(Link(a, b, carries.of([installed], modules[::2]), None, k))
+                    sheet.links.append(FileEdge(a, b, carries.of([installed], modules[::2]), None, k))
                 case [name, "(", a, b, ")", unit, value, *_] if section == "DEMANDS":
                     sheet.demands[name] = demand_of(a, b, value, unit)
                 case _:
@@ -89,7 +89,7 @@ class Capacities:
             self._bought += 1
         return next(iter([*there, *offered]), None)
 
-    def tell(self, sheet: Sheet) -> None:
+    def tell(self, sheet: GraphData) -> None:
         """Say in the sheet how often a module was taken."""
         if self._bought:
             links = counted(self._bought, "link")

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Literal
 
 from vicinal.topologies.files.cells import NAMES, rows_of
 from vicinal.topologies.files.edges import NUMBER, Columns, columns_of, read_edges
-from vicinal.topologies.files.sheet import MOST_EDGES, MOST_NODES, Link, Sheet, Unreadable, mirrored
+from vicinal.topologies.files.sheet import MOST_EDGES, MOST_NODES, FileEdge, GraphData, Unreadable, mirrored
 
 if TYPE_CHECKING:
     from vicinal.topologies.files.cells import Rows
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 Form = Literal["edges", "adjacency", "matrix"]
 
 
-def read(text: str, form: Form | None = None, *, blanks: bool = False) -> Sheet:
+def read(text: str, form: Form | None = None, *, blanks: bool = False) -> GraphData:
     """The graph of a table.
 
     Args:
@@ -66,13 +66,13 @@ def _list(rows: Rows) -> Form:
     )
 
 
-def _adjacency(rows: Rows) -> Sheet:
+def _adjacency(rows: Rows) -> GraphData:
     """A node and its neighbours a row."""
-    sheet, nodes = Sheet(both_named=True), dict[str, None]()
+    sheet, nodes = GraphData(both_named=True), dict[str, None]()
     for k, cells in rows:
         names = [cell for cell in cells if cell]
         nodes.update(dict.fromkeys(names))
-        sheet.links += [Link(names[0], other, None, None, k) for other in names[1:]]
+        sheet.links += [FileEdge(names[0], other, None, None, k) for other in names[1:]]
     for node in nodes:
         sheet.add(node)
     return sheet
@@ -87,7 +87,7 @@ def is_matrix(rows: Rows) -> bool:
     return _named(rows) is not None or _is_square(rows)
 
 
-def read_matrix(rows: Rows) -> Sheet:
+def read_matrix(rows: Rows) -> GraphData:
     """A row and a column for each node; nothing and 0 are no edge. Directed unless it is symmetric.
 
     Raises:
@@ -107,7 +107,7 @@ def read_matrix(rows: Rows) -> Sheet:
             raise Unreadable(f"line {body[names.index('')][0]}: a row of a matrix without a name")
         if strangers := sorted(set(names) ^ set(columns)):
             raise Unreadable(f"line {line}: {strangers[0]!r} is not both a row and a column of the matrix")
-    sheet = Sheet()
+    sheet = GraphData()
     for name in names:
         sheet.add(name)
     for k, a, cells in body:
@@ -117,7 +117,7 @@ def read_matrix(rows: Rows) -> Sheet:
             if cell not in _MARKS and not NUMBER.match(cell):
                 raise Unreadable(f"line {k}: {cell!r} between {a!r} and {b!r} is no number")
             if _filled(cell):
-                sheet.links.append(Link(a, b, cell, None, k))
+                sheet.links.append(FileEdge(a, b, cell, None, k))
     sheet.both_named = mirrored(sheet.links)
     sheet.directed = not sheet.both_named
     return sheet

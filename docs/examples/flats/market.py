@@ -2,7 +2,7 @@
 
 import numpy as np
 
-from vicinal.mechanisms.game.contract import OWN, Outcome
+from vicinal.interface.contract import OWN, Outcome
 
 
 class Market:

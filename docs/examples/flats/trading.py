@@ -4,8 +4,8 @@ from dataclasses import dataclass
 
 from market import Market
 
+from vicinal.interface.learning import Cournot
 from vicinal.mechanisms.game.play import repeated_play
-from vicinal.mechanisms.learning import Cournot
 from vicinal.node import utilities
 from vicinal.node.consensus.counters import counters
 from vicinal.node.protocol import together
@@ -21,9 +21,9 @@ class Bought:
 
 def trade(part, resume=None):
     """Play the market until all are at rest. Everybody hears everybody: the graph is one hop wide."""
-    rules = part.contract
-    utility = utilities.build(part.utility)
-    market = Market(part.agent, part.hears, utility, rules["capacity"], rules["delta"])
+    rules = part.rules
+    utility = utilities.build(part.private)
+    market = Market(part.agent, part.in_neighbours, utility, rules["capacity"], rules["delta"])
     played = yield from together(
         lambda snapshot: repeated_play(market, Cournot(), rules["threshold"], resume=snapshot),
         lambda snapshot: counters(1, snapshot),

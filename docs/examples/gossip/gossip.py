@@ -13,8 +13,8 @@ class Oldest:
 
 def oldest(part, resume=None):
     """Flood the largest (age, name); right after as many rounds as the graph is wide."""
-    best, k = resume if resume is not None else ((part.utility["age"], part.agent), 0)
-    while k < part.contract["rounds"]:
+    best, k = resume if resume is not None else ((part.private["age"], part.agent), 0)
+    while k < part.rules["rounds"]:
         heard = yield Say(best, kind="oldest", snapshot=(best, k))
-        best, k = max([best, *heard.said.values()]), k + 1
+        best, k = max([best, *heard.messages.values()]), k + 1
     return Oldest(*best)

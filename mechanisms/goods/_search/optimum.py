@@ -10,18 +10,18 @@ import numpy as np
 from vicinal.mechanisms.goods._scales import bounds_of
 from vicinal.mechanisms.goods._search.bracket import RootSearch, reply
 from vicinal.mechanisms.goods._search.sums import add
-from vicinal.mechanisms.goods.optimum import Environment, Optimum
+from vicinal.mechanisms.goods.optimum import GoodsProblem, Optimum
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from vicinal.mechanisms.family import Results
+    from vicinal.interface.game import Results
     from vicinal.mechanisms.goods._scales import Scales
     from vicinal.node.protocol.numbers import Matrix
     from vicinal.node.utilities import Utility
 
 
-class SearchedGoods(Environment):
+class SearchedGoods(GoodsProblem):
     """Separable goods whose optimal shares or prices need not be unique."""
 
     def __init__(self, rules: Mapping[str, Any], utilities: Mapping[str, Utility], scales: Scales) -> None:

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.mechanisms.game.contract import Outcome
-from vicinal.mechanisms.game.outcome import Allocated, goods_of, rows_of
+from vicinal.interface.contract import Outcome
+from vicinal.mechanisms.game.outcome import AllocationResult, goods_of, rows_of
 from vicinal.mechanisms.game.play import measurements
 from vicinal.mechanisms.goods._scales import bounds_of, may_search
 from vicinal.mechanisms.goods._search.bracket import CANDIDATES, ROWS, RootSearch, reply
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
     from vicinal.mechanisms.game.play import Answering
     from vicinal.mechanisms.goods._search.seats import Seat
-    from vicinal.node.protocol import Heard, Part
+    from vicinal.node.protocol import AgentConfig, Heard
     from vicinal.node.protocol.numbers import Matrix, Vector
 
 
@@ -69,7 +69,7 @@ class _Searcher:
         for _ in range(seat.diameter + 1):
             self.message = following
             heard = yield Say(self.message, kind="play", accepts=contract.accepts)
-            view: Any = contract.view(heard.said)
+            view: Any = contract.view(heard.messages)
             following = self.conduct.announce(seat, self.rounds, found, seat.message(demand, view))
         self.outcome = _snap_to_bounds(seat, contract.outcome(self.message, view))
         self.residual = contract.residual(following, self.message, view)
@@ -84,7 +84,7 @@ def _snap_to_bounds(seat: Seat, outcome: Outcome) -> Outcome:
     return Outcome(share, outcome.price, outcome.tax)
 
 
-def search_price(seat: Seat, answering: Answering | None = None) -> Generator[Say, Heard, Allocated]:
+def search_price(seat: Seat, answering: Answering | None = None) -> Generator[Say, Heard, AllocationResult]:
     """Find this agent's allocation, price and tax. All agents return in the same round.
 
     The number of rounds is bounded, so the search takes no snapshots: like the survey, it is replayed after
@@ -110,7 +110,7 @@ def search_price(seat: Seat, answering: Answering | None = None) -> Generator[Sa
             satisfied, stalled = stop.value is None, stop.value
             break
         say.record = measurements(searcher.outcome, searcher.residual)
-    return Allocated(
+    return AllocationResult(
         allocation=tuple(searcher.outcome.allocation.tolist()),
         price=tuple(searcher.outcome.price.tolist()),
         tax=searcher.outcome.tax,
@@ -128,6 +128,6 @@ def search_price(seat: Seat, answering: Answering | None = None) -> Generator[Sa
     )
 
 
-def reply_bytes(part: Part) -> int:
+def reply_bytes(part: AgentConfig) -> int:
     """Return the size of one agent's reply to the candidates, or 0 if the rules exclude the search."""
-    return 8 * CANDIDATES * ROWS * goods_of(part.contract) if may_search(part.contract) else 0
+    return 8 * CANDIDATES * ROWS * goods_of(part.rules) if may_search(part.rules) else 0

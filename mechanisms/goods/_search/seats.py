@@ -17,16 +17,16 @@ from vicinal.mechanisms.goods._search.sums import sum_by_routes, sum_by_tree
 from vicinal.mechanisms.goods.private_goods import PrivateGoods
 from vicinal.mechanisms.goods.proxies import Proxies
 from vicinal.mechanisms.goods.public_goods import PublicGoods
-from vicinal.mechanisms.summary import Anchored, AnchoredPublic, Terms
+from vicinal.mechanisms.summary import AnchoredContract, AnchoredPublicContract, SummaryParameters
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Mapping
 
-    from vicinal.mechanisms.game.contract import Outcome
+    from vicinal.interface.contract import Outcome
     from vicinal.mechanisms.goods._scales import Scales
-    from vicinal.mechanisms.summary import Place, Summary
-    from vicinal.node.consensus.spanning_tree import Gathered
-    from vicinal.node.protocol import Heard, Part, Routes, Say
+    from vicinal.mechanisms.summary import SummaryContract, TreePosition
+    from vicinal.node.consensus.spanning_tree import ConvergecastResult
+    from vicinal.node.protocol import AgentConfig, Heard, Routes, Say
     from vicinal.node.protocol.numbers import Matrix, Vector
     from vicinal.node.utilities import Utility
 
@@ -51,7 +51,7 @@ class Seat:
 
     rules: Mapping[str, Any]
     scales: Scales
-    contract: Proxies | Summary
+    contract: Proxies | SummaryContract
     agents: int
     diameter: int
     total: Callable[[Matrix], Generator[Say, Heard, Matrix]]
@@ -106,31 +106,33 @@ class _LimitedTable(_UpperLimit, _PrivateTable):
     pass
 
 
-class _LimitedSummary(_UpperLimit, Anchored):
+class _LimitedSummary(_UpperLimit, AnchoredContract):
     pass
 
 
-def at_table(part: Part, utility: Utility, routes: Routes, scales: Scales) -> Seat:
+def at_table(part: AgentConfig, utility: Utility, routes: Routes, scales: Scales) -> Seat:
     """Return the seat of an agent under a contract with full tables."""
-    rules, n = part.contract, len(routes.agents)
+    rules, n = part.rules, len(routes.agents)
     xi = 1.0 - 0.5 / n
     # The contracts broadcast delta, so every good can have its own.
     delta = cast("float", scales.penalty / n if "features" in rules else n / scales.penalty)
     contract: Proxies
     if "features" in rules:
-        contract = _PublicTable(routes, part.hears, utility, rules["features"], xi, delta)
+        contract = _PublicTable(routes, part.in_neighbours, utility, rules["features"], xi, delta)
     else:
         kind = _LimitedTable if rules.get("at_most") else _PrivateTable
-        contract = kind(routes, part.hears, utility, rules["capacities"], xi, delta)
+        contract = kind(routes, part.in_neighbours, utility, rules["capacities"], xi, delta)
     contract.penalty = scales.penalty
     return Seat(rules, scales, contract, n, routes.diameter, partial(sum_by_routes, routes))
 
 
-def on_tree(part: Part, utility: Utility, tree: Gathered, place: Place, scales: Scales) -> Seat:
+def on_tree(
+    part: AgentConfig, utility: Utility, tree: ConvergecastResult, place: TreePosition, scales: Scales
+) -> Seat:
     """Return the seat of an agent under the anchored summary contract with equal weights."""
-    rules, n = part.contract, tree.agents
+    rules, n = part.rules, tree.agents
     public, weight = "features" in rules, np.full(utility.goods, 1.0 / n)
-    terms = Terms(
+    terms = SummaryParameters(
         weight=weight,
         rest=1.0 - weight,
         delta=n * scales.penalty if public else n / scales.penalty,
@@ -143,7 +145,7 @@ def on_tree(part: Part, utility: Utility, tree: Gathered, place: Place, scales: 
         sensitivity=math.inf,
         largest=1.0 / n,
     )
-    kind = AnchoredPublic if public else _LimitedSummary if rules.get("at_most") else Anchored
+    kind = AnchoredPublicContract if public else _LimitedSummary if rules.get("at_most") else AnchoredContract
     contract = kind(place, utility, terms, _share(rules, n))
     contract.penalty = scales.penalty
     return Seat(rules, scales, contract, n, tree.diameter, partial(sum_by_tree, tree))

@@ -13,7 +13,7 @@ from vicinal.node.protocol.shapes import IDS
 if TYPE_CHECKING:
     from collections.abc import Generator, Iterable
 
-    from vicinal.node.consensus.spanning_tree import Gathered
+    from vicinal.node.consensus.spanning_tree import ConvergecastResult
     from vicinal.node.protocol import AgentId, Heard, Routes
     from vicinal.node.protocol.numbers import Matrix
 
@@ -50,12 +50,12 @@ def sum_by_routes(routes: Routes, own: Matrix) -> Generator[Say, Heard, Matrix]:
         body = (sent, np.array([known[agent] for agent in sent])) if sent else None
         heard = yield Say(body, kind="price-search", accepts=partial(accepts, expected))
         for agent in expected:
-            ids, rows = heard.said[routes.hop[agent]]
+            ids, rows = heard.messages[routes.hop[agent]]
             known[agent] = rows[ids.index(agent)]
     return add(known[agent] for agent in routes.agents).reshape(own.shape)
 
 
-def sum_by_tree(tree: Gathered, own: Matrix) -> Generator[Say, Heard, Matrix]:
+def sum_by_tree(tree: ConvergecastResult, own: Matrix) -> Generator[Say, Heard, Matrix]:
     """Sum towards the root of a spanning tree and send the total back, in twice its depth in rounds."""
 
     def accepts(senders: tuple[AgentId, ...], body: Any, src: AgentId) -> bool:
@@ -69,7 +69,7 @@ def sum_by_tree(tree: Gathered, own: Matrix) -> Generator[Say, Heard, Matrix]:
         body = total if round_ in (up, down) else None
         heard = yield Say(body, kind="price-search", accepts=partial(accepts, senders))
         if senders:
-            received = [heard.said[sender] for sender in senders]
+            received = [heard.messages[sender] for sender in senders]
             total = add([total, *received]) if round_ < up else received[0]
     return total.reshape(own.shape)
 

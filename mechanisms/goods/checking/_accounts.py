@@ -6,20 +6,20 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal.interface.checks import Check, measured
 from vicinal.mechanisms.goods.checking.deviations import messages_of
-from vicinal.mechanisms.laws import Law, measured
-from vicinal.node.utilities import Bounded
+from vicinal.node.utilities import BoundedUtility
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from vicinal.mechanisms.game.contract import Contract
+    from vicinal.interface.contract import Contract
     from vicinal.mechanisms.goods._scales import Scales
     from vicinal.mechanisms.goods.checking.contracts_again import Profile
     from vicinal.node.protocol.numbers import Vector
     from vicinal.node.utilities import Utility
-    from vicinal.runner.commands.check.evidence import Evidence
+    from vicinal.runner.judge.recorded_run import RecordedRun
 
 OUTCOME = "outcome"
 NO_OUTSIDE_OPTION = "an equal share, the outside option, is outside every agent's bounds"
@@ -29,11 +29,11 @@ _ROUNDING = 1e-10
 
 def allows(utility: Utility, share: Vector) -> bool:
     """Return whether a share is within the agent's bounds."""
-    return not isinstance(utility, Bounded) or utility.allows(share)
+    return not isinstance(utility, BoundedUtility) or utility.allows(share)
 
 
 def read(
-    evidence: Evidence, contracts: Mapping[str, Contract[Any]]
+    evidence: RecordedRun, contracts: Mapping[str, Contract[Any]]
 ) -> tuple[Profile, dict[str, Vector], dict[str, float]]:
     """Return the reported messages, allocations and taxes.
 
@@ -65,12 +65,12 @@ def _check_shapes(
 
 
 def recompute(
-    evidence: Evidence,
+    evidence: RecordedRun,
     contracts: Mapping[str, Contract[Any]],
     messages: Profile,
     scales: Scales,
     drift: float = 0.0,
-) -> Law:
+) -> Check:
     """Compare every reported allocation, price and tax with what the contract gives for the final messages.
 
     ``drift`` is how far the messages that an agent last received may be from the stored ones.

@@ -8,27 +8,27 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.mechanisms import laws
-from vicinal.mechanisms._comparison import relative
-from vicinal.mechanisms.goods import protocol as tables
+from vicinal.interface import checks
+from vicinal.interface._comparison import relative
+from vicinal.interface.checks import Check, inapplicable, measured
+from vicinal.mechanisms.goods import agent as tables
 from vicinal.mechanisms.goods._scales import bounds_of
 from vicinal.mechanisms.goods._search.optimum import SearchedGoods
 from vicinal.mechanisms.goods._search.seats import NORM
 from vicinal.mechanisms.goods.checking import _accounts, planner
 from vicinal.mechanisms.goods.checking.deviations import best_deviation
 from vicinal.mechanisms.goods.judge import _no_contraction
-from vicinal.mechanisms.laws import Law, inapplicable, measured
-from vicinal.mechanisms.summary import protocol as summary
+from vicinal.mechanisms.summary import agent as summary
 from vicinal.node.protocol import lockstep
-from vicinal.node.utilities import Bounded
+from vicinal.node.utilities import BoundedUtility
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-    from vicinal.mechanisms.family import Game, Results
-    from vicinal.mechanisms.game.contract import Contract
+    from vicinal.interface.contract import Contract
+    from vicinal.interface.game import Game, Results
     from vicinal.mechanisms.goods._search.seats import Seat
-    from vicinal.runner.commands.check.evidence import Evidence
+    from vicinal.runner.judge.recorded_run import RecordedRun
 
 # An agent with a linear utility and no bound may deviate by this many times the size of its share.
 _REACH = 100.0
@@ -41,7 +41,7 @@ def rebuild_seats(game: Game) -> dict[str, Seat]:
     parts = game.parts("check")
     prepare = summary.prepare if "variant" in game.rules else tables.prepare
     utilities = {i: tables.utility_of(part) for i, part in parts.items()}
-    hears = {i: part.hears for i, part in parts.items()}
+    hears = {i: part.in_neighbours for i, part in parts.items()}
     prepared = lockstep.run({i: prepare(parts[i], utilities[i]) for i in parts}, hears).results
     return {i: prepared[i]._seat(parts[i], utilities[i]) for i in parts}
 
@@ -54,11 +54,11 @@ def responding_contracts(seats: Mapping[str, Seat], results: Results) -> Mapping
         if not seats[i].public and not utility.curvature[0].all():
             reach = _REACH * np.maximum(np.abs(results[i]["allocation"]), seats[i].scales.amount)
             low, high = bounds_of(utility)
-            contract.utility = Bounded(utility, np.maximum(low, -reach), np.minimum(high, reach))
+            contract.utility = BoundedUtility(utility, np.maximum(low, -reach), np.minimum(high, reach))
     return contracts
 
 
-def lines(evidence: Evidence) -> Iterator[Law]:
+def lines(evidence: RecordedRun) -> Iterator[Check]:
     """Yield the lines, the cheapest first."""
     run = _SearchedRun(evidence)
     yield _accounts.recompute(evidence, run.contracts, run.messages, run.scales)
@@ -68,7 +68,7 @@ def lines(evidence: Evidence) -> Iterator[Law]:
 
 
 class _SearchedRun:
-    def __init__(self, evidence: Evidence) -> None:
+    def __init__(self, evidence: RecordedRun) -> None:
         self.rules, self.results, self.game = evidence.rules, evidence.results, evidence.loaded.game()
         self.seats = rebuild_seats(self.game)
         self.first = self.seats[evidence.agents[0]]
@@ -89,7 +89,7 @@ class _SearchedRun:
     def payoff(self, agent: str) -> float:
         return self.utilities[agent].value(self.allocation[agent]) - self.taxes[agent]
 
-    def nash(self) -> Law:
+    def nash(self) -> Check:
         worst, flaw = self.environment.violation(self.results), None
         for i, seat in self.seats.items():
             message = self.messages[i]
@@ -108,9 +108,9 @@ class _SearchedRun:
                 if (got := self.results[i].get(key)) != due:
                     flaw = flaw or f"agent {i} reports {key} = {got!r}; the scenario gives {due!r}"
         reason = "largest relative error in relayed demands, marginal values, prices and totals"
-        return measured(laws.NASH, worst, self.limit, reason, flaw)
+        return measured(checks.NASH, worst, self.limit, reason, flaw)
 
-    def feasibility(self) -> Law:
+    def feasibility(self) -> Check:
         x = np.array([self.allocation[i] for i in self.utilities])
         if self.first.public:
             errors, reason = np.ptp(x, axis=0), "spread of the level among agents"
@@ -120,14 +120,14 @@ class _SearchedRun:
             excess = np.maximum(excess, 0.0) if self.rules.get("at_most") else np.abs(excess)
             errors, reason = np.vstack([excess, low - x, x - high]), "violation of a capacity or bound"
         worst = float((errors / self.amount).max())
-        return measured(laws.FEASIBILITY, worst, self.limit, f"{reason}, relative to the largest share")
+        return measured(checks.FEASIBILITY, worst, self.limit, f"{reason}, relative to the largest share")
 
-    def balance(self) -> Law:
+    def balance(self) -> Check:
         total = math.fsum(self.taxes.values())
         reason = f"|sum of taxes| ({total:.2e}) relative to the cost of the largest share"
-        return measured(laws.TAXES, relative(total, self.money), self.limit, reason)
+        return measured(checks.TAXES, relative(total, self.money), self.limit, reason)
 
-    def rationality(self) -> Law:
+    def rationality(self) -> Check:
         losses = []
         for i, utility in self.utilities.items():
             share = self.first.share
@@ -136,24 +136,24 @@ class _SearchedRun:
             if _accounts.allows(utility, share):
                 losses.append(((utility.value(share) - self.payoff(i)) / self.money, i))
         if not losses:
-            return inapplicable(laws.RATIONALITY, _accounts.NO_OUTSIDE_OPTION)
+            return inapplicable(checks.RATIONALITY, _accounts.NO_OUTSIDE_OPTION)
         worst, agent = max(losses)
         outside = "no public good" if self.first.public else "a free equal share"
         reason = f"largest relative loss against {outside} ({agent})"
         if excluded := len(self.utilities) - len(losses):
             reason += f"; not promised to {excluded} agents whose bounds exclude that share"
-        return measured(laws.RATIONALITY, worst, self.limit, reason)
+        return measured(checks.RATIONALITY, worst, self.limit, reason)
 
-    def efficiency(self) -> Law:
+    def efficiency(self) -> Check:
         """Optimal shares need not be unique, so the convex program is compared by its welfare."""
         errors = [(self.allocation[i] - x) / self.amount for i, x in self.optimum.allocation.items()]
         worst, reason = float(np.abs(errors).max()), "largest |x - x*| relative to the largest share"
         try:
             if self.first.public:
-                best = planner.public_goods(self.game.own, self.rules["features"])
+                best = planner.public_goods(self.game.private, self.rules["features"])
             else:
                 capacities = np.array(self.rules["capacities"], dtype=np.float64)
-                best = planner.private_goods(self.game.own, capacities, at_most="at_most" in self.rules)
+                best = planner.private_goods(self.game.private, capacities, at_most="at_most" in self.rules)
         except (planner.NotExpressible, planner.NotSolved) as error:
             worst = max(worst, self.environment.violation(self.results))
             reason += f", or error in the optimality conditions; no convex program: {error}"
@@ -161,9 +161,9 @@ class _SearchedRun:
             shortfall = self.environment.welfare(best) - self.environment.welfare(self.allocation)
             worst = max(worst, shortfall / self.money)
             reason += f", or relative shortfall of welfare against cvxpy and Clarabel ({shortfall:.1e})"
-        return measured(laws.EFFICIENCY, worst, self.limit, reason)
+        return measured(checks.EFFICIENCY, worst, self.limit, reason)
 
-    def deviation(self) -> Law:
+    def deviation(self) -> Check:
         gains, tried, stride = [], 0, math.ceil(len(self.seats) / _SEARCHED)
         for k, (i, contract) in enumerate(responding_contracts(self.seats, self.results).items()):
             best = best_deviation(
@@ -180,4 +180,4 @@ class _SearchedRun:
             tried += best.tried
         worst, agent, how = max(gains)
         reason = f"largest relative gain from another final message ({agent}, by {how}); {tried:,} tried"
-        return measured(laws.DEVIATION, worst, self.limit, reason)
+        return measured(checks.DEVIATION, worst, self.limit, reason)

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.node.utilities import Bounded
+from vicinal.node.utilities import BoundedUtility
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -34,7 +34,7 @@ def private_goods(
     |lambda - lambda*| and with it what is left of each x_i.
     """
     agents = sorted(allocation)
-    if any(isinstance(utility, Bounded) for utility in utilities.values()):
+    if any(isinstance(utility, BoundedUtility) for utility in utilities.values()):
         return _between_bounds(allocation, utilities, capacities)
     slopes = np.array([utilities[i].gradient(np.asarray(allocation[i])) for i in agents])
     low, high = _bounds(utilities, agents)
@@ -60,7 +60,7 @@ def _between_bounds(
     typical = np.abs(shares).mean(axis=0)
     free = np.ones(slopes.shape, dtype=bool)
     for k, (i, x) in enumerate(zip(agents, shares, strict=True)):
-        if isinstance(utility := utilities[i], Bounded):
+        if isinstance(utility := utilities[i], BoundedUtility):
             near = NEAR * (typical + np.abs(x))
             free[k] = ~(utility.bound(x - near) | utility.bound(x + near))
     price = np.where(free, slopes, 0.0).sum(axis=0) / np.maximum(1, free.sum(axis=0))

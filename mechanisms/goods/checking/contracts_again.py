@@ -14,20 +14,21 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.mechanisms.game.play import ROUNDING
-from vicinal.mechanisms.goods import private_goods, protocol, public_goods
+from vicinal.mechanisms.goods import agent as protocol
+from vicinal.mechanisms.goods import private_goods, public_goods
 from vicinal.mechanisms.goods.private_contraction import BLOCK_NORM, NoGuarantee
 from vicinal.mechanisms.goods.proxies import equilibrium_message
-from vicinal.mechanisms.summary import Echoed
-from vicinal.mechanisms.summary import protocol as scalable
-from vicinal.node.protocol import Part, lockstep
+from vicinal.mechanisms.summary import EchoContract
+from vicinal.mechanisms.summary import agent as scalable
+from vicinal.node.protocol import AgentConfig, lockstep
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
-    from vicinal.mechanisms.family import Game
-    from vicinal.mechanisms.game.contract import Contract
+    from vicinal.interface.contract import Contract
+    from vicinal.interface.game import Game
     from vicinal.mechanisms.goods.optimum import Optimum
-    from vicinal.mechanisms.summary import Place
+    from vicinal.mechanisms.summary import TreePosition
     from vicinal.node.protocol.numbers import Matrix
     from vicinal.node.utilities import Utility
 
@@ -35,7 +36,7 @@ Profile = dict[str, "Matrix"]
 
 
 @dataclass(frozen=True, slots=True)
-class Rebuilt:
+class RebuiltContracts:
     """All sides of one mechanism.
 
     Attributes:
@@ -73,7 +74,7 @@ class Rebuilt:
         return self.contracts[agent].view({j: profile[j] for j in self.hears[agent]})
 
 
-def rebuild(game: Game, run: str = "check") -> Rebuilt:
+def rebuild(game: Game, run: str = "check") -> RebuiltContracts:
     """Everybody's side of the contract, made from the scenario by the agents' own functions.
 
     Raises:
@@ -88,9 +89,9 @@ def rebuild(game: Game, run: str = "check") -> Rebuilt:
         raise ValueError(str(error)) from error
 
 
-def _tables(parts: Mapping[str, Part], utilities: Mapping[str, Utility]) -> Rebuilt:
+def _tables(parts: Mapping[str, AgentConfig], utilities: Mapping[str, Utility]) -> RebuiltContracts:
     """Private and public goods with proxies of everybody's demand."""
-    hears = {i: part.hears for i, part in parts.items()}
+    hears = {i: part.in_neighbours for i, part in parts.items()}
     found = lockstep.run({i: protocol.prepare(parts[i], utilities[i]) for i in parts}, hears).results
     games = {i: protocol.game_of(parts[i], utilities[i], found[i]) for i in parts}
     first = next(iter(parts))
@@ -117,7 +118,7 @@ def _tables(parts: Mapping[str, Part], utilities: Mapping[str, Utility]) -> Rebu
             return max(float(np.linalg.norm(message, axis=1).max()) for message in profile.values())
         return max(float(np.abs(message).max()) for message in profile.values())
 
-    return Rebuilt(
+    return RebuiltContracts(
         contracts={i: game.contract for i, game in games.items()},
         hears=hears,
         parameters={"xi": certificate.xi, "delta": certificate.delta},
@@ -136,9 +137,9 @@ def _tables(parts: Mapping[str, Part], utilities: Mapping[str, Utility]) -> Rebu
     )
 
 
-def _summary(parts: Mapping[str, Part], utilities: Mapping[str, Utility]) -> Rebuilt:
+def _summary(parts: Mapping[str, AgentConfig], utilities: Mapping[str, Utility]) -> RebuiltContracts:
     """Sums on a spanning tree."""
-    hears = {i: part.hears for i, part in parts.items()}
+    hears = {i: part.in_neighbours for i, part in parts.items()}
     ground = lockstep.run({i: scalable.prepare(parts[i], utilities[i]) for i in parts}, hears).results
     first = next(iter(parts))
     rules, agents, diameter = parts[first].contract, ground[first].tree.agents, ground[first].tree.diameter
@@ -156,7 +157,7 @@ def _summary(parts: Mapping[str, Part], utilities: Mapping[str, Utility]) -> Reb
                 message[0] = side.weight * optimum.allocation[i] + optimum.prices[i] / side.delta
             else:
                 # x = own y - other A + c/N with A = delta lambda - y; own + other = 1 unless plain.
-                stretch = agreed.stretch if isinstance(side, Echoed) else 1.0
+                stretch = agreed.stretch if isinstance(side, EchoContract) else 1.0
                 own, other = stretch * side.rest, stretch * side.weight
                 gained = optimum.allocation[i] - side.share
                 message[0] = (gained + other * side.delta * optimum.multiplier) / (own + other)
@@ -175,7 +176,7 @@ def _summary(parts: Mapping[str, Part], utilities: Mapping[str, Utility]) -> Reb
         return max(sizes)
 
     limit = agreed.limit
-    return Rebuilt(
+    return RebuiltContracts(
         contracts=sides,
         hears=hears,
         parameters=scalable.parameters_of(agreed),
@@ -195,7 +196,7 @@ def _summary(parts: Mapping[str, Part], utilities: Mapping[str, Utility]) -> Reb
     )
 
 
-def _passed_on(root: str, places: Mapping[str, Place], profile: Profile) -> Profile:
+def _passed_on(root: str, places: Mapping[str, TreePosition], profile: Profile) -> Profile:
     """Fill in what belongs to these demands: n_i^j adds up the demands behind j, and q_i^j = y_j.
 
     Out from the root and back: what is behind a neighbour is known once it is known of all beyond.
@@ -219,6 +220,6 @@ def _passed_on(root: str, places: Mapping[str, Place], profile: Profile) -> Prof
     return profile
 
 
-def rounding(rebuilt: Rebuilt, profile: Profile) -> float:
+def rounding(rebuilt: RebuiltContracts, profile: Profile) -> float:
     """What cannot be told from zero of a residual at this profile: agents count it as rest, too."""
     return ROUNDING * rebuilt.size(profile)

@@ -15,12 +15,12 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.node.utilities import Bounded, UtilityError
+from vicinal.node.utilities import BoundedUtility, UtilityError
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-    from vicinal.mechanisms.game.contract import Contract, Outcome
+    from vicinal.interface.contract import Contract, Outcome
     from vicinal.node.protocol.numbers import Matrix
 
 # Sizes of moves, in units of the size of the message.
@@ -31,7 +31,7 @@ SWEEPS = 3
 
 
 @dataclass(frozen=True, slots=True)
-class Best:
+class BestDeviation:
     """The most that an agent can have.
 
     Attributes:
@@ -66,7 +66,7 @@ class Search:
         """v_i(x_i) - t_i; minus infinity where the utility has no value, or the share passes a bound."""
         self.tried += 1
         outcome, utility = self.contract.outcome(message, self.view), self.contract.utility
-        if isinstance(utility, Bounded):
+        if isinstance(utility, BoundedUtility):
             beyond = np.maximum(utility.low - outcome.allocation, outcome.allocation - utility.high)
             if beyond.max() > 1e-12 * self.size(message):
                 return -math.inf
@@ -176,7 +176,7 @@ def best_deviation(
     search: bool,
     amount: float = 1.0,
     money: float = 1.0,
-) -> Best:
+) -> BestDeviation:
     """The most that an agent can have, whatever it says.
 
     Args:
@@ -195,7 +195,7 @@ def best_deviation(
         payoff, how = looking.best(reply, how, looking.candidates(message, same))
     else:
         payoff = looking.payoff(reply)
-    return Best(payoff, scale_of(contract, contract.outcome(reply, view), money), how, looking.tried)
+    return BestDeviation(payoff, scale_of(contract, contract.outcome(reply, view), money), how, looking.tried)
 
 
 def scale_of(contract: Contract[Any], outcome: Outcome, money: float = 1.0) -> float:

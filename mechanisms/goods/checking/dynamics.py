@@ -7,14 +7,14 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from vicinal.interface.checks import CONTRACTION, Check, inapplicable, measured, unchecked
 from vicinal.mechanisms.goods.checking.contracts_again import rounding
-from vicinal.mechanisms.laws import CONTRACTION, Law, inapplicable, measured, unchecked
 
 if TYPE_CHECKING:
     from numpy.typing import NDArray
 
-    from vicinal.mechanisms.goods.checking.contracts_again import Profile, Rebuilt
-    from vicinal.runner.commands.check.evidence import Evidence
+    from vicinal.mechanisms.goods.checking.contracts_again import Profile, RebuiltContracts
+    from vicinal.runner.judge.recorded_run import RecordedRun
 
 # A factor of two residuals is exact to some digits of the smaller one, which is itself a difference.
 DIGITS = 1e-6
@@ -22,7 +22,7 @@ DIGITS = 1e-6
 ROUNDS = 600
 
 
-def contraction(evidence: Evidence, rebuilt: Rebuilt, profile: Profile) -> Law:
+def contraction(evidence: RecordedRun, rebuilt: RebuiltContracts, profile: Profile) -> Check:
     """No two recorded rounds are farther apart in residual than the certificate allows.
 
     Under best response to the last round the residuals of all agents together are |beta(m) - m|, and
@@ -72,7 +72,7 @@ def contraction(evidence: Evidence, rebuilt: Rebuilt, profile: Profile) -> Law:
     )
 
 
-def _certificate(evidence: Evidence, rebuilt: Rebuilt) -> str | None:
+def _certificate(evidence: RecordedRun, rebuilt: RebuiltContracts) -> str | None:
     """What is wrong with the constants that agents say they have agreed on."""
     expected = {
         "parameters": rebuilt.parameters,
@@ -121,7 +121,7 @@ def _worst(
 
 def _settled(
     rounds: NDArray[np.int64], residuals: NDArray[np.float64], noise: float, after: int, missing: str | None
-) -> Law:
+) -> Check:
     """A factor of 0: after so many rounds of play messages are exact, and stay so."""
     late = rounds >= rounds[0] + after
     largest = float(residuals[late].max(initial=0.0))

@@ -18,7 +18,7 @@ from vicinal.runner.errors import UserError
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from vicinal.mechanisms.network.contracts.contract import Contract
+    from vicinal.mechanisms.network.contracts.contract import NetworkContract
     from vicinal.node.protocol.numbers import Vector
 
 # Clarabel stops at gaps and residuals of this size, relative and absolute: as good as doubles give.
@@ -95,7 +95,7 @@ def public_goods(utilities: Mapping[str, Mapping[str, Any]], features: int) -> d
 
 
 def network(
-    contracts: Mapping[str, Contract], valuations: Mapping[str, Mapping[str, Any]]
+    contracts: Mapping[str, NetworkContract], valuations: Mapping[str, Mapping[str, Any]]
 ) -> dict[str, float]:
     """Return the optimal allocation of a network; see ``vicinal.mechanisms.network.judging._convex``."""
     from vicinal.mechanisms.network.judging import _convex

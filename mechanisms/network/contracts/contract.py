@@ -44,7 +44,7 @@ class Share:
     tax: float
 
 
-class Contract(Protocol):
+class NetworkContract(Protocol):
     """One agent's side of a network mechanism."""
 
     @property

@@ -30,7 +30,7 @@ from vicinal.mechanisms.network.contracts.row_sums import RowSums
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from vicinal.mechanisms.network.contracts.rows import Group, Row
+    from vicinal.mechanisms.network.contracts.rows import Group, RowConstraint
     from vicinal.mechanisms.network.contracts.valuations import Valuation
     from vicinal.node.protocol.part import AgentId
 
@@ -53,7 +53,7 @@ POWER_SUMS = (
 BELOW_ONE = math.nextafter(1.0, 0.0)
 
 
-def scaled(row: Row, load: float) -> float:
+def scaled(row: RowConstraint, load: float) -> float:
     """The alpha that a row allows at a load A_l y; 1 if it holds as it is.
 
     Demands that are scaled leave room for rounding, ``GUARD``. Those that are met as they are need some, too:
@@ -64,7 +64,7 @@ def scaled(row: Row, load: float) -> float:
     return min(BELOW_ONE, (row.capacity - row.base) / (load - row.base))
 
 
-class Linear(ScaledContract):
+class LinearContract(ScaledContract):
     """One agent's side of the contract.
 
     Args:
@@ -85,7 +85,7 @@ class Linear(ScaledContract):
         self,
         me: AgentId,
         valuation: Valuation,
-        rows: Sequence[Row],
+        rows: Sequence[RowConstraint],
         group: Group | None = None,
         *,
         floor: float,
@@ -139,7 +139,7 @@ class Linear(ScaledContract):
         ]
         self.equal_share = min([self.highest, *split])
 
-    def weights(self, row: Row) -> tuple[float, float]:
+    def weights(self, row: RowConstraint) -> tuple[float, float]:
         """Return the weight of both penalties on a row, and eta in the row's units."""
         return self.price_weight(row.capacity), self.eta * self.slack_unit(row.capacity**2)
 
@@ -247,7 +247,7 @@ class Linear(ScaledContract):
         """1: demands are feasible."""
         return 1.0
 
-    def slack(self, row: Row, sums: RowSums, factor: float) -> float:
+    def slack(self, row: RowConstraint, sums: RowSums, factor: float) -> float:
         """c - A x of one of the rows."""
         load = sums.total(row_sums.LOAD)
         if factor < 1.0:

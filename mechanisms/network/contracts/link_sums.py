@@ -16,14 +16,14 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from vicinal.mechanisms.network.contracts.contract import Quote, Table
-    from vicinal.mechanisms.network.contracts.links import Link
+    from vicinal.mechanisms.network.contracts.links import LinkConstraint
     from vicinal.node.protocol.part import AgentId
 
 # How many numbers of an agent are added up on a link.
 TERMS = 8
 
 
-def terms(link: Link, agent: AgentId, entry: Quote) -> tuple[float, ...]:
+def terms(link: LinkConstraint, agent: AgentId, entry: Quote) -> tuple[float, ...]:
     """An agent's part of the sums: a y, p, rho, a s / |v''|, a^2 / |v''|, and 1, a, y if y > 0.
 
     Args:
@@ -59,14 +59,16 @@ class LinkSums:
     price: float
 
 
-def of_table(link: Link, me: AgentId, table: Table) -> LinkSums:
+def of_table(link: LinkConstraint, me: AgentId, table: Table) -> LinkSums:
     """From everybody's entries."""
     parts = {j: terms(link, j, table[j]) for j in link.members}
     columns = [[part[k] for part in parts.values()] for k in range(TERMS)]
     return of_parts(link, table[me], parts[me], columns)
 
 
-def of_parts(link: Link, own: Quote, mine: Sequence[float], parts: Sequence[Sequence[float]]) -> LinkSums:
+def of_parts(
+    link: LinkConstraint, own: Quote, mine: Sequence[float], parts: Sequence[Sequence[float]]
+) -> LinkSums:
     """From numbers whose exact sums are meant, term by term.
 
     Args:

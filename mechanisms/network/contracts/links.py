@@ -21,7 +21,7 @@ GUARD = 1.0 - 1e-12
 
 
 @dataclass(frozen=True, slots=True)
-class Link:
+class LinkConstraint:
     """sum over members j of a_j x_j <= c (unicast); with groups, sum over groups of max a_j x_j <= c.
 
     Attributes:
@@ -87,7 +87,7 @@ class Link:
         return {k: tuple(members) for k, members in found.items()}
 
 
-class OnLinks(ScaledContract):
+class LinkContract(ScaledContract):
     """An agent's side of a mechanism in which whoever demands something on its links gets r times that.
 
     Args:
@@ -107,7 +107,12 @@ class OnLinks(ScaledContract):
     lowest = 0.0
 
     def __init__(
-        self, me: AgentId, valuation: Valuation, links: Sequence[Link], strong: bool, **weights: float
+        self,
+        me: AgentId,
+        valuation: Valuation,
+        links: Sequence[LinkConstraint],
+        strong: bool,
+        **weights: float,
     ) -> None:
         if not links:
             raise ValueError(f"agent {me}: on no link; expected at least one")

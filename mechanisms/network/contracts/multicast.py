@@ -23,12 +23,12 @@ import math
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.network.contracts.contract import FREE, Quotes, Share, Table, Tables
-from vicinal.mechanisms.network.contracts.links import OnLinks
+from vicinal.mechanisms.network.contracts.links import LinkContract
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from vicinal.mechanisms.network.contracts.links import Link
+    from vicinal.mechanisms.network.contracts.links import LinkConstraint
     from vicinal.mechanisms.network.contracts.valuations import Valuation
     from vicinal.node.protocol.part import AgentId
 
@@ -37,13 +37,13 @@ Y, Q1, Q2, RHO = 0, 1, 2, 3
 
 
 def group_loads(
-    link: Link, groups: Mapping[str, Sequence[AgentId]], demands: Mapping[AgentId, float]
+    link: LinkConstraint, groups: Mapping[str, Sequence[AgentId]], demands: Mapping[AgentId, float]
 ) -> dict[str, float]:
     """n_k = max over the group of a y."""
     return {k: max(link.coefficients[j] * demands[j] for j in members) for k, members in groups.items()}
 
 
-def limit(link: Link, loads: Mapping[str, float]) -> float:
+def limit(link: LinkConstraint, loads: Mapping[str, float]) -> float:
     """r^l; ``FREE`` if nobody demands. Zero is tested exactly."""
     asking = [load for load in loads.values() if load > 0.0]
     if not asking:
@@ -53,7 +53,7 @@ def limit(link: Link, loads: Mapping[str, float]) -> float:
     )
 
 
-class Multicast(OnLinks):
+class MulticastContract(LinkContract):
     """One receiver's side of the contract.
 
     Args:
@@ -77,7 +77,7 @@ class Multicast(OnLinks):
         self,
         me: AgentId,
         valuation: Valuation,
-        links: Sequence[Link],
+        links: Sequence[LinkConstraint],
         *,
         strong: bool = True,
         eta: float = 0.02,
@@ -147,7 +147,7 @@ class Multicast(OnLinks):
             quotes[name] = (y, max(0.0, q1), table[after][Q1] if after != self.me else 0.0, factor)
         return quotes
 
-    def _group(self, link: Link) -> str:
+    def _group(self, link: LinkConstraint) -> str:
         assert link.groups is not None
         return link.groups[self.me]
 
@@ -182,7 +182,9 @@ class Multicast(OnLinks):
         return math.fsum(sums) / len(sums)
 
 
-def ring(groups: Mapping[str, Sequence[AgentId]], link: Link, agent: AgentId) -> tuple[AgentId, AgentId]:
+def ring(
+    groups: Mapping[str, Sequence[AgentId]], link: LinkConstraint, agent: AgentId
+) -> tuple[AgentId, AgentId]:
     """(predecessor, successor) of an agent on its group's ring; itself twice in a group of one."""
     assert link.groups is not None
     members = groups[link.groups[agent]]

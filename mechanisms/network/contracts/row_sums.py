@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from vicinal.mechanisms.network.contracts.contract import Quote, Table
-    from vicinal.mechanisms.network.contracts.rows import Row
+    from vicinal.mechanisms.network.contracts.rows import RowConstraint
     from vicinal.node.protocol.part import AgentId
 
 # Terms of an agent: its part of A y with groups at their means; A y at its own demand; p, z, p z for what is
@@ -27,7 +27,7 @@ PRICE2, PAID2, PRICE2_PAID, PRICE_PAID2, WORTH2 = range(7, 12)
 MORE_TERMS = 12
 
 
-def terms(row: Row, agent: AgentId, entry: Quote, more: bool) -> tuple[float, ...]:
+def terms(row: RowConstraint, agent: AgentId, entry: Quote, more: bool) -> tuple[float, ...]:
     """An agent's part of the sums.
 
     Args:
@@ -70,7 +70,7 @@ class RowSums:
         return math.fsum((*self.parts[term], -self.mine[term]))
 
 
-def of_table(row: Row, me: AgentId, table: Table, more: bool) -> RowSums:
+def of_table(row: RowConstraint, me: AgentId, table: Table, more: bool) -> RowSums:
     """From everybody's entries."""
     columns = list(zip(*(terms(row, j, table[j], more) for j in row.carriers), strict=True))
     return RowSums(table[me], terms(row, me, table[me], more), columns)

@@ -37,7 +37,7 @@ class Group:
 
 
 @dataclass(frozen=True, slots=True)
-class Row:
+class RowConstraint:
     """sum over agents j of A_j x_j <= c, in which the members of a group count by their common amount.
 
     Attributes:

@@ -12,7 +12,7 @@ pbar is the mean price of the others on the link, so nobody sets the price that 
 the others on the same link, not over the whole network: this keeps all properties (spec, section 1) and
 needs no further sum. At the equilibrium y = s x*, p = lambda*, rho = 1/s for any s > 0.
 
-With ``Link.corners`` r^l = c/Y^l also for a single demand, and a link with one member adds nothing to the
+With ``LinkConstraint.corners`` r^l = c/Y^l also for a single demand, and a link with one member adds nothing to the
 tax. ``_scales`` converts the weights to the units of the problem.
 """
 
@@ -24,12 +24,12 @@ from typing import TYPE_CHECKING
 from vicinal.mechanisms.network.contracts import link_sums as link_sums
 from vicinal.mechanisms.network.contracts.contract import FREE, Quote, Quotes, Seen, Share, Tables
 from vicinal.mechanisms.network.contracts.link_sums import LinkSums
-from vicinal.mechanisms.network.contracts.links import OnLinks
+from vicinal.mechanisms.network.contracts.links import LinkContract
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from vicinal.mechanisms.network.contracts.links import Link
+    from vicinal.mechanisms.network.contracts.links import LinkConstraint
     from vicinal.mechanisms.network.contracts.valuations import Valuation
     from vicinal.node.protocol.part import AgentId
 
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 Y, P, RHO = 0, 1, 2
 
 
-def limit(link: Link, demands: Mapping[AgentId, float]) -> float:
+def limit(link: LinkConstraint, demands: Mapping[AgentId, float]) -> float:
     """r^l of (1.8); ``FREE`` if nobody demands. Zero is tested exactly."""
     asking = [j for j in link.members if demands[j] > 0.0]
     if not asking:
@@ -50,7 +50,7 @@ def limit(link: Link, demands: Mapping[AgentId, float]) -> float:
     return min(FREE, link.capacity / load) if load > 0.0 else FREE
 
 
-class Unicast(OnLinks):
+class UnicastContract(LinkContract):
     """One agent's side of the contract.
 
     Args:
@@ -73,7 +73,7 @@ class Unicast(OnLinks):
         self,
         me: AgentId,
         valuation: Valuation,
-        links: Sequence[Link],
+        links: Sequence[LinkConstraint],
         *,
         strong: bool = True,
         eta: float = 0.02,

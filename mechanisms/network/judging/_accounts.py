@@ -6,12 +6,12 @@ import math
 from collections import Counter
 from typing import TYPE_CHECKING, Any
 
-from vicinal.mechanisms._comparison import relative_difference
-from vicinal.mechanisms.laws import Law, measured
+from vicinal.interface._comparison import relative_difference
+from vicinal.interface.checks import Check, measured
 from vicinal.mechanisms.network.contracts.contract import FREE
-from vicinal.mechanisms.network.contracts.linear import Linear
-from vicinal.mechanisms.network.contracts.multicast import Q1, Q2, Multicast, ring
-from vicinal.mechanisms.network.contracts.unicast import Unicast
+from vicinal.mechanisms.network.contracts.linear import LinearContract
+from vicinal.mechanisms.network.contracts.multicast import Q1, Q2, MulticastContract, ring
+from vicinal.mechanisms.network.contracts.unicast import UnicastContract
 from vicinal.mechanisms.network.judging import best_response
 from vicinal.mechanisms.network.prices.best_responder import responder
 from vicinal.mechanisms.network.prices.row_price import Dynamics
@@ -19,15 +19,18 @@ from vicinal.mechanisms.network.prices.row_price import Dynamics
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-    from vicinal.mechanisms.network.contracts.contract import Contract, Tables
+    from vicinal.mechanisms.network.contracts.contract import NetworkContract, Tables
 
 # The agents evaluate the same formulas on the same quotes, so only rounding may differ.
 TOLERANCE = 1e-9
 
 
 def check_accounts(
-    rules: Mapping[str, Any], contracts: Mapping[str, Contract], results: Mapping[str, Any], tables: Tables
-) -> Law:
+    rules: Mapping[str, Any],
+    contracts: Mapping[str, NetworkContract],
+    results: Mapping[str, Any],
+    tables: Tables,
+) -> Check:
     """Compare every outcome field with what the contract makes of the quotes."""
     least = min(best_response.limits(contracts, tables).values(), default=FREE)
     proofs = Counter(result["proved"] for result in results.values())
@@ -48,29 +51,29 @@ def check_accounts(
 
 
 def _recompute(
-    rules: Mapping[str, Any], c: Contract, result: Mapping[str, Any], tables: Tables, least: float
+    rules: Mapping[str, Any], c: NetworkContract, result: Mapping[str, Any], tables: Tables, least: float
 ) -> Iterator[tuple[str, Any, Any, float]]:
     """Yield the name, reported value, recomputed value and scale of each field."""
-    assert isinstance(c, Unicast | Multicast | Linear)
+    assert isinstance(c, UnicastContract | MulticastContract | LinearContract)
     rule, factor = rules["dynamics"]["rule"], c.closing(c.factor(least))
     share, own = c.share(tables, factor), {name: tables[name][c.me] for name in c.channels}
     price = responder(c, Dynamics())._net(tables)
     # Prices of a group can cancel, so the rounding error goes by the prices that the agent quotes there.
-    group = own[c.group.name][1:] if isinstance(c, Linear) and c.group is not None else ()
+    group = own[c.group.name][1:] if isinstance(c, LinearContract) and c.group is not None else ()
     price_scale = math.fsum((abs(price), *group))
     yield "allocation", result["allocation"], share.allocation, 0.0
     yield "tax", result["tax"], share.tax, price_scale * share.allocation
     yield "factor", result["factor"], factor, 0.0
-    if not isinstance(c, Multicast) or c.corners or rule == "strategic":
+    if not isinstance(c, MulticastContract) or c.corners or rule == "strategic":
         # With defaults = 1 a receiver reports the price of an earlier step than the one it settles at.
         yield "price", result["price"], price, price_scale
     for name, quote in c.settled(own, share.allocation, factor).items():
         yield "demand", result["demand"], own[name][0], 0.0
         due = list(quote)
-        if isinstance(c, Multicast) and rule != "strategic":
+        if isinstance(c, MulticastContract) and rule != "strategic":
             _, after = ring(c.groups[name], c.links[name], c.me)
             due[Q2] = tables[name][after][Q1] if after != c.me else 0.0
-        if isinstance(c, Linear) and name in c.rows and c.me not in c.rows[name].coefficients:
+        if isinstance(c, LinearContract) and name in c.rows and c.me not in c.rows[name].coefficients:
             due[1] = 0.0
         for k, (got, expected) in enumerate(zip(own[name], due, strict=True)):
             yield f"quotes.{name}[{k}]", got, expected, 0.0

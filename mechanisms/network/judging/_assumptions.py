@@ -5,15 +5,15 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING
 
-from vicinal.mechanisms.network.contracts.linear import Linear
-from vicinal.mechanisms.network.judging import laws
-from vicinal.topologies.errors import listed
+from vicinal.interface.errors import listed
+from vicinal.mechanisms.network.contracts.linear import LinearContract
+from vicinal.mechanisms.network.judging import checks
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from vicinal.mechanisms.network.contracts.contract import Contract
-    from vicinal.mechanisms.network.judging.optimum import Optimum
+    from vicinal.mechanisms.network.contracts.contract import NetworkContract
+    from vicinal.mechanisms.network.judging.optimum import NetworkOptimum
 
 # An amount below this fraction of the largest one counts as 0. The planner is no finer at a tie.
 ZERO = 1e-6
@@ -21,7 +21,7 @@ ZERO = 1e-6
 REMAINDER = 1e-3
 
 
-def find_monopolists(contracts: Mapping[str, Contract], optimum: Optimum) -> list[str]:
+def find_monopolists(contracts: Mapping[str, NetworkContract], optimum: NetworkOptimum) -> list[str]:
     """Return the agents of unicast or multicast that fill one link alone and use a second one.
 
     Such an agent can inflate its demand without changing its own share. That shrinks the other shares on the
@@ -31,26 +31,26 @@ def find_monopolists(contracts: Mapping[str, Contract], optimum: Optimum) -> lis
         i
         for i, c in sorted(contracts.items())
         if c.corners
-        and not isinstance(c, Linear)
+        and not isinstance(c, LinearContract)
         and len(c.channels) > 1
         and optimum.allocation[i] >= (1.0 - REMAINDER) * c.highest
     ]
 
 
-def find_waivers(contracts: Mapping[str, Contract], optimum: Optimum) -> dict[str, str]:
+def find_waivers(contracts: Mapping[str, NetworkContract], optimum: NetworkOptimum) -> dict[str, str]:
     """Return the guarantees that do not apply to this problem, each with a one-line reason."""
     if not all(c.corners for c in contracts.values()):
         return {}
     x, reasons, waivers = optimum.allocation, [], {}
-    zero = ZERO * laws._amount_scale(contracts, x)
-    linear = {i: c for i, c in contracts.items() if isinstance(c, Linear)}
+    zero = ZERO * checks._amount_scale(contracts, x)
+    linear = {i: c for i, c in contracts.items() if isinstance(c, LinearContract)}
     single = {
         name
         for c in linear.values()
         for name, row in c.rows.items()
         if sum(a > 0.0 for a, _ in row.reduced) < 2
     }
-    if lonely := sorted({*single, *laws.lonely(contracts, x, zero)}):
+    if lonely := sorted({*single, *checks.lonely(contracts, x, zero)}):
         reasons.append(f"fewer than two users share {listed(lonely)} (A4)")
     if idle := [i for i in linear if x[i] <= zero]:
         reasons.append(f"the optimal share of {listed(idle)} is 0 (A2)")

@@ -11,11 +11,11 @@ from vicinal.mechanisms.goods.checking.planner import NotSolved, _solve, cvxpy
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from vicinal.mechanisms.network.contracts.contract import Contract
+    from vicinal.mechanisms.network.contracts.contract import NetworkContract
 
 
 def network(
-    contracts: Mapping[str, Contract], valuations: Mapping[str, Mapping[str, Any]]
+    contracts: Mapping[str, NetworkContract], valuations: Mapping[str, Mapping[str, Any]]
 ) -> dict[str, float]:
     """max sum v_i(x_i) subject to every capacity and x >= 0.
 
@@ -30,7 +30,7 @@ def network(
     Raises:
         NotSolved.
     """
-    from vicinal.mechanisms.network.contracts.linear import Linear
+    from vicinal.mechanisms.network.contracts.linear import LinearContract
 
     cp = cvxpy()
     agents = sorted(contracts)
@@ -41,13 +41,13 @@ def network(
     seen: set[str] = set()
     for i in agents:
         contract: Any = contracts[i]
-        channels: Any = contract.rows if isinstance(contract, Linear) else contract.links
+        channels: Any = contract.rows if isinstance(contract, LinearContract) else contract.links
         for name, link in channels.items():
             if name in seen:
                 continue
             seen.add(name)
             groups = getattr(link, "groups", None)
-            if isinstance(contract, Linear) or groups is None:
+            if isinstance(contract, LinearContract) or groups is None:
                 load = sum(a * unit[j] / link.capacity * x[j] for j, a in link.coefficients.items())
             else:
                 load = sum(
@@ -57,7 +57,7 @@ def network(
                     for members in link.of_group().values()
                 )
             constraints.append(load <= 1.0)
-        if isinstance(contract, Linear):
+        if isinstance(contract, LinearContract):
             constraints.append(x[i] <= contract.highest / unit[i])
             if contract.group is not None:
                 first = contract.group.members[0]

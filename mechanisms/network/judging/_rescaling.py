@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from numpy.typing import NDArray
 
     from vicinal.mechanisms.network.contracts.valuations import Valuation
-    from vicinal.mechanisms.network.judging.optimum import Program
+    from vicinal.mechanisms.network.judging.optimum import WelfareProgram
     from vicinal.node.protocol.numbers import Vector
 
 
@@ -46,8 +46,8 @@ class _RescaledValuation:
 
 
 def rescale(
-    problem: Program, valuations: Mapping[str, Valuation]
-) -> tuple[Program, dict[str, Valuation], float, Vector]:
+    problem: WelfareProgram, valuations: Mapping[str, Valuation]
+) -> tuple[WelfareProgram, dict[str, Valuation], float, Vector]:
     """Return the rescaled problem and valuations, the unit of amounts, and the unit of each row's price.
 
     Units are powers of two, so the conversion is exact. Indifferent agents are given a falling utility, which
@@ -73,8 +73,8 @@ def rescale(
 
 
 def restrict_to_saturated(
-    problem: Program, x: Vector, saturated: NDArray[np.bool_]
-) -> tuple[Program, NDArray[np.intp], NDArray[np.intp]] | None:
+    problem: WelfareProgram, x: Vector, saturated: NDArray[np.bool_]
+) -> tuple[WelfareProgram, NDArray[np.intp], NDArray[np.intp]] | None:
     """Return the problem of the saturated amounts with all others fixed, and its rows and columns.
 
     Returns None if no amount is saturated, or if the others leave no room.

@@ -1,7 +1,7 @@
 """STRATEGIC play of the network mechanisms: best responses of the actual game, and what they would gain.
 
 An agent anticipates its own effect on the common factor. Own prices enter its payoff only by squares and
-slack terms, so for any demand the best ones are known (``Contract.reply``) and a search over one number is
+slack terms, so for any demand the best ones are known (``NetworkContract.reply``) and a search over one number is
 left.
 
 Best responses do not converge here, whatever the step: prices are repeated, never raised, so a common price
@@ -18,14 +18,14 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal.mechanisms.network.contracts.contract import FREE
-from vicinal.mechanisms.network.contracts.linear import Linear
+from vicinal.mechanisms.network.contracts.linear import LinearContract
 from vicinal.mechanisms.network.judging.in_one_place import gather
 from vicinal.mechanisms.network.judging.scan import payoffs
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-    from vicinal.mechanisms.network.contracts.contract import Contract, Quotes, Tables
+    from vicinal.mechanisms.network.contracts.contract import NetworkContract, Quotes, Tables
     from vicinal.node.protocol.part import AgentId
 
 # Demands tried: multiples of the present one and of the largest useful one, and between the best of these.
@@ -41,7 +41,7 @@ MOST = 1e4
 
 
 @dataclass(frozen=True, slots=True)
-class Response:
+class BestResponse:
     """The best message found.
 
     Attributes:
@@ -55,7 +55,7 @@ class Response:
     gain: float
 
 
-def limits(contracts: Mapping[AgentId, Contract], tables: Tables) -> dict[str, float]:
+def limits(contracts: Mapping[AgentId, NetworkContract], tables: Tables) -> dict[str, float]:
     """Channel -> the factor that it allows."""
     found: dict[str, float] = {}
     for i in sorted(contracts):
@@ -63,12 +63,12 @@ def limits(contracts: Mapping[AgentId, Contract], tables: Tables) -> dict[str, f
     return found
 
 
-def rest_of(contract: Contract, every: Mapping[str, float]) -> float:
+def rest_of(contract: NetworkContract, every: Mapping[str, float]) -> float:
     """The factor that all channels of which the agent is no member allow."""
     return min((limit for name, limit in every.items() if name not in contract.channels), default=FREE)
 
 
-def payoff(contract: Contract, tables: Tables, rest: float, quotes: Quotes | None = None) -> float:
+def payoff(contract: NetworkContract, tables: Tables, rest: float, quotes: Quotes | None = None) -> float:
     """v_i(x_i) - t_i, with other quotes than those in the tables if given."""
     if quotes is not None:
         tables = {name: {**tables[name], contract.me: quote} for name, quote in quotes.items()}
@@ -76,12 +76,12 @@ def payoff(contract: Contract, tables: Tables, rest: float, quotes: Quotes | Non
     return contract.valuation.value(share.allocation) - share.tax
 
 
-def factor_of(contract: Contract, tables: Tables, rest: float) -> float:
+def factor_of(contract: NetworkContract, tables: Tables, rest: float) -> float:
     """The common factor."""
     return contract.factor(min([rest, *contract.limits(tables).values()]))
 
 
-def with_demand(contract: Contract, tables: Tables, rest: float, y: float) -> Quotes:
+def with_demand(contract: NetworkContract, tables: Tables, rest: float, y: float) -> Quotes:
     """The best quotes among those with demand y."""
     changed = {
         name: {**tables[name], contract.me: (y, *tables[name][contract.me][1:])} for name in contract.channels
@@ -89,12 +89,14 @@ def with_demand(contract: Contract, tables: Tables, rest: float, y: float) -> Qu
     return contract.reply(y, changed, factor_of(contract, changed, rest))
 
 
-def _ceiling(contract: Contract) -> float:
+def _ceiling(contract: NetworkContract) -> float:
     """Return the largest demand that the agent may quote."""
-    return contract.ceiling if isinstance(contract, Linear) and contract.corners else math.inf
+    return contract.ceiling if isinstance(contract, LinearContract) and contract.corners else math.inf
 
 
-def best_response(contract: Contract, tables: Tables, rest: float, cap: float = math.inf) -> Response:
+def best_response(
+    contract: NetworkContract, tables: Tables, rest: float, cap: float = math.inf
+) -> BestResponse:
     """Search the best message against the others': a scan of demands, then ever closer around the best one.
 
     A lower bound on what there is to gain; the payoff need not have one maximum only.
@@ -133,11 +135,11 @@ def best_response(contract: Contract, tables: Tables, rest: float, cap: float = 
         line = np.linspace(low, high, ZOOM)
     found = max((tried(y) for y in (best_y, contract.lowest)), key=lambda pair: pair[0])
     if found[0] <= now:
-        return Response(own, now, 0.0)
-    return Response(found[1], found[0], found[0] - now)
+        return BestResponse(own, now, 0.0)
+    return BestResponse(found[1], found[0], found[0] - now)
 
 
-def regrets(contracts: Mapping[AgentId, Contract], tables: Tables) -> dict[AgentId, float]:
+def regrets(contracts: Mapping[AgentId, NetworkContract], tables: Tables) -> dict[AgentId, float]:
     """Agent -> what its best response found gains over what it says, the others staying: one-shot regret."""
     every = limits(contracts, tables)
     return {
@@ -147,7 +149,7 @@ def regrets(contracts: Mapping[AgentId, Contract], tables: Tables) -> dict[Agent
 
 
 def play_best_responses(
-    contracts: Mapping[AgentId, Contract], start: Mapping[AgentId, Quotes], damping: float = 1.0
+    contracts: Mapping[AgentId, NetworkContract], start: Mapping[AgentId, Quotes], damping: float = 1.0
 ) -> Iterator[Tables]:
     """Simultaneous best responses, for ever: the profile of every round. They do not converge here.
 

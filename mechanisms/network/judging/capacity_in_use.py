@@ -9,15 +9,15 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from vicinal.mechanisms.network.judging import laws
-from vicinal.mechanisms.network.protocol.protocol import network
+from vicinal.mechanisms.network.agent.protocol import network
+from vicinal.mechanisms.network.judging import checks
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
-    from vicinal.mechanisms.network.contracts.contract import Contract
+    from vicinal.mechanisms.network.contracts.contract import NetworkContract
     from vicinal.node.driver.agent import Agent
-    from vicinal.node.protocol import AgentId, Part, Protocol
+    from vicinal.node.protocol import AgentConfig, AgentId, Protocol
 
 
 class CapacityInUse:
@@ -35,14 +35,14 @@ class CapacityInUse:
     """
 
     def __init__(
-        self, contracts: Mapping[AgentId, Contract], agents: Callable[[], Mapping[AgentId, Agent]]
+        self, contracts: Mapping[AgentId, NetworkContract], agents: Callable[[], Mapping[AgentId, Agent]]
     ) -> None:
         self._contracts, self._agents = contracts, agents
         self.amounts = dict.fromkeys(contracts, 0.0)
         self._stamps = dict.fromkeys(contracts, (0, -1))
         self.changes, self.fullest, self.over = 0, 0.0, 0
 
-    def protocol(self, part: Part, resume: Any = None) -> Protocol:
+    def protocol(self, part: AgentConfig, resume: Any = None) -> Protocol:
         """What everybody plays."""
         return network(part, resume, partial(self._use, part.agent))
 
@@ -61,5 +61,5 @@ class CapacityInUse:
     def _changed(self, agent: AgentId, amount: float) -> None:
         self.amounts[agent] = amount
         self.changes += 1
-        part = max(laws.used(self._contracts, self.amounts).values())
+        part = max(checks.used(self._contracts, self.amounts).values())
         self.fullest, self.over = max(self.fullest, part), self.over + (part > 1.0)

@@ -7,20 +7,20 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.mechanisms._comparison import relative
-from vicinal.mechanisms.goods.checking import planner
-from vicinal.mechanisms.laws import (
+from vicinal.interface._comparison import relative
+from vicinal.interface.checks import (
     DEVIATION,
     EFFICIENCY,
     FEASIBILITY,
     RATIONALITY,
     TAXES,
-    Law,
+    Check,
     inapplicable,
     measured,
 )
+from vicinal.mechanisms.goods.checking import planner
 from vicinal.mechanisms.network.contracts.contract import Share
-from vicinal.mechanisms.network.judging import best_response, laws
+from vicinal.mechanisms.network.judging import best_response, checks
 from vicinal.mechanisms.network.judging._accounts import check_accounts
 from vicinal.mechanisms.network.judging._assumptions import find_monopolists, find_waivers
 from vicinal.mechanisms.network.judging.in_one_place import gather
@@ -33,9 +33,9 @@ from vicinal.runner.errors import UserError
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-    from vicinal.mechanisms.network.contracts.contract import Contract, Tables
-    from vicinal.mechanisms.network.judging.optimum import Optimum
-    from vicinal.runner.commands.check.evidence import Evidence
+    from vicinal.mechanisms.network.contracts.contract import NetworkContract, Tables
+    from vicinal.mechanisms.network.judging.optimum import NetworkOptimum
+    from vicinal.runner.judge.recorded_run import RecordedRun
 
 # How far two solvers of the planner's problem, written separately, may be apart to count as one optimum.
 AGREEMENT = 1e-6
@@ -43,12 +43,12 @@ AGREEMENT = 1e-6
 SEARCHED, TRIES = 400, 40
 
 
-def lines(evidence: Evidence) -> list[Law]:
+def lines(evidence: RecordedRun) -> list[Check]:
     """The lines about a network run but those of every run."""
     return list(_generate_lines(evidence))
 
 
-def _generate_lines(evidence: Evidence) -> Iterator[Law]:
+def _generate_lines(evidence: RecordedRun) -> Iterator[Check]:
     """Yield the lines about a network run, the cheapest first.
 
     Raises:
@@ -66,19 +66,21 @@ def _generate_lines(evidence: Evidence) -> Iterator[Law]:
         raise UserError(f"{evidence.directory}: the accounts are not those of a network: {error!r}") from None
     yield accounts
     optimum = solve(program(contracts), {i: c.valuation for i, c in contracts.items()})
-    promised = _promised(evidence, laws._amount_scale(contracts, optimum.allocation))
+    promised = _promised(evidence, checks._amount_scale(contracts, optimum.allocation))
     prices = {i: float(result["price"]) for i, result in evidence.results.items()}
     yield from [
         _efficiency(evidence, contracts, shares, optimum, gap),
         _deviation(contracts, shares, tables, find_monopolists(contracts, optimum)),
         _feasibility(evidence, contracts, shares),
-        _taxes(evidence, _finals(evidence, shares), laws._unit_values(contracts, optimum, prices), promised),
+        _taxes(
+            evidence, _finals(evidence, shares), checks._unit_values(contracts, optimum, prices), promised
+        ),
         _rationality(contracts, _finals(evidence, shares), promised),
         *(inapplicable(name, reason) for name, reason in find_waivers(contracts, optimum).items()),
     ]
 
 
-def _all_told(evidence: Evidence) -> None:
+def _all_told(evidence: RecordedRun) -> None:
     """Whether all that took part have reported.
 
     Raises:
@@ -92,7 +94,9 @@ def _all_told(evidence: Evidence) -> None:
             )
 
 
-def _ends(evidence: Evidence, contracts: Mapping[str, Contract]) -> tuple[dict[str, Share], Tables, float]:
+def _ends(
+    evidence: RecordedRun, contracts: Mapping[str, NetworkContract]
+) -> tuple[dict[str, Share], Tables, float]:
     """What every agent gets and pays, the tables of their last quotes, and the largest gap that one reports.
 
     Raises:
@@ -108,7 +112,7 @@ def _ends(evidence: Evidence, contracts: Mapping[str, Contract]) -> tuple[dict[s
     return shares, gather(quotes), max(float(result["gap"]) for result in evidence.results.values())
 
 
-def _finals(evidence: Evidence, shares: dict[str, Share]) -> list[dict[str, Share]]:
+def _finals(evidence: RecordedRun, shares: dict[str, Share]) -> list[dict[str, Share]]:
     """Everybody's share at the end: as they report it and, of all that is recorded, the last one."""
     finals = [shares]
     if evidence.missing_rounds() is None:
@@ -120,21 +124,21 @@ def _finals(evidence: Evidence, shares: dict[str, Share]) -> list[dict[str, Shar
     return finals
 
 
-def _promised(evidence: Evidence, largest: float) -> float:
+def _promised(evidence: RecordedRun, largest: float) -> float:
     stopping = evidence.rules["stopping"]
     return float(stopping["tolerance"]) * max(1.0, (stopping["scale"] or 0.0) / largest)
 
 
 def _efficiency(
-    evidence: Evidence,
-    contracts: Mapping[str, Contract],
+    evidence: RecordedRun,
+    contracts: Mapping[str, NetworkContract],
     shares: Mapping[str, Share],
-    optimum: Optimum,
+    optimum: NetworkOptimum,
     gap: float,
-) -> Law:
+) -> Check:
     """The amounts reported against those of a convex program, and the welfare against the agents' proof."""
     valuations = {i: own["valuation"] for i, own in evidence.loaded.utilities.items()}
-    largest, best = laws._amount_scale(contracts, optimum.allocation), optimum.allocation
+    largest, best = checks._amount_scale(contracts, optimum.allocation), optimum.allocation
     try:
         second = planner.network(contracts, valuations)
     except planner.NotSolved as error:
@@ -149,7 +153,7 @@ def _efficiency(
     # The guard against rounding takes 1e-12 of every share, by concavity at most that part of the welfare.
     proved = all(result.get("proved") for result in evidence.results.values())
     flaw = None
-    if missing > gap + 2e-12 * math.fsum(laws._worth(c, best[i]) for i, c in contracts.items()):
+    if missing > gap + 2e-12 * math.fsum(checks._worth(c, best[i]) for i, c in contracts.items()):
         flaw = f"agents proved that at most {gap:.2e} of welfare is missing; it is {missing:.2e}"
     promised = _promised(evidence, largest)
     return measured(
@@ -164,8 +168,8 @@ def _efficiency(
 
 
 def _deviation(
-    contracts: Mapping[str, Contract], shares: Mapping[str, Share], tables: Tables, exempt: list[str]
-) -> Law:
+    contracts: Mapping[str, NetworkContract], shares: Mapping[str, Share], tables: Tables, exempt: list[str]
+) -> Check:
     """What an agent has against the most that it could have, the others' last quotes being what they are.
 
     At rest nothing is left to gain but rounding, ``NEGLIGIBLE`` of what is at stake. A run stops at some
@@ -209,7 +213,7 @@ def _deviation(
     )
 
 
-def _random(contract: Contract, own: Tables, rest: float, salt: int) -> float:
+def _random(contract: NetworkContract, own: Tables, rest: float, salt: int) -> float:
     """The best payoff of random messages that change demand, prices and guess at once."""
     rng, best = np.random.default_rng([len(own), salt]), -math.inf
     said = {name: own[name][contract.me] for name in contract.channels}
@@ -226,7 +230,9 @@ def _random(contract: Contract, own: Tables, rest: float, salt: int) -> float:
     return best
 
 
-def _feasibility(evidence: Evidence, contracts: Mapping[str, Contract], shares: Mapping[str, Share]) -> Law:
+def _feasibility(
+    evidence: RecordedRun, contracts: Mapping[str, NetworkContract], shares: Mapping[str, Share]
+) -> Check:
     """No capacity is exceeded, in any recorded round of any epoch, by what is allocated or in use."""
     profiles: list[tuple[str, dict[str, float]]] = [("end", {i: s.allocation for i, s in shares.items()})]
     where, before = "at the end", 0.0
@@ -245,8 +251,8 @@ def _feasibility(evidence: Evidence, contracts: Mapping[str, Contract], shares: 
             where += f", and in the {len(earlier)} epochs before, in which others took part"
     else:
         where = f"at the end; {missing}"
-    over, when = max((max(laws.overshoot(contracts, x), _below(x)), k) for k, (_, x) in enumerate(profiles))
-    unequal = laws.unequal(contracts, profiles[0][1])
+    over, when = max((max(checks.overshoot(contracts, x), _below(x)), k) for k, (_, x) in enumerate(profiles))
+    unequal = checks.unequal(contracts, profiles[0][1])
     flaw = f"members of a group differ by {unequal:.2e}; they share one amount" if unequal > 0.0 else None
     told = f", {profiles[when][0]}" if over > 0.0 else ""
     if before > over:
@@ -266,21 +272,21 @@ def _below(amounts: Mapping[str, float]) -> float:
 
 
 def _taxes(
-    evidence: Evidence, finals: list[dict[str, Share]], prices: Mapping[str, float], promised: float
-) -> Law:
+    evidence: RecordedRun, finals: list[dict[str, Share]], prices: Mapping[str, float], promised: float
+) -> Check:
     """As the mechanism claims: sum = 0 or, with weak balance, sum >= 0.
 
     Accounts are settled at the end, to rounding; before that guesses of the common factor are those of the
     step before, so the last recorded step may be off by what is left of the error.
     """
-    weak, sums = evidence.rules["balance"] == "weak", [laws.balance(shares) for shares in finals]
+    weak, sums = evidence.rules["balance"] == "weak", [checks.balance(shares) for shares in finals]
     if weak and evidence.rules["mechanism"] == "linear" and _has_groups(evidence):
         return inapplicable(TAXES, "weak balance is claimed for linear constraints without groups only")
     parts = [
-        0.0 if weak and total >= 0.0 else laws.imbalance(shares, prices)
+        0.0 if weak and total >= 0.0 else checks.imbalance(shares, prices)
         for (total, _), shares in zip(sums, finals, strict=True)
     ]
-    flaw, before = None, max(laws.BALANCED, promised)
+    flaw, before = None, max(checks.BALANCED, promised)
     # A stale guess of the factor misses a fraction of the payments, even where net taxes cancel.
     paid = math.fsum(prices[i] * share.allocation for i, share in finals[-1].items())
     if min(parts[-1], relative(sums[-1][0], paid)) > before:
@@ -291,23 +297,25 @@ def _taxes(
     return measured(
         TAXES,
         parts[0],
-        laws.BALANCED,
+        checks.BALANCED,
         f"sum of taxes {sums[0][0]:.2e}, {what} relative to all; accounts are settled at the end, so "
         "rounding is all that may be left",
         flaw,
     )
 
 
-def _has_groups(evidence: Evidence) -> bool:
+def _has_groups(evidence: RecordedRun) -> bool:
     return any(own.get("group") is not None for own in evidence.loaded.utilities.values())
 
 
-def _rationality(contracts: Mapping[str, Contract], finals: list[dict[str, Share]], promised: float) -> Law:
+def _rationality(
+    contracts: Mapping[str, NetworkContract], finals: list[dict[str, Share]], promised: float
+) -> Check:
     """Nobody has less than with nothing for nothing."""
     worst, gain, who = -math.inf, 0.0, ""
     for shares in finals:
         at_stake = stakes(contracts, shares)
-        for i, gained in laws.rationality(contracts, shares).items():
+        for i, gained in checks.rationality(contracts, shares).items():
             if (loss := -gained / at_stake[i]) > worst:
                 worst, gain, who = loss, gained, i
     if not who:

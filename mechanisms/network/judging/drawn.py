@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.mechanisms.network.judging import laws
+from vicinal.mechanisms.network.judging import checks
 from vicinal.mechanisms.network.judging.judge import contracts_of
 
 if TYPE_CHECKING:
-    from vicinal.mechanisms.family import Game
+    from vicinal.interface.game import Game
     from vicinal.runner.judge.components import Component
     from vicinal.runner.record.parquet import Record
 
@@ -25,7 +25,7 @@ _UNKNOWN = 1e100  # a gap beyond stands for "not known yet"
 def loads(record: Record, game: Game, part: Component | None) -> Lines:
     """The part of each link's capacity that the allocations of a round take: of the largest part of the
     network that has a result, in its last epoch."""
-    there = part.agents if part is not None else tuple(game.own)
+    there = part.agents if part is not None else tuple(game.private)
     rounds, values, recorded = record.series("allocation", part.epoch if part is not None else None)
     if not set(there) <= set(recorded):
         return None  # the loads are those of all
@@ -35,7 +35,7 @@ def loads(record: Record, game: Game, part: Component | None) -> Lines:
         return None
     steps = complete[np.unique(np.linspace(0, len(complete) - 1, min(len(complete), MOST_STEPS)).astype(int))]
     contracts = contracts_of(game, there)
-    used = [laws.used(contracts, dict(zip(there, row, strict=True))) for row in values[steps].tolist()]
+    used = [checks.used(contracts, dict(zip(there, row, strict=True))) for row in values[steps].tolist()]
     names = tuple(used[0])
     return rounds[steps], np.array([[step[name] for name in names] for step in used]), names
 
@@ -69,7 +69,7 @@ def link_prices(record: Record, game: Game, part: Component | None) -> Lines:
 def _members(game: Game) -> dict[str, tuple[list[str], dict[str, str]]]:
     """Link -> who pays for it, ids ascending, and the multicast group of each."""
     found: dict[str, tuple[list[str], dict[str, str]]] = {}
-    for own in game.own.values():
+    for own in game.private.values():
         for name, facts in (own["rows"] if "rows" in own else own["links"]).items():
             grouped = facts.get("groups", {}) if "links" in own else {}
             found[name] = sorted(facts["coefficients"]), dict(grouped)

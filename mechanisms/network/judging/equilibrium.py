@@ -10,19 +10,19 @@ import math
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
+from vicinal.interface.errors import Problem
+from vicinal.mechanisms.network.judging.checks import _amount_scale
 from vicinal.mechanisms.network.judging.judge import contracts_of
 from vicinal.mechanisms.network.judging.largest_weights import excess
-from vicinal.mechanisms.network.judging.laws import _amount_scale
 from vicinal.mechanisms.network.judging.optimum import NotSolved, program, solve
 from vicinal.mechanisms.network.judging.provable import least
-from vicinal.topologies.errors import Problem
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from vicinal.mechanisms.family import Game
+    from vicinal.interface.game import Game
     from vicinal.mechanisms.network.judging.largest_weights import Excess
-    from vicinal.mechanisms.network.judging.optimum import Optimum
+    from vicinal.mechanisms.network.judging.optimum import NetworkOptimum
 
 
 # The accuracy of a scenario that says nothing. One that asks for more than can be proved has asked for it.
@@ -66,7 +66,7 @@ def found(game: Game) -> Problem | None:
     return Problem("stopping.tolerance", value, expected)
 
 
-def _suggest_weights(game: Game, optimum: Optimum, seen: Excess) -> Problem:
+def _suggest_weights(game: Game, optimum: NetworkOptimum, seen: Excess) -> Problem:
     """Name absolute weights that work for a problem on which the derived ones are too large."""
     absolute = excess(contracts_of(replace(game, rules={**game.rules, "relative": []})), optimum)
     weights = {**game.rules, **(absolute.largest if absolute else {})}

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
     from vicinal.mechanisms.network.contracts.contract import Quotes, Table
     from vicinal.mechanisms.network.prices.fallback import Fallback
-    from vicinal.mechanisms.network.prices.taker import Claim, Taker
+    from vicinal.mechanisms.network.prices.taker import GapContribution, Taker
     from vicinal.node.protocol.part import AgentId
 
 Profile = dict[str, "Table"]
@@ -35,7 +35,7 @@ class Step:
     factor: float
     shares: Mapping[AgentId, Share]
     gap: float
-    claims: Mapping[AgentId, Claim]
+    claims: Mapping[AgentId, GapContribution]
     residual: float
 
 

@@ -28,21 +28,21 @@ from vicinal.mechanisms.network.contracts.linear import (
     DOWN_NEXT,
     UP_LAST,
     UP_NEXT,
-    Linear,
+    LinearContract,
     P,
     neighbours,
 )
-from vicinal.mechanisms.network.contracts.multicast import Q1, Q2, Multicast, ring
-from vicinal.mechanisms.network.contracts.unicast import Unicast
+from vicinal.mechanisms.network.contracts.multicast import Q1, Q2, MulticastContract, ring
+from vicinal.mechanisms.network.contracts.unicast import UnicastContract
 from vicinal.mechanisms.network.contracts.valuations import demand
 from vicinal.mechanisms.network.judging import best_response
-from vicinal.mechanisms.network.judging.laws import _worth
+from vicinal.mechanisms.network.judging.checks import _worth
 
 if TYPE_CHECKING:
     from collections.abc import Container, Iterable, Mapping
 
-    from vicinal.mechanisms.network.contracts.contract import Contract, Quotes, Share, Tables
-    from vicinal.mechanisms.network.judging.optimum import Optimum
+    from vicinal.mechanisms.network.contracts.contract import NetworkContract, Quotes, Share, Tables
+    from vicinal.mechanisms.network.judging.optimum import NetworkOptimum
     from vicinal.node.protocol.part import AgentId
 
 # Unexplained gains below this part of the stake are negligible: the accuracy that is asked of an equilibrium.
@@ -54,7 +54,7 @@ REGAINED = 0.9
 
 
 @dataclass(frozen=True, slots=True)
-class Standing:
+class AgentIncentives:
     """One agent at a profile; in money.
 
     Attributes:
@@ -81,12 +81,12 @@ class Standing:
 
 
 def standings(
-    contracts: Mapping[AgentId, Contract],
+    contracts: Mapping[AgentId, NetworkContract],
     tables: Tables,
     shares: Mapping[AgentId, Share],
     agents: Iterable[AgentId],
     searched: Container[AgentId] | None = None,
-) -> dict[AgentId, Standing]:
+) -> dict[AgentId, AgentIncentives]:
     """How these agents stand.
 
     Args:
@@ -100,7 +100,7 @@ def standings(
     for i in agents:
         c = contracts[i]
         own, rest = {name: tables[name] for name in c.channels}, best_response.rest_of(c, every)
-        found[i] = Standing(
+        found[i] = AgentIncentives(
             c.valuation.value(shares[i].allocation) - shares[i].tax - c.valuation.value(0.0),
             best_response.best_response(c, own, rest).gain if searched is None or i in searched else 0.0,
             explained(c, own, rest, shares[i].allocation),
@@ -109,14 +109,16 @@ def standings(
     return found
 
 
-def stakes(contracts: Mapping[AgentId, Contract], shares: Mapping[AgentId, Share]) -> dict[AgentId, float]:
-    """What gains and losses of each agent are held against: > 0, see ``Standing``."""
+def stakes(
+    contracts: Mapping[AgentId, NetworkContract], shares: Mapping[AgentId, Share]
+) -> dict[AgentId, float]:
+    """What gains and losses of each agent are held against: > 0, see ``AgentIncentives``."""
     found = {i: max(_worth(c, shares[i].allocation), abs(shares[i].tax)) for i, c in contracts.items()}
     least = max(SMALL * max(found.values()), sys.float_info.min)
     return {i: max(stake, least) for i, stake in found.items()}
 
 
-def explained(contract: Contract, tables: Tables, rest: float, amount: float) -> float:
+def explained(contract: NetworkContract, tables: Tables, rest: float, amount: float) -> float:
     """What is left to gain because the profile is not at rest, at most.
 
     Args:
@@ -128,7 +130,7 @@ def explained(contract: Contract, tables: Tables, rest: float, amount: float) ->
     v, price = contract.valuation, unit_price(contract, tables)
     ideal = demand(v, price, 0.0, contract.highest)
     taking = max(0.0, v.value(ideal) - price * ideal - v.value(amount) + price * amount)
-    if isinstance(contract, Linear):
+    if isinstance(contract, LinearContract):
         share = contract.share(tables, best_response.factor_of(contract, tables, rest))
         on = [name for name, row in contract.rows.items() if row.charges(contract.me)]
         weak = contract.balance == "weak"
@@ -140,15 +142,15 @@ def explained(contract: Contract, tables: Tables, rest: float, amount: float) ->
     return taking + (math.sqrt(prices) + math.sqrt(REGAINED * taking)) ** 2 / (1.0 - REGAINED)
 
 
-def unit_price(contract: Contract, tables: Tables) -> float:
+def unit_price(contract: NetworkContract, tables: Tables) -> float:
     """What the agent pays for a unit at the others' quotes."""
     me, terms = contract.me, list[float]()
     match contract:
-        case Unicast():
+        case UnicastContract():
             for name, link in contract.links.items():
                 if link.contested:
                     terms.append(link.coefficients[me] * _mean(tables, name, link.members, me))
-        case Multicast():
+        case MulticastContract():
             for name, link in contract.links.items():
                 if not link.contested:
                     continue
@@ -159,7 +161,7 @@ def unit_price(contract: Contract, tables: Tables) -> float:
                     others = [j for j in link.members if j != me]
                     price = math.fsum(tables[name][j][Q1] for j in others) / (len(contract.groups[name]) - 1)
                 terms.append(link.coefficients[me] * price)
-        case Linear():
+        case LinearContract():
             for name, row in contract.rows.items():
                 if row.charges(me):
                     terms.append(row.coefficients[me] * _mean(tables, name, row.coefficients, me))
@@ -180,7 +182,7 @@ def _mean(tables: Tables, name: str, members: Iterable[AgentId], me: AgentId) ->
     return math.fsum(tables[name][j][P] for j in others) / len(others)
 
 
-def claimed(contracts: Mapping[AgentId, Contract], optimum: Optimum) -> dict[AgentId, Quotes]:
+def claimed(contracts: Mapping[AgentId, NetworkContract], optimum: NetworkOptimum) -> dict[AgentId, Quotes]:
     """The messages that the mechanism claims to be an equilibrium: y = x*, prices the multipliers, rho = 1.
 
     Unicast: p = lambda*. Multicast: q1 = mu*, q2 = mu* of the successor. Linear: p = lambda*, and pair prices
@@ -191,14 +193,14 @@ def claimed(contracts: Mapping[AgentId, Contract], optimum: Optimum) -> dict[Age
     for i, c in contracts.items():
         said: dict[str, tuple[float, ...]] = {}
         match c:
-            case Unicast():
+            case UnicastContract():
                 said = {name: (x[i], max(0.0, prices[name]), 1.0) for name in c.links}
-            case Multicast():
+            case MulticastContract():
                 for name, link in c.links.items():
                     _, after = ring(c.groups[name], link, i)
                     mu = _receivers(c, name, optimum)
                     said[name] = (x[i], mu[i], mu[after] if after != i else 0.0, 1.0)
-            case Linear():
+            case LinearContract():
                 for name, row in c.rows.items():
                     said[name] = (x[i], max(0.0, prices[name]) if i in row.coefficients else 0.0)
                 if c.group is not None:
@@ -207,7 +209,7 @@ def claimed(contracts: Mapping[AgentId, Contract], optimum: Optimum) -> dict[Age
     return quotes
 
 
-def _receivers(contract: Multicast, name: str, optimum: Optimum) -> dict[AgentId, float]:
+def _receivers(contract: MulticastContract, name: str, optimum: NetworkOptimum) -> dict[AgentId, float]:
     """mu of the receivers on a link, in every group with the sum lambda.
 
     A group that gets nothing may have a smaller sum at the planner's optimum, and then a larger one does as
@@ -222,14 +224,14 @@ def _receivers(contract: Multicast, name: str, optimum: Optimum) -> dict[AgentId
 
 
 def _pairs(
-    contracts: Mapping[AgentId, Contract], contract: Linear, optimum: Optimum
+    contracts: Mapping[AgentId, NetworkContract], contract: LinearContract, optimum: NetworkOptimum
 ) -> tuple[float, float, float, float]:
     """What a member quotes for the pairs with its successor and its predecessor."""
     assert contract.group is not None
     members, sums, passed = contract.group.members, dict["AgentId", float](), 0.0
     for j in members:
         theirs = contracts[j]
-        assert isinstance(theirs, Linear)
+        assert isinstance(theirs, LinearContract)
         slope = theirs.valuation.slope(optimum.allocation[j])
         rows = [(n, row.coefficients[j]) for n, row in theirs.rows.items() if j in row.coefficients]
         passed += slope - math.fsum(a * max(0.0, optimum.prices[n]) for n, a in rows)

@@ -6,30 +6,30 @@ import math
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from vicinal.mechanisms._comparison import relative
+from vicinal.interface._comparison import relative
+from vicinal.mechanisms.network.agent.facts import contract_of
+from vicinal.mechanisms.network.agent.restriction import among
 from vicinal.mechanisms.network.contracts.contract import Share
-from vicinal.mechanisms.network.contracts.linear import Linear
-from vicinal.mechanisms.network.judging import laws
+from vicinal.mechanisms.network.contracts.linear import LinearContract
+from vicinal.mechanisms.network.judging import checks
 from vicinal.mechanisms.network.judging._assumptions import ZERO, find_monopolists, find_waivers
 from vicinal.mechanisms.network.judging.in_one_place import gather
-from vicinal.mechanisms.network.judging.incentives import Standing, standings
+from vicinal.mechanisms.network.judging.incentives import AgentIncentives, standings
 from vicinal.mechanisms.network.judging.optimum import program, solve
 from vicinal.mechanisms.network.judging.record import with_record
-from vicinal.mechanisms.network.protocol.facts import contract_of
-from vicinal.mechanisms.network.protocol.restriction import among
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping
 
-    from vicinal.mechanisms.family import Game, Played
-    from vicinal.mechanisms.network.contracts.contract import Contract
+    from vicinal.interface.game import FinishedRun, Game
+    from vicinal.mechanisms.network.contracts.contract import NetworkContract
     from vicinal.runner.judge.components import Component
 
 # Best responses searched at the end of a run; about a millisecond each.
 SEARCHES = 1000
 
 
-def contracts_of(game: Game, agents: Collection[str] | None = None) -> dict[str, Contract]:
+def contracts_of(game: Game, agents: Collection[str] | None = None) -> dict[str, NetworkContract]:
     """Everybody's side of the mechanism; what no agent has.
 
     Args:
@@ -38,10 +38,10 @@ def contracts_of(game: Game, agents: Collection[str] | None = None) -> dict[str,
     Raises:
         ValueError: if these cannot play without the others.
     """
-    there = frozenset(game.own if agents is None else agents)
+    there = frozenset(game.private if agents is None else agents)
     contracts = {
         i: contract_of(i, game.rules, among(i, game.rules, own, there))
-        for i, own in game.own.items()
+        for i, own in game.private.items()
         if i in there
     }
     if game.rules.get("corners"):
@@ -52,7 +52,7 @@ def contracts_of(game: Game, agents: Collection[str] | None = None) -> dict[str,
     return dict(contracts)
 
 
-def judge(run: Played) -> dict[str, Any]:
+def judge(run: FinishedRun) -> dict[str, Any]:
     """Compare what the agents came to with the planner's optimum: of each part of the network by itself.
 
     Returns:
@@ -88,9 +88,9 @@ def judge(run: Played) -> dict[str, Any]:
         proved: whether the agents proved the accuracy; else they concluded it from small residuals.
     """
     rules, results = run.game.rules, run.results
-    held = [_hold(run.game, rules, part, results) for part in run.parts]
+    held = [_hold(run.game, rules, part, results) for part in run.finished_components]
     worst = max(held, key=lambda h: h.allocation_error / h.tolerance)
-    firsts = [results[part.heard[0]] for part in run.parts]
+    firsts = [results[part.reported[0]] for part in run.finished_components]
     longest = max(firsts, key=lambda r: int(r["steps"]))
     taxes = {i: float(r["tax"]) for i, r in results.items()}
     found: dict[str, Any] = {
@@ -129,7 +129,10 @@ def judge(run: Played) -> dict[str, Any]:
     }
     if run.record is not None and len(run.record):
         found |= with_record(run, found)
-    return {**found, "play_rounds": play_rounds(found, max(part.diameter or 0 for part in run.parts))}
+    return {
+        **found,
+        "play_rounds": play_rounds(found, max(part.diameter or 0 for part in run.finished_components)),
+    }
 
 
 def play_rounds(found: Mapping[str, Any], diameter: int) -> int:
@@ -140,7 +143,7 @@ def play_rounds(found: Mapping[str, Any], diameter: int) -> int:
 
 
 @dataclass(frozen=True, slots=True)
-class _Held:
+class _NetworkComparison:
     """One part of the network, held against the optimum of all that took part in it."""
 
     allocation: dict[str, float]
@@ -163,14 +166,16 @@ class _Held:
     tolerance: float
 
 
-def _hold(game: Game, rules: Mapping[str, Any], part: Component, results: Mapping[str, Any]) -> _Held:
+def _hold(
+    game: Game, rules: Mapping[str, Any], part: Component, results: Mapping[str, Any]
+) -> _NetworkComparison:
     contracts = contracts_of(game, part.agents)
     optimum = solve(program(contracts), {i: c.valuation for i, c in contracts.items()})
-    sides = {i: contracts[i] for i in part.heard}
-    x = {i: float(results[i]["allocation"]) for i in part.heard}
-    shares = {i: Share(x[i], float(results[i]["tax"])) for i in part.heard}
-    prices = {i: float(results[i]["price"]) for i in part.heard}
-    largest = laws._amount_scale(contracts, optimum.allocation)
+    sides = {i: contracts[i] for i in part.reported}
+    x = {i: float(results[i]["allocation"]) for i in part.reported}
+    shares = {i: Share(x[i], float(results[i]["tax"])) for i in part.reported}
+    prices = {i: float(results[i]["price"]) for i in part.reported}
+    largest = checks._amount_scale(contracts, optimum.allocation)
     inside = {
         i: t
         for i, t in optimum.allocation.items()
@@ -179,33 +184,33 @@ def _hold(game: Game, rules: Mapping[str, Any], part: Component, results: Mappin
     slopes = {i: contracts[i].valuation.slope(t) for i, t in inside.items()}
     # Slopes vanish where there is enough for all; their change over the optimal amount does not.
     bends = [contracts[i].valuation.curvature(t) * t for i, t in inside.items()]
-    price_error = max((abs(prices[i] - slopes[i]) for i in part.heard if i in slopes), default=0.0)
+    price_error = max((abs(prices[i] - slopes[i]) for i in part.reported if i in slopes), default=0.0)
     exempt = find_monopolists(contracts, optimum)
     # What those have said and paid who were gone before they told is not known.
-    searched = [i for i in part.heard if i not in exempt][:SEARCHES] if not part.unheard else []
-    stand, lonely, imbalance = dict[str, Standing](), list[str](), 0.0
+    searched = [i for i in part.reported if i not in exempt][:SEARCHES] if not part.unheard else []
+    stand, lonely, imbalance = dict[str, AgentIncentives](), list[str](), 0.0
     if not part.unheard:
-        tables = gather({i: {n: tuple(q) for n, q in results[i]["quotes"].items()} for i in part.heard})
-        stand = standings(contracts, tables, shares, part.heard, frozenset(searched))
-        lonely = laws.lonely(contracts, {i: float(results[i]["demand"]) for i in part.heard})
-        if not _no_deficit(rules, contracts, laws.balance(shares)[0]):
-            imbalance = laws.imbalance(shares, laws._unit_values(contracts, optimum, prices))
-    used = laws.used_by(contracts, x)
-    return _Held(
-        allocation={i: optimum.allocation[i] for i in part.heard},
+        tables = gather({i: {n: tuple(q) for n, q in results[i]["quotes"].items()} for i in part.reported})
+        stand = standings(contracts, tables, shares, part.reported, frozenset(searched))
+        lonely = checks.lonely(contracts, {i: float(results[i]["demand"]) for i in part.reported})
+        if not _no_deficit(rules, contracts, checks.balance(shares)[0]):
+            imbalance = checks.imbalance(shares, checks._unit_values(contracts, optimum, prices))
+    used = checks.used_by(contracts, x)
+    return _NetworkComparison(
+        allocation={i: optimum.allocation[i] for i in part.reported},
         link_prices=dict(optimum.prices),
         used=used,
         lonely=lonely,
-        allocation_error=max(abs(x[i] - optimum.allocation[i]) for i in part.heard) / largest,
+        allocation_error=max(abs(x[i] - optimum.allocation[i]) for i in part.reported) / largest,
         price_error=relative(price_error, *slopes.values(), *bends),
         waivers=find_waivers(contracts, optimum),
-        welfare_scale=math.fsum(laws._worth(c, optimum.allocation[i]) for i, c in sides.items()),
+        welfare_scale=math.fsum(checks._worth(c, optimum.allocation[i]) for i, c in sides.items()),
         imbalance=imbalance,
         welfare=math.fsum(c.valuation.value(x[i]) for i, c in sides.items()),
         optimal_welfare=math.fsum(c.valuation.value(optimum.allocation[i]) for i, c in sides.items())
         if part.unheard
         else optimum.welfare,
-        worst_payoff=min(laws.rationality(sides, shares).values()),
+        worst_payoff=min(checks.rationality(sides, shares).values()),
         regret=max((standing.regret for standing in stand.values()), default=0.0),
         temptation=max((standing.temptation for standing in stand.values()), default=0.0),
         loss=max((standing.loss for standing in stand.values()), default=0.0),
@@ -215,9 +220,11 @@ def _hold(game: Game, rules: Mapping[str, Any], part: Component, results: Mappin
     )
 
 
-def _no_deficit(rules: Mapping[str, Any], contracts: Mapping[str, Contract], total: float) -> bool:
+def _no_deficit(rules: Mapping[str, Any], contracts: Mapping[str, NetworkContract], total: float) -> bool:
     """True if only "no deficit" is promised, and holds. With groups nothing is: members that dislike a public
     good are paid by those who like it, and by nobody if nobody is charged."""
     if rules["balance"] != "weak":
         return False
-    return total >= 0.0 or any(isinstance(c, Linear) and c.group is not None for c in contracts.values())
+    return total >= 0.0 or any(
+        isinstance(c, LinearContract) and c.group is not None for c in contracts.values()
+    )

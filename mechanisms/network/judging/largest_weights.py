@@ -18,7 +18,7 @@ import sys
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from vicinal.mechanisms.network.contracts.multicast import Multicast
+from vicinal.mechanisms.network.contracts.multicast import MulticastContract
 from vicinal.mechanisms.network.judging import best_response
 from vicinal.mechanisms.network.judging._assumptions import find_monopolists
 from vicinal.mechanisms.network.judging.in_one_place import gather
@@ -27,9 +27,9 @@ from vicinal.mechanisms.network.judging.incentives import NEGLIGIBLE, REGAINED, 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
-    from vicinal.mechanisms.network.contracts.contract import Contract
-    from vicinal.mechanisms.network.judging.incentives import Standing
-    from vicinal.mechanisms.network.judging.optimum import Optimum
+    from vicinal.mechanisms.network.contracts.contract import NetworkContract
+    from vicinal.mechanisms.network.judging.incentives import AgentIncentives
+    from vicinal.mechanisms.network.judging.optimum import NetworkOptimum
     from vicinal.node.protocol.part import AgentId
 
 
@@ -58,7 +58,7 @@ class Excess:
     largest: Mapping[str, float]
 
 
-def excess(contracts: Mapping[AgentId, Contract], optimum: Optimum) -> Excess | None:
+def excess(contracts: Mapping[AgentId, NetworkContract], optimum: NetworkOptimum) -> Excess | None:
     """Which weights are too large for the claimed equilibrium; None if none is.
 
     The search is one of best responses, a lower bound on what there is to gain. Somebody who gains whatever
@@ -68,7 +68,7 @@ def excess(contracts: Mapping[AgentId, Contract], optimum: Optimum) -> Excess | 
     suspects = sorted(i for i, standing in found.items() if not _good(standing))
     if not suspects:
         return None
-    every = ("eta", "xi") if any(isinstance(c, Multicast) for c in contracts.values()) else ("eta",)
+    every = ("eta", "xi") if any(isinstance(c, MulticastContract) for c in contracts.values()) else ("eta",)
     least = _at(contracts, optimum, dict.fromkeys(every, NOTHING), suspects)
     suspects = [i for i in suspects if _good(least[i])]
     if not suspects:
@@ -102,11 +102,11 @@ def excess(contracts: Mapping[AgentId, Contract], optimum: Optimum) -> Excess | 
 
 
 def _at(
-    contracts: Mapping[AgentId, Contract],
-    optimum: Optimum,
+    contracts: Mapping[AgentId, NetworkContract],
+    optimum: NetworkOptimum,
     weights: Mapping[str, float],
     agents: Iterable[AgentId],
-) -> dict[AgentId, Standing]:
+) -> dict[AgentId, AgentIncentives]:
     """How agents stand at the claimed equilibrium, with other weights than theirs where given."""
     sides = {i: _weighted(c, weights) for i, c in contracts.items()} if weights else contracts
     tables = gather(claimed(sides, optimum))
@@ -115,14 +115,14 @@ def _at(
     return standings(sides, tables, shares, agents)
 
 
-def _weighted(contract: Contract, weights: Mapping[str, float]) -> Contract:
+def _weighted(contract: NetworkContract, weights: Mapping[str, float]) -> NetworkContract:
     changed = copy.copy(contract)
     for name, weight in weights.items():
         setattr(changed, name, weight)
     return changed
 
 
-def _good(standing: Standing) -> bool:
+def _good(standing: AgentIncentives) -> bool:
     return standing.temptation <= NEGLIGIBLE and standing.loss <= NEGLIGIBLE
 
 

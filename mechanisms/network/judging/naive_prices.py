@@ -12,18 +12,18 @@ import itertools
 import math
 from typing import TYPE_CHECKING
 
-from vicinal.mechanisms.network.contracts.unicast import Unicast, limit
+from vicinal.mechanisms.network.contracts.unicast import UnicastContract, limit
 from vicinal.mechanisms.network.contracts.valuations import demand
 from vicinal.mechanisms.network.judging.judge import contracts_of
-from vicinal.mechanisms.strategies.claims import ClaimedValuation
+from vicinal.mechanisms.network.strategies import ReportedValuation
 from vicinal.runner.errors import RunFailed
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-    from vicinal.mechanisms.family import Game
-    from vicinal.mechanisms.network.contracts.links import Link
-    from vicinal.mechanisms.strategies import Strategy
+    from vicinal.interface.game import Game
+    from vicinal.interface.strategies import Strategy
+    from vicinal.mechanisms.network.contracts.links import LinkConstraint
     from vicinal.node.protocol.part import AgentId
 
 
@@ -31,7 +31,7 @@ Round = tuple[dict[str, float], dict["AgentId", float]]
 
 
 def iterate(
-    contracts: Mapping[AgentId, Unicast],
+    contracts: Mapping[AgentId, UnicastContract],
     gamma: float,
     start: float = 1.0,
     reports: Mapping[AgentId, float] | None = None,
@@ -44,7 +44,9 @@ def iterate(
         start: the first price of every link.
         reports: agent -> what it multiplies its demand by; 1, the truth, for all others.
     """
-    links: dict[str, Link] = {name: link for c in contracts.values() for name, link in c.links.items()}
+    links: dict[str, LinkConstraint] = {
+        name: link for c in contracts.values() for name, link in c.links.items()
+    }
     prices = dict.fromkeys(sorted(links), start)
     while True:
         demands = {
@@ -58,18 +60,20 @@ def iterate(
         }
 
 
-def price_of(contract: Unicast, prices: Mapping[str, float]) -> float:
+def price_of(contract: UnicastContract, prices: Mapping[str, float]) -> float:
     """What a unit costs an agent on its route."""
     return math.fsum(link.coefficients[contract.me] * prices[name] for name, link in contract.links.items())
 
 
-def payoff(contract: Unicast, prices: Mapping[str, float], demands: Mapping[AgentId, float]) -> float:
+def payoff(contract: UnicastContract, prices: Mapping[str, float], demands: Mapping[AgentId, float]) -> float:
     """What an agent has when it gets its reported demand at the price: v(x) - P x."""
     x = demands[contract.me]
     return contract.valuation.value(x) - price_of(contract, prices) * x
 
 
-def projected(contracts: Mapping[AgentId, Unicast], demands: Mapping[AgentId, float]) -> dict[AgentId, float]:
+def projected(
+    contracts: Mapping[AgentId, UnicastContract], demands: Mapping[AgentId, float]
+) -> dict[AgentId, float]:
     """The demands scaled down until every capacity holds; in transients they do not hold by themselves."""
     links = {name: link for c in contracts.values() for name, link in c.links.items()}
     factor = min(1.0, *(limit(link, demands) for link in links.values()))
@@ -83,7 +87,7 @@ STILL, LIMIT = 1e-12, 200_000
 
 def applies(game: Game, strategy: str = "scale") -> bool:
     """Whether there are links with prices, and the strategy says anything among them."""
-    return strategy in STRATEGIES and all(isinstance(c, Unicast) for c in contracts_of(game).values())
+    return strategy in STRATEGIES and all(isinstance(c, UnicastContract) for c in contracts_of(game).values())
 
 
 def payoffs(game: Game, deviators: Mapping[str, Strategy]) -> dict[str, float]:
@@ -95,14 +99,14 @@ def payoffs(game: Game, deviators: Mapping[str, Strategy]) -> dict[str, float]:
     Raises:
         RunFailed: if prices do not come to a stand.
     """
-    true = {i: c for i, c in contracts_of(game).items() if isinstance(c, Unicast)}
+    true = {i: c for i, c in contracts_of(game).items() if isinstance(c, UnicastContract)}
     said = dict(true)
     reports: dict[str, float] = {}
     for i, strategy in deviators.items():
         lie = strategy.lie(False)
         if not lie.truth:
             said[i] = copy.copy(true[i])
-            said[i].valuation = ClaimedValuation(true[i].valuation, lie)
+            said[i].valuation = ReportedValuation(true[i].valuation, lie)
         elif strategy.size != strategy.honest:
             reports[i] = strategy.size
     rounds = itertools.pairwise(
@@ -116,7 +120,7 @@ def payoffs(game: Game, deviators: Mapping[str, Strategy]) -> dict[str, float]:
     raise RunFailed(f"the naive iteration does not come to a stand within {LIMIT} rounds")
 
 
-def _step(contracts: Mapping[str, Unicast]) -> float:
+def _step(contracts: Mapping[str, UnicastContract]) -> float:
     """1 / L of the dual gradient, by the least curvature that is met: at the largest useful amount."""
     bend = {i: 1.0 / c.valuation.curvature(c.highest) for i, c in contracts.items()}
     rows: dict[str, float] = {}

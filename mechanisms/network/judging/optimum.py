@@ -15,15 +15,15 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.mechanisms.network.contracts.linear import Linear
-from vicinal.mechanisms.network.contracts.multicast import Multicast
-from vicinal.mechanisms.network.contracts.unicast import Unicast
+from vicinal.mechanisms.network.contracts.linear import LinearContract
+from vicinal.mechanisms.network.contracts.multicast import MulticastContract
+from vicinal.mechanisms.network.contracts.unicast import UnicastContract
 from vicinal.mechanisms.network.judging._rescaling import rescale, restrict_to_saturated
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
-    from vicinal.mechanisms.network.contracts.contract import Contract
+    from vicinal.mechanisms.network.contracts.contract import NetworkContract
     from vicinal.mechanisms.network.contracts.valuations import Valuation
     from vicinal.node.protocol.numbers import Matrix, Vector
     from vicinal.node.protocol.part import AgentId
@@ -46,7 +46,7 @@ class NotSolved(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class Program:
+class WelfareProgram:
     """max sum of utilities subject to rows x <= limits and x >= 0.
 
     Attributes:
@@ -67,7 +67,7 @@ class Program:
 
 
 @dataclass(frozen=True, slots=True)
-class Optimum:
+class NetworkOptimum:
     """What the planner would choose.
 
     Attributes:
@@ -85,7 +85,7 @@ class Optimum:
     receivers: Mapping[str, Mapping[AgentId, float]] = field(default_factory=dict)
 
 
-def program(contracts: Mapping[AgentId, Contract]) -> Program:
+def program(contracts: Mapping[AgentId, NetworkContract]) -> WelfareProgram:
     """The planner's problem over everybody's side of one mechanism.
 
     Raises:
@@ -96,15 +96,15 @@ def program(contracts: Mapping[AgentId, Contract]) -> Program:
         raise TypeError(f"one mechanism expected, got {sorted(kind.__name__ for kind in kinds)}")
     agents = sorted(contracts)
     first = contracts[agents[0]]
-    if isinstance(first, Linear):
-        return _linear({i: c for i, c in contracts.items() if isinstance(c, Linear)})
-    if not isinstance(first, Unicast | Multicast):
+    if isinstance(first, LinearContract):
+        return _linear({i: c for i, c in contracts.items() if isinstance(c, LinearContract)})
+    if not isinstance(first, UnicastContract | MulticastContract):
         raise TypeError(f"no network mechanism: {type(first).__name__}")
     at = {i: k for k, i in enumerate(agents)}
     links = {
         name: link
         for c in contracts.values()
-        if isinstance(c, Unicast | Multicast)
+        if isinstance(c, UnicastContract | MulticastContract)
         for name, link in c.links.items()
     }
     sharing: list[tuple[AgentId, ...]] = [(i,) for i in agents]
@@ -114,7 +114,7 @@ def program(contracts: Mapping[AgentId, Contract]) -> Program:
     ties: dict[int, tuple[str, AgentId]] = {}
     for name in sorted(links):
         link = links[name]
-        if isinstance(first, Unicast):
+        if isinstance(first, UnicastContract):
             entries.append({at[j]: a for j, a in link.coefficients.items()})
         else:
             total = {}
@@ -134,20 +134,20 @@ def program(contracts: Mapping[AgentId, Contract]) -> Program:
     # Half the capacity of every link to its groups in equal parts, half of that to each member.
     for i, k in at.items():
         own = contracts[i]
-        assert isinstance(own, Unicast | Multicast)
+        assert isinstance(own, UnicastContract | MulticastContract)
         start[k] = min(
             0.25 * link.capacity / (link.coefficients[i] * len(link.members)) for link in own.links.values()
         )
     k = len(at)
-    if isinstance(first, Multicast):
+    if isinstance(first, MulticastContract):
         for name in sorted(links):
             for _ in links[name].of_group():
                 start[k] = 0.5 * links[name].capacity / len(links[name].of_group())
                 k += 1
-    return Program(tuple(sharing), rows, np.array(limits), tuple(names), start, ties)
+    return WelfareProgram(tuple(sharing), rows, np.array(limits), tuple(names), start, ties)
 
 
-def _linear(contracts: Mapping[AgentId, Linear]) -> Program:
+def _linear(contracts: Mapping[AgentId, LinearContract]) -> WelfareProgram:
     sharing = sorted({c.group.members if c.group is not None else (i,) for i, c in contracts.items()})
     at = {i: k for k, members in enumerate(sharing) for i in members}
     rows = {name: row for c in contracts.values() for name, row in c.rows.items()}
@@ -163,7 +163,7 @@ def _linear(contracts: Mapping[AgentId, Linear]) -> Program:
             for members in sharing
         ]
     )
-    return Program(tuple(sharing), matrix, np.array([*limits, *ceilings]), names, start)
+    return WelfareProgram(tuple(sharing), matrix, np.array([*limits, *ceilings]), names, start)
 
 
 def _dense(entries: Sequence[Mapping[int, float]], width: int) -> Matrix:
@@ -173,7 +173,7 @@ def _dense(entries: Sequence[Mapping[int, float]], width: int) -> Matrix:
     return matrix
 
 
-def solve(problem: Program, valuations: Mapping[AgentId, Valuation]) -> Optimum:
+def solve(problem: WelfareProgram, valuations: Mapping[AgentId, Valuation]) -> NetworkOptimum:
     """Solve the planner's problem.
 
     Raises:
@@ -184,7 +184,7 @@ def solve(problem: Program, valuations: Mapping[AgentId, Valuation]) -> Optimum:
     receivers: dict[str, dict[AgentId, float]] = {}
     for row, (name, j) in problem.ties.items():
         receivers.setdefault(name, {})[j] = float(prices[row])
-    return Optimum(
+    return NetworkOptimum(
         {i: allocation[i] for i in sorted(allocation)},
         {name: float(p) for name, p in zip(problem.names, prices, strict=True) if name},
         math.fsum(valuations[i].value(x_i) for i, x_i in allocation.items()),
@@ -194,7 +194,7 @@ def solve(problem: Program, valuations: Mapping[AgentId, Valuation]) -> Optimum:
 
 
 def _solve_by_levels(
-    problem: Program, valuations: Mapping[AgentId, Valuation], levels: int
+    problem: WelfareProgram, valuations: Mapping[AgentId, Valuation], levels: int
 ) -> tuple[Vector, Vector, float]:
     """Return amounts, prices and residual. Agents whose slopes vanish beside the others' are solved again."""
     scaled, utilities, amount, price_units = rescale(problem, valuations)
@@ -228,7 +228,7 @@ Point = tuple["Vector", "Vector", "Vector"]
 class _Planner:
     """The numbers of one problem; x, prices of the rows, and multipliers of x >= 0."""
 
-    def __init__(self, problem: Program, valuations: Mapping[AgentId, Valuation]) -> None:
+    def __init__(self, problem: WelfareProgram, valuations: Mapping[AgentId, Valuation]) -> None:
         self.problem = problem
         self.rows, self.limits = problem.rows, problem.limits
         self._valuations = [[valuations[i] for i in members] for members in problem.sharing]

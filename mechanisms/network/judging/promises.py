@@ -5,18 +5,18 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from vicinal.mechanisms.laws import (
+from vicinal.interface.checks import (
     DEVIATION,
     EFFICIENCY,
     FEASIBILITY,
     RATIONALITY,
     TAXES,
-    Law,
+    Check,
     inapplicable,
     measured,
     shown,
 )
-from vicinal.mechanisms.network.judging import laws
+from vicinal.mechanisms.network.judging import checks
 from vicinal.mechanisms.network.judging.incentives import NEGLIGIBLE
 from vicinal.mechanisms.network.prices.taker import ROUNDINGS
 
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 ROUNDED = 4.0 * ROUNDINGS
 
 
-def outcome(found: Result) -> Iterator[Law]:
+def outcome(found: Result) -> Iterator[Check]:
     """What came out, against the planner's optimum."""
     group = "outcome against the planner's optimum"
     off, missing = found.allocation_error, found.optimal_welfare - found.welfare
@@ -66,14 +66,14 @@ def outcome(found: Result) -> Iterator[Law]:
     yield shown("accuracy", None, text, value=value, group=group)
 
 
-def promises(found: Result) -> Iterator[Law]:
+def promises(found: Result) -> Iterator[Check]:
     """What the mechanism promises, measured."""
     group = f"{found.mechanism}: what is promised"
     busiest = max(found.used, key=lambda name: found.used[name], default="-")
     text = f"of a capacity, any round; fullest at the end: {busiest}"
     yield measured(FEASIBILITY, found.overshoot, 0.0, text, group=group)
     text = f"sum of taxes; {found.imbalance:.1e} off {found.balance} balance"
-    yield measured(TAXES, found.imbalance, laws.BALANCED, text, value=f"{found.tax_sum:.1e}", group=group)
+    yield measured(TAXES, found.imbalance, checks.BALANCED, text, value=f"{found.tax_sum:.1e}", group=group)
     # With balance "everywhere" what is handed back depends on everybody's demand and price, so it is as near
     # to what it is at the equilibrium as these are.
     most = max(NEGLIGIBLE, found.tolerance if found.balance == "everywhere" else 0.0)

@@ -9,20 +9,20 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING
 
-from vicinal.mechanisms.network.prices.taker import Claim
+from vicinal.mechanisms.network.prices.taker import GapContribution
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from vicinal.mechanisms.network.contracts.contract import Contract
-    from vicinal.mechanisms.network.judging.optimum import Optimum
+    from vicinal.mechanisms.network.contracts.contract import NetworkContract
+    from vicinal.mechanisms.network.judging.optimum import NetworkOptimum
     from vicinal.node.protocol.part import AgentId
 
 # Of the largest share: an agent that gets less counts as one that gets nothing, of which more can be proved.
 NOTHING = 1e-9
 
 
-def least(contracts: Mapping[AgentId, Contract], optimum: Optimum) -> tuple[float, AgentId]:
+def least(contracts: Mapping[AgentId, NetworkContract], optimum: NetworkOptimum) -> tuple[float, AgentId]:
     """The least error of a share, relative to the largest, that a proof can exclude, and whose share it is.
 
     It is a lower bound: no run can prove less, as the gap of none is below what is taken here.
@@ -31,7 +31,7 @@ def least(contracts: Mapping[AgentId, Contract], optimum: Optimum) -> tuple[floa
     largest = max(shares.values())
     prices = {i: worth[i].slope(x) for i, x in shares.items()}
     claims = {
-        i: Claim(worth[i], prices[i], x, contracts[i].highest, x, contracts[i].corners)
+        i: GapContribution(worth[i], prices[i], x, contracts[i].highest, x, contracts[i].corners)
         for i, x in shares.items()
     }
     gap, found = len(shares) * max(claim.rounding for claim in claims.values()), (0.0, min(shares))

@@ -9,13 +9,13 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.mechanisms.network.judging import best_response, laws
+from vicinal.mechanisms.network.judging import best_response, checks
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping
 
-    from vicinal.mechanisms.family import Played
-    from vicinal.mechanisms.network.contracts.contract import Contract, Tables
+    from vicinal.interface.game import FinishedRun
+    from vicinal.mechanisms.network.contracts.contract import NetworkContract, Tables
     from vicinal.runner.record.parquet import Record
 
 
@@ -23,13 +23,13 @@ if TYPE_CHECKING:
 RECORDED = 4000
 
 
-def with_record(run: Played, found: Mapping[str, Any]) -> dict[str, Any]:
+def with_record(run: FinishedRun, found: Mapping[str, Any]) -> dict[str, Any]:
     """What the record shows: feasibility of every epoch (``overshoot``), and ``errors`` and ``regrets``, step
     by step, of the last one of the largest part that has a result."""
     from vicinal.mechanisms.network.judging.judge import contracts_of  # which asks for this
 
     assert run.record is not None
-    record, parts, everybody = run.record, run.parts, contracts_of(run.game)
+    record, parts, everybody = run.record, run.finished_components, contracts_of(run.game)
     sides = [
         everybody if part.size == len(everybody) else contracts_of(run.game, part.agents) for part in parts
     ]
@@ -39,19 +39,19 @@ def with_record(run: Played, found: Mapping[str, Any]) -> dict[str, Any]:
             overshoot = max(overshoot, overshoot_of(record, contracts, (part.epoch,)))
     chosen = parts[0]
     unsatisfied = sum(not r["satisfied"] for r in run.results.values())
-    optimal = {i: x[0] for i, x in found["optimal_allocation"].items() if i in chosen.heard}
-    largest = laws._amount_scale(sides[0], optimal)
+    optimal = {i: x[0] for i, x in found["optimal_allocation"].items() if i in chosen.reported}
+    largest = checks._amount_scale(sides[0], optimal)
     # Parts end after different numbers of steps, of which the result holds the largest.
     last = last_step(found["steps"], unsatisfied) if len(parts) == 1 else None
     rounds, allocations, agents = to_outcome(record, last).series("allocation", chosen.epoch)
     errors: dict[int, float] = {}
     complete: list[int] = []
-    if set(chosen.heard) <= set(agents):
-        columns = [agents.index(i) for i in chosen.heard]
+    if set(chosen.reported) <= set(agents):
+        columns = [agents.index(i) for i in chosen.reported]
         for k, row in enumerate(allocations[:, columns]):
             if np.isnan(row).any():
                 continue  # some agent has no row in this round
-            amounts = zip(chosen.heard, row.tolist(), strict=True)
+            amounts = zip(chosen.reported, row.tolist(), strict=True)
             errors[len(complete)] = max(abs(x - optimal[i]) for i, x in amounts) / largest
             complete.append(k)
     regrets: dict[int, float] = {}
@@ -60,7 +60,7 @@ def with_record(run: Played, found: Mapping[str, Any]) -> dict[str, Any]:
     return {"overshoot": overshoot, "errors": errors, "regrets": regrets}
 
 
-def overshoot_of(record: Record, contracts: Mapping[str, Contract], epochs: Collection[int]) -> float:
+def overshoot_of(record: Record, contracts: Mapping[str, NetworkContract], epochs: Collection[int]) -> float:
     """The largest excess over a capacity, relative to it, of what was allocated and of what was in use.
 
     Whoever has no row in a round counts as one that uses nothing; rows of the linear mechanism with groups of
@@ -81,12 +81,12 @@ def overshoot_of(record: Record, contracts: Mapping[str, Contract], epochs: Coll
                     for i, v in zip(agents, row, strict=True)
                     if i in contracts and not math.isnan(v)
                 }
-                most = max([most, *(part - 1.0 for part in laws.used_by(contracts, amounts).values())])
+                most = max([most, *(part - 1.0 for part in checks.used_by(contracts, amounts).values())])
     return most
 
 
 def _regrets(
-    contracts: Mapping[str, Contract], record: Record, rounds: list[int], epoch: int
+    contracts: Mapping[str, NetworkContract], record: Record, rounds: list[int], epoch: int
 ) -> dict[int, float]:
     """Step -> largest regret. Of every step, or of every k-th and the last one, with the smallest k by which
     no more than ``RECORDED`` best responses and those of the last step are searched."""
@@ -118,7 +118,7 @@ def _regrets(
     }
 
 
-def _members(contracts: Mapping[str, Contract]) -> dict[str, list[str]]:
+def _members(contracts: Mapping[str, NetworkContract]) -> dict[str, list[str]]:
     found: dict[str, list[str]] = {}
     for i in sorted(contracts):
         for name in contracts[i].channels:
@@ -126,7 +126,9 @@ def _members(contracts: Mapping[str, Contract]) -> dict[str, list[str]]:
     return {name: found[name] for name in sorted(found)}
 
 
-def largest_regret(contracts: Mapping[str, Contract], tables: Tables, agents: tuple[str, ...]) -> float:
+def largest_regret(
+    contracts: Mapping[str, NetworkContract], tables: Tables, agents: tuple[str, ...]
+) -> float:
     """The largest gain of a one-shot deviation found, over these agents."""
     every = best_response.limits(contracts, tables)
     return max(

@@ -17,21 +17,21 @@ from vicinal.mechanisms.network.contracts.linear import (
     DOWN_NEXT,
     UP_LAST,
     UP_NEXT,
-    Linear,
+    LinearContract,
     neighbours,
 )
 from vicinal.mechanisms.network.contracts.links import GUARD
-from vicinal.mechanisms.network.contracts.multicast import Q1, Q2, Multicast, ring
-from vicinal.mechanisms.network.contracts.unicast import P, Unicast, Y
+from vicinal.mechanisms.network.contracts.multicast import Q1, Q2, MulticastContract, ring
+from vicinal.mechanisms.network.contracts.unicast import P, UnicastContract, Y
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from vicinal.mechanisms.network.contracts.contract import Contract, Tables
+    from vicinal.mechanisms.network.contracts.contract import NetworkContract, Tables
     from vicinal.node.protocol.numbers import Vector
 
 
-def payoffs(contract: Contract, tables: Tables, rest: float) -> Callable[[Vector], Vector] | None:
+def payoffs(contract: NetworkContract, tables: Tables, rest: float) -> Callable[[Vector], Vector] | None:
     """The payoff as a function of own demands > 0, each with its best prices and guess.
 
     Args:
@@ -42,20 +42,20 @@ def payoffs(contract: Contract, tables: Tables, rest: float) -> Callable[[Vector
         A function from shape (n,) to (n,); None for a contract of which this form is not known.
     """
     match contract:
-        case Unicast():
+        case UnicastContract():
             return _unicast(contract, tables, rest)
-        case Multicast(printed=False):
+        case MulticastContract(printed=False):
             return _multicast(contract, tables, rest)
-        case Linear():
+        case LinearContract():
             return _linear(contract, tables, rest)
     return None
 
 
-def _values(contract: Contract, x: Vector) -> Vector:
+def _values(contract: NetworkContract, x: Vector) -> Vector:
     return np.array([contract.valuation.value(amount) for amount in x.tolist()])
 
 
-def _unicast(c: Unicast, tables: Tables, rest: float) -> Callable[[Vector], Vector]:
+def _unicast(c: UnicastContract, tables: Tables, rest: float) -> Callable[[Vector], Vector]:
     # Of every link: capacity, own coefficient, load and mean price of the others, whether any demands, and
     # what comes back to the agent whatever it says.
     links: list[tuple[float, float, float, float, bool]] = []
@@ -85,7 +85,7 @@ def _unicast(c: Unicast, tables: Tables, rest: float) -> Callable[[Vector], Vect
     return at
 
 
-def _multicast(c: Multicast, tables: Tables, rest: float) -> Callable[[Vector], Vector]:
+def _multicast(c: MulticastContract, tables: Tables, rest: float) -> Callable[[Vector], Vector]:
     links: list[tuple[float, ...]] = []
     back = 0.0
     for name, link in c.links.items():
@@ -135,7 +135,7 @@ def _multicast(c: Multicast, tables: Tables, rest: float) -> Callable[[Vector], 
     return at
 
 
-def _linear(c: Linear, tables: Tables, rest: float) -> Callable[[Vector], Vector]:
+def _linear(c: LinearContract, tables: Tables, rest: float) -> Callable[[Vector], Vector]:
     rows: list[tuple[float, float, float, float, float, float]] = []
     back = 0.0
     for name, row in c.rows.items():

@@ -25,21 +25,21 @@ from vicinal.mechanisms.network.contracts.linear import (
     DOWN_NEXT,
     UP_LAST,
     UP_NEXT,
-    Linear,
+    LinearContract,
     P,
     neighbours,
 )
-from vicinal.mechanisms.network.contracts.multicast import Q1, Multicast, group_loads
+from vicinal.mechanisms.network.contracts.multicast import Q1, MulticastContract, group_loads
 from vicinal.mechanisms.network.contracts.valuations import demand
 from vicinal.mechanisms.network.judging import best_response
 from vicinal.mechanisms.network.prices import linear_taker, multicast_taker, unicast_taker
-from vicinal.mechanisms.network.prices.taker import Claim, Taker
+from vicinal.mechanisms.network.prices.taker import GapContribution, Taker
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from vicinal.mechanisms.network.contracts.contract import Contract, Quote, Seen, Tables
-    from vicinal.mechanisms.network.contracts.unicast import Unicast
+    from vicinal.mechanisms.network.contracts.contract import NetworkContract, Quote, Seen, Tables
+    from vicinal.mechanisms.network.contracts.unicast import UnicastContract
     from vicinal.mechanisms.network.prices.row_price import Dynamics
     from vicinal.node.protocol.part import AgentId
 
@@ -58,7 +58,7 @@ class Responder(Taker):
         ValueError: for ``kappa`` above 1.
     """
 
-    def __init__(self, contract: Contract, dynamics: Dynamics) -> None:
+    def __init__(self, contract: NetworkContract, dynamics: Dynamics) -> None:
         super().__init__(dynamics)
         if dynamics.kappa > 1.0:
             raise ValueError(f"kappa {dynamics.kappa} with best responses; expected at most 1, the whole way")
@@ -84,7 +84,7 @@ class Responder(Taker):
         """The quote, 0, 0 on every channel; rho is part of the response, so the guess is not used."""
         return {name: (*quote, 0.0, 0.0) for name, quote in self._quotes.items()}
 
-    def claim(self, tables: Tables, least: float) -> tuple[Claim, float]:
+    def claim(self, tables: Tables, least: float) -> tuple[GapContribution, float]:
         """As for price-takers, at prices made of what is quoted: any bound the planner from above, if they
         are the same for all on a channel."""
         self._least = least
@@ -123,7 +123,7 @@ class Responder(Taker):
 class UnicastResponder(Responder):
     """A flow. The planner's bound is taken at the mean of what is quoted on a link."""
 
-    contract: Unicast
+    contract: UnicastContract
 
     def _opening(self) -> tuple[float, Mapping[str, Sequence[float]]]:
         start, me = self.dynamics.start, self.contract.me
@@ -157,7 +157,7 @@ class UnicastResponder(Responder):
 class MulticastResponder(Responder):
     """A receiver. The planner's bound is taken at everybody's own q1, the largest sum of a group a link's."""
 
-    contract: Multicast
+    contract: MulticastContract
 
     def _opening(self) -> tuple[float, Mapping[str, Sequence[float]]]:
         contract, start, me = self.contract, self.dynamics.start, self.contract.me
@@ -195,7 +195,7 @@ class LinearResponder(Responder):
     Prices of the pairs in a group start at 0: only their differences matter.
     """
 
-    contract: Linear
+    contract: LinearContract
 
     def _opening(self) -> tuple[float, Mapping[str, Sequence[float]]]:
         contract, start, me = self.contract, self.dynamics.start, self.contract.me
@@ -251,11 +251,13 @@ def _projected(excess: float, price: float, capacity: float) -> float:
     return abs(excess) / capacity if excess > 0.0 or price > 0.0 else 0.0
 
 
-def responder(contract: Unicast | Multicast | Linear, dynamics: Dynamics) -> Responder:
+def responder(
+    contract: UnicastContract | MulticastContract | LinearContract, dynamics: Dynamics
+) -> Responder:
     """The strategic agent over a contract."""
     match contract:
-        case Multicast():
+        case MulticastContract():
             return MulticastResponder(contract, dynamics)
-        case Linear():
+        case LinearContract():
             return LinearResponder(contract, dynamics)
     return UnicastResponder(contract, dynamics)

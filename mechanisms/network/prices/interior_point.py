@@ -10,7 +10,7 @@ from vicinal.mechanisms.network.prices.active_set import solve
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from vicinal.mechanisms.network.prices.ring_model import Bend, Pairs
+    from vicinal.mechanisms.network.prices.ring_model import Pairs, ValueCurvature
 
 # By how much the optimum may be missed, see ``Interior.missed``. A step that is to come nearer than ``ROUGH``
 # and does not is taken back: near the end the equations of a step become singular.
@@ -34,7 +34,7 @@ class Interior:
         scale: of prices.
     """
 
-    def __init__(self, bends: Sequence[Bend], pairs: Pairs) -> None:
+    def __init__(self, bends: Sequence[ValueCurvature], pairs: Pairs) -> None:
         self._bends, self._p = bends, pairs
         self._begin()
 

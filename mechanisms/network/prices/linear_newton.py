@@ -9,11 +9,11 @@ from vicinal.mechanisms.network.contracts.linear import (
     DOWN_NEXT,
     UP_LAST,
     UP_NEXT,
-    Linear,
+    LinearContract,
     neighbours,
 )
 from vicinal.mechanisms.network.prices import linear_taker
-from vicinal.mechanisms.network.prices.newton_taker import NewtonTaker, Priced
+from vicinal.mechanisms.network.prices.newton_taker import NewtonTaker, PricedConstraint
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -37,16 +37,16 @@ class LinearNewton(NewtonTaker):
         there. The pairs that it is in follow from the groups.
     """
 
-    contract: Linear
+    contract: LinearContract
 
     def __init__(
         self,
-        contract: Linear,
+        contract: LinearContract,
         dynamics: Dynamics,
         routes: Mapping[str, Mapping[AgentId, Mapping[str, float]]],
     ) -> None:
         priced = {
-            name: Priced(name, row.coefficients, row.capacity, 2.0 * row.base)
+            name: PricedConstraint(name, row.coefficients, row.capacity, 2.0 * row.base)
             for name, row in contract.rows.items()
         }
         groups = {group.name: group for row in contract.rows.values() for group in row.groups}
@@ -58,7 +58,7 @@ class LinearNewton(NewtonTaker):
                 name = pair(group.name, k)
                 ties.setdefault(one, {})[name], ties.setdefault(two, {})[name] = 1.0, -1.0
                 if group == contract.group:
-                    priced[name] = Priced(group.name, {one: 1.0, two: -1.0}, 0.0, 0.0, True)
+                    priced[name] = PricedConstraint(group.name, {one: 1.0, two: -1.0}, 0.0, 0.0, True)
         whole = {
             name: {j: {**own, **ties.get(j, {})} for j, own in members.items()}
             for name, members in routes.items()

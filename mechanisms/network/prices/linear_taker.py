@@ -10,7 +10,7 @@ from vicinal.mechanisms.network.contracts.linear import (
     DOWN_NEXT,
     UP_LAST,
     UP_NEXT,
-    Linear,
+    LinearContract,
     neighbours,
 )
 from vicinal.mechanisms.network.contracts.row_sums import ALONE, RAW, SHARED
@@ -33,9 +33,9 @@ class LinearTaker(Taker):
     pair keep them, nobody else.
     """
 
-    contract: Linear
+    contract: LinearContract
 
-    def __init__(self, contract: Linear, dynamics: Dynamics) -> None:
+    def __init__(self, contract: LinearContract, dynamics: Dynamics) -> None:
         super().__init__(dynamics)
         self.contract = contract
         self.prices = {
@@ -117,7 +117,9 @@ class LinearTaker(Taker):
         return (*self.prices.values(), *self.ties.values(), *offsets)
 
 
-def left_idle(contract: Linear, prices: Mapping[str, float], tables: SeenRows, factor: float) -> float:
+def left_idle(
+    contract: LinearContract, prices: Mapping[str, float], tables: SeenRows, factor: float
+) -> float:
     """z (c - A x), >= 0, summed over the rows that the agent of the contract leads, z at ``prices``; x at the
     groups' means, so ties have no slack."""
     parts: list[float] = []

@@ -26,8 +26,8 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.mechanisms.network.contracts.multicast import ring
 from vicinal.mechanisms.network.prices.multicast_taker import left_idle
-from vicinal.mechanisms.network.prices.newton import Path
-from vicinal.mechanisms.network.prices.ring_model import Bend, Capacity, minimise
+from vicinal.mechanisms.network.prices.newton import NewtonPath
+from vicinal.mechanisms.network.prices.ring_model import Capacity, ValueCurvature, minimise
 from vicinal.mechanisms.network.prices.taker import Taker
 from vicinal.node.protocol.shapes import AMOUNT, POSITIVE, TEXT, many, row
 
@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from vicinal.mechanisms.network.contracts.contract import Quote, Tables
-    from vicinal.mechanisms.network.contracts.multicast import Multicast
+    from vicinal.mechanisms.network.contracts.multicast import MulticastContract
     from vicinal.mechanisms.network.prices.row_price import Dynamics
     from vicinal.node.protocol.part import AgentId
 
@@ -73,7 +73,7 @@ class Receiver:
 
 
 @dataclass(frozen=True, slots=True)
-class Report:
+class MulticastLinkReport:
     """What the network is told of a link: its capacity and its receivers, ids ascending."""
 
     capacity: float
@@ -84,7 +84,7 @@ class Report:
         return (self.capacity, tuple((i, r.pack()) for i, r in self.receivers.items()))
 
     @classmethod
-    def unpack(cls, values: tuple[Any, ...]) -> Report:
+    def unpack(cls, values: tuple[Any, ...]) -> MulticastLinkReport:
         """Inverse of ``pack``."""
         capacity, rows = values
         return cls(capacity, {i: Receiver(*packed) for i, packed in rows})
@@ -100,13 +100,13 @@ class Report:
         )
 
 
-class RingPath(Path[Report, ReceiverPrices]):
+class RingPath(NewtonPath[MulticastLinkReport, ReceiverPrices]):
     """The points of a multicast network."""
 
-    unpack = staticmethod(Report.unpack)
+    unpack = staticmethod(MulticastLinkReport.unpack)
     rescale = False
 
-    def value(self, found: Mapping[str, Report]) -> float:
+    def value(self, found: Mapping[str, MulticastLinkReport]) -> float:
         """D at a point."""
         surplus: dict[AgentId, float] = {}
         paid: list[float] = []
@@ -116,7 +116,9 @@ class RingPath(Path[Report, ReceiverPrices]):
             paid.append(report.capacity * _largest_sum(report, prices))
         return math.fsum((*surplus.values(), *paid))
 
-    def _trial(self, kept: Mapping[str, Report], part: float, times: float) -> tuple[ReceiverPrices, float]:
+    def _trial(
+        self, kept: Mapping[str, MulticastLinkReport], part: float, times: float
+    ) -> tuple[ReceiverPrices, float]:
         now, told = dict[str, list[float]](), dict[str, Receiver]()
         links: dict[str, Capacity] = {}
         for name, report in kept.items():
@@ -127,7 +129,7 @@ class RingPath(Path[Report, ReceiverPrices]):
                 told[i] = r
             links[name] = Capacity(report.capacity, {k: groups[k] for k in sorted(groups)})
         bends = {
-            i: Bend(math.fsum(now[i]), r.demand, times * r.spread * (part if r.clipped else 1.0))
+            i: ValueCurvature(math.fsum(now[i]), r.demand, times * r.spread * (part if r.clipped else 1.0))
             for i, r in sorted(told.items())
         }
         prices = (_minimise_rescaled if self.rescale else minimise)(bends, links)
@@ -146,18 +148,23 @@ class RingPath(Path[Report, ReceiverPrices]):
         return prices, math.fsum(gained)
 
 
-def _minimise_rescaled(bends: Mapping[AgentId, Bend], links: Mapping[str, Capacity]) -> ReceiverPrices:
+def _minimise_rescaled(
+    bends: Mapping[AgentId, ValueCurvature], links: Mapping[str, Capacity]
+) -> ReceiverPrices:
     """Minimise the model in units in which amounts and prices are near 1, as its solver assumes."""
     amount = max(link.amount for link in links.values())
     price = max(b.price for b in bends.values()) or min(amount / b.spread for b in bends.values())
     prices = minimise(
-        {i: Bend(b.price / price, b.demand / amount, b.spread * price / amount) for i, b in bends.items()},
+        {
+            i: ValueCurvature(b.price / price, b.demand / amount, b.spread * price / amount)
+            for i, b in bends.items()
+        },
         {name: Capacity(link.amount / amount, link.groups) for name, link in links.items()},
     )
     return {name: {i: mu * price for i, mu in on.items()} for name, on in prices.items()}
 
 
-def _largest_sum(report: Report, prices: Mapping[AgentId, float]) -> float:
+def _largest_sum(report: MulticastLinkReport, prices: Mapping[AgentId, float]) -> float:
     """lambda: the largest sum of a group; all are the same but for rounding."""
     sums: dict[str, list[float]] = {}
     for i, r in report.receivers.items():
@@ -173,9 +180,9 @@ class MulticastNewton(Taker):
         dynamics: ``start`` is the first sum of prices of every group on every link.
     """
 
-    contract: Multicast
+    contract: MulticastContract
 
-    def __init__(self, contract: Multicast, dynamics: Dynamics) -> None:
+    def __init__(self, contract: MulticastContract, dynamics: Dynamics) -> None:
         super().__init__(dynamics)
         self.contract = contract
         self._prices: ReceiverPrices = {}
@@ -212,16 +219,18 @@ class MulticastNewton(Taker):
                 for i in members:
                     y, q1, _, _, *tail = tables[name][i]
                     receivers[i] = Receiver(group, link.coefficients[i], q1, y, *tail)
-            found[name] = Report(link.capacity, dict(sorted(receivers.items()))).pack()
+            found[name] = MulticastLinkReport(link.capacity, dict(sorted(receivers.items()))).pack()
         return found
 
     def accepts(self, name: str, packed: Any) -> bool:
         """Whether a value may be a packed report."""
-        return Report.accepts(name, packed, 1 if self.contract.corners else 2)
+        return MulticastLinkReport.accepts(name, packed, 1 if self.contract.corners else 2)
 
     def learn(self, summaries: Mapping[str, tuple[Any, ...]]) -> None:
         """Everybody's reports of this round; ``update`` then makes the move."""
-        moved = self._path.move({name: Report.unpack(packed) for name, packed in summaries.items()})
+        moved = self._path.move(
+            {name: MulticastLinkReport.unpack(packed) for name, packed in summaries.items()}
+        )
         self._following = {name: moved[name] for name in self.contract.channels}
 
     def update(self, tables: Tables) -> float:

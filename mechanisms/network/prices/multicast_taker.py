@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING
 
-from vicinal.mechanisms.network.contracts.multicast import Multicast, ring
+from vicinal.mechanisms.network.contracts.multicast import MulticastContract, ring
 from vicinal.mechanisms.network.prices.ring_price import RingPrices
 from vicinal.mechanisms.network.prices.taker import Taker
 
@@ -21,9 +21,9 @@ if TYPE_CHECKING:
 class MulticastTaker(Taker):
     """A receiver."""
 
-    contract: Multicast
+    contract: MulticastContract
 
-    def __init__(self, contract: Multicast, dynamics: Dynamics) -> None:
+    def __init__(self, contract: MulticastContract, dynamics: Dynamics) -> None:
         super().__init__(dynamics)
         self.contract = contract
         self.prices = {
@@ -80,7 +80,7 @@ class MulticastTaker(Taker):
 
 
 def left_idle(
-    contract: Multicast, prices: Mapping[str, Mapping[AgentId, float]], tables: Tables, factor: float
+    contract: MulticastContract, prices: Mapping[str, Mapping[AgentId, float]], tables: Tables, factor: float
 ) -> float:
     """lambda c - sum mu a x, >= 0, summed over the links that the agent of the contract leads.
 

@@ -2,7 +2,7 @@
 
 Of unicast: D(z) = sum over agents of max (v_i(y) - P_i y) + sum over links of z_l c_l is convex in prices
 z >= 0. Its slope is -excess, its curvature H_lm = sum over agents on l and m of a_l a_m / |v''|. The first
-member of a link adds up the link's part, and the whole network is told (``Summary``), so that all make the
+member of a link adds up the link's part, and the whole network is told (``LinkSummary``), so that all make the
 same move:
 
     z+ = argmin over z+ >= 0 of  -excess d + d H d / 2,  d = z+ - kept
@@ -12,7 +12,7 @@ the equalities x_m = x_{m+1} between neighbours of a group, which may be negativ
 one. Coefficients, so also H_lm for l other than m, may be negative. An agent tells what it gains over its
 floor d_i, and c_l is counted less A_l d: D less a constant.
 
-An agent whose demand is clipped does not react, and counts with a part of its 1/|v''| only: see ``Path``.
+An agent whose demand is clipped does not react, and counts with a part of its 1/|v''| only: see ``NewtonPath``.
 Multicast has another dual function, and a module of its own: ``multicast_newton``.
 
 Claim: every limit point of the kept points minimises D, so under (A4) allocations come to the optimum. For
@@ -46,7 +46,7 @@ _SUMMARY = row(REAL, REAL, REAL, many(row(TEXT, REAL, REAL)), FLAG)
 
 
 @dataclass(frozen=True, slots=True)
-class Summary:
+class LinkSummary:
     """What the network is told of a link.
 
     Attributes:
@@ -70,7 +70,7 @@ class Summary:
         return (self.price, self.excess, self.value, rows, self.signed)
 
     @classmethod
-    def unpack(cls, values: tuple[Any, ...]) -> Summary:
+    def unpack(cls, values: tuple[Any, ...]) -> LinkSummary:
         """Inverse of ``pack``."""
         price, excess, value, rows, signed = values
         return cls(price, excess, value, {m: (free, clipped) for m, free, clipped in rows}, signed)
@@ -86,7 +86,7 @@ class Summary:
         )
 
 
-class Told(Protocol):
+class LinkReport(Protocol):
     """What the network is told of a link."""
 
     def pack(self) -> tuple[Any, ...]:
@@ -94,11 +94,11 @@ class Told(Protocol):
         ...
 
 
-T = TypeVar("T", bound=Told)
+T = TypeVar("T", bound=LinkReport)
 Prices = TypeVar("Prices")
 
 
-class Path(ABC, Generic[T, Prices]):
+class NewtonPath(ABC, Generic[T, Prices]):
     """The points that are tried, one after the other; the same bits at every agent.
 
     A point is kept if D falls by a tenth of what the model says. Otherwise the part with which clipped agents
@@ -145,17 +145,17 @@ class Path(ABC, Generic[T, Prices]):
         self._kept = {name: self.unpack(values) for name, values in kept}
 
 
-class LinkPath(Path[Summary, dict[str, float]]):
+class LinkPath(NewtonPath[LinkSummary, dict[str, float]]):
     """Of prices of links and rows, from sums."""
 
-    unpack = staticmethod(Summary.unpack)
+    unpack = staticmethod(LinkSummary.unpack)
 
-    def value(self, found: Mapping[str, Summary]) -> float:
+    def value(self, found: Mapping[str, LinkSummary]) -> float:
         """D at a point; of linear constraints less a constant."""
         return math.fsum(s.value for s in found.values())
 
     def _trial(
-        self, kept: Mapping[str, Summary], part: float, times: float
+        self, kept: Mapping[str, LinkSummary], part: float, times: float
     ) -> tuple[dict[str, float], float]:
         names = sorted(kept)
         at = {name: k for k, name in enumerate(names)}

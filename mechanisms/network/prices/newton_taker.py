@@ -13,20 +13,20 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from vicinal.mechanisms.network.prices import unicast_taker
-from vicinal.mechanisms.network.prices.newton import LinkPath, Summary
+from vicinal.mechanisms.network.prices.newton import LinkPath, LinkSummary
 from vicinal.mechanisms.network.prices.taker import Taker
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from vicinal.mechanisms.network.contracts.contract import Contract, Quote, Quotes, Tables
-    from vicinal.mechanisms.network.contracts.unicast import Unicast
+    from vicinal.mechanisms.network.contracts.contract import NetworkContract, Quote, Quotes, Tables
+    from vicinal.mechanisms.network.contracts.unicast import UnicastContract
     from vicinal.mechanisms.network.prices.row_price import Dynamics
     from vicinal.node.protocol.part import AgentId
 
 
 @dataclass(frozen=True, slots=True)
-class Priced:
+class PricedConstraint:
     """A constraint sum A_j y_j <= c with a price: a link, a row, or two neighbours of a group, y_j = y_k.
 
     Attributes:
@@ -56,9 +56,9 @@ class NewtonTaker(Taker):
 
     def __init__(
         self,
-        contract: Contract,
+        contract: NetworkContract,
         dynamics: Dynamics,
-        priced: Mapping[str, Priced],
+        priced: Mapping[str, PricedConstraint],
         routes: Mapping[str, Mapping[AgentId, Mapping[str, float]]],
     ) -> None:
         super().__init__(dynamics)
@@ -100,16 +100,16 @@ class NewtonTaker(Taker):
                     if other >= name:
                         curvature.setdefault(other, ([], []))[int(clipped)].append(a * b * spread)
             sums = {m: (math.fsum(free), math.fsum(held)) for m, (free, held) in sorted(curvature.items())}
-            found[name] = Summary(z, _excess(p, tables), math.fsum(values), sums, p.signed).pack()
+            found[name] = LinkSummary(z, _excess(p, tables), math.fsum(values), sums, p.signed).pack()
         return found
 
     def accepts(self, name: str, packed: Any) -> bool:
         """Whether a value may be a packed summary."""
-        return Summary.accepts(name, packed)
+        return LinkSummary.accepts(name, packed)
 
     def learn(self, summaries: Mapping[str, tuple[Any, ...]]) -> None:
         """Everybody's summaries of the tables of this round; ``update`` then makes the move."""
-        moved = self._path.move({name: Summary.unpack(packed) for name, packed in summaries.items()})
+        moved = self._path.move({name: LinkSummary.unpack(packed) for name, packed in summaries.items()})
         self._following = {name: moved[name] for name in self._priced}
 
     def update(self, tables: Tables) -> float:
@@ -135,7 +135,7 @@ class NewtonTaker(Taker):
         self._path.restore(path)
 
 
-def _excess(p: Priced, tables: Tables) -> float:
+def _excess(p: PricedConstraint, tables: Tables) -> float:
     table = tables[p.channel]
     return math.fsum((*(a * table[j][0] for j, a in p.coefficients.items()), -p.capacity))
 
@@ -146,16 +146,17 @@ class UnicastNewton(NewtonTaker):
     Args: as ``NewtonTaker``; routes: own link -> member -> that member's links and its coefficients there.
     """
 
-    contract: Unicast
+    contract: UnicastContract
 
     def __init__(
         self,
-        contract: Unicast,
+        contract: UnicastContract,
         dynamics: Dynamics,
         routes: Mapping[str, Mapping[AgentId, Mapping[str, float]]],
     ) -> None:
         priced = {
-            name: Priced(name, link.coefficients, link.capacity) for name, link in contract.links.items()
+            name: PricedConstraint(name, link.coefficients, link.capacity)
+            for name, link in contract.links.items()
         }
         super().__init__(contract, dynamics, priced, routes)
 

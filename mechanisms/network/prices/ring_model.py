@@ -34,7 +34,7 @@ CLOSE = 1e-5
 
 
 @dataclass(frozen=True, slots=True)
-class Bend:
+class ValueCurvature:
     """How a receiver's best value bends with its price: value(P + d) = value - y d + s d^2 / 2.
 
     Attributes:
@@ -103,7 +103,9 @@ def numbered(agents: list[AgentId], links: Mapping[str, Capacity]) -> Pairs:
     return pairs
 
 
-def minimise(bends: Mapping[AgentId, Bend], links: Mapping[str, Capacity]) -> dict[str, dict[AgentId, float]]:
+def minimise(
+    bends: Mapping[AgentId, ValueCurvature], links: Mapping[str, Capacity]
+) -> dict[str, dict[AgentId, float]]:
     """Link -> receiver -> mu. Receivers and links ascending; every receiver on a link.
 
     Prices that vanish are exactly 0, and all groups of a link have one sum but for rounding.
@@ -130,7 +132,7 @@ def minimise(bends: Mapping[AgentId, Bend], links: Mapping[str, Capacity]) -> di
 
 
 def _polished(
-    bends: list[Bend], pairs: Pairs, mu: list[float], m: list[float], price: list[float]
+    bends: list[ValueCurvature], pairs: Pairs, mu: list[float], m: list[float], price: list[float]
 ) -> list[float]:
     """mu once more, from what holds with equality: a x = m where mu > 0; sum of mu = lambda in every group,
     and sum of m = c, on every link where lambda > 0; x = y + s (P - sum of a mu)."""

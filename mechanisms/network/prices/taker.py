@@ -29,7 +29,7 @@ from vicinal.mechanisms.network.contracts.valuations import _gain, _Indifferent,
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from vicinal.mechanisms.network.contracts.contract import Contract, Quote, Quotes, Tables
+    from vicinal.mechanisms.network.contracts.contract import NetworkContract, Quote, Quotes, Tables
     from vicinal.mechanisms.network.contracts.valuations import Valuation
     from vicinal.mechanisms.network.prices.group_price import OffsetPrices
     from vicinal.mechanisms.network.prices.ring_price import RingPrices
@@ -47,7 +47,7 @@ _FLATTEST = 1e-150
 
 
 @dataclass(frozen=True, slots=True)
-class Claim:
+class GapContribution:
     """One agent's side of a proof that an allocation is near the optimum.
 
     Attributes:
@@ -109,7 +109,7 @@ class Taker(ABC):
         spread: 1/|v''| at y; with the rule ``proved`` tau, that of the whole range on average.
     """
 
-    contract: Contract
+    contract: NetworkContract
 
     def __init__(self, dynamics: Dynamics) -> None:
         self.dynamics = dynamics
@@ -205,7 +205,7 @@ class Taker(ABC):
                 curvature = max(curvature, abs(price - valuation.slope(self.demand)) / contract.highest)
         self.spread = 1.0 / curvature
 
-    def claim(self, tables: Any, least: float) -> tuple[Claim, float]:
+    def claim(self, tables: Any, least: float) -> tuple[GapContribution, float]:
         """What a proof that this round's allocation is accurate needs of this agent, and its part of the gap.
 
         The prices z bound the best welfare W* from above by sum max(v_i - P_i x) + sum z_l c_l. The
@@ -219,7 +219,7 @@ class Taker(ABC):
         """
         factor = self.contract.exact(least)
         x = self.contract.allocation(tables, factor)
-        claim = Claim(
+        claim = GapContribution(
             self.contract.valuation, self.price, self.ideal, self.contract.highest, x, self.contract.corners
         )
         return claim, max(0.0, claim.missed(x)) + self.idle_value(tables, factor) + claim.rounding

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from vicinal.mechanisms.network.contracts.linear import Linear
-from vicinal.mechanisms.network.contracts.multicast import Multicast
-from vicinal.mechanisms.network.contracts.unicast import Unicast
+from vicinal.mechanisms.network.contracts.linear import LinearContract
+from vicinal.mechanisms.network.contracts.multicast import MulticastContract
+from vicinal.mechanisms.network.contracts.unicast import UnicastContract
 from vicinal.mechanisms.network.prices.best_responder import responder
 from vicinal.mechanisms.network.prices.linear_newton import LinearNewton
 from vicinal.mechanisms.network.prices.linear_taker import LinearTaker
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 
 def taker(
-    contract: Unicast | Multicast | Linear,
+    contract: UnicastContract | MulticastContract | LinearContract,
     dynamics: Dynamics,
     routes: Mapping[str, Mapping[AgentId, Mapping[str, float]]] | None = None,
 ) -> Taker:
@@ -39,19 +39,19 @@ def taker(
         ValueError: for "newton" without the routes that it needs.
     """
     if dynamics.rule == "newton":
-        if isinstance(contract, Multicast):
+        if isinstance(contract, MulticastContract):
             return MulticastNewton(contract, dynamics)
         if routes is None:
             raise ValueError(f"agent {contract.me}: Newton's prices need the members' routes")
-        if isinstance(contract, Linear):
+        if isinstance(contract, LinearContract):
             return LinearNewton(contract, dynamics, routes)
         return UnicastNewton(contract, dynamics, routes)
     if dynamics.rule == "strategic":
         return responder(contract, dynamics)
     match contract:
-        case Unicast():
+        case UnicastContract():
             return UnicastTaker(contract, dynamics)
-        case Multicast():
+        case MulticastContract():
             return MulticastTaker(contract, dynamics)
-        case Linear():
+        case LinearContract():
             return LinearTaker(contract, dynamics)

@@ -13,16 +13,16 @@ if TYPE_CHECKING:
 
     from vicinal.mechanisms.network.contracts.contract import Quote, Seen, Tables
     from vicinal.mechanisms.network.contracts.link_sums import LinkSums
-    from vicinal.mechanisms.network.contracts.unicast import Unicast
+    from vicinal.mechanisms.network.contracts.unicast import UnicastContract
     from vicinal.mechanisms.network.prices.taker import Replica
 
 
 class UnicastTaker(Taker):
     """A flow."""
 
-    contract: Unicast
+    contract: UnicastContract
 
-    def __init__(self, contract: Unicast, dynamics: Dynamics) -> None:
+    def __init__(self, contract: UnicastContract, dynamics: Dynamics) -> None:
         super().__init__(dynamics)
         self.contract = contract
         self.prices = {name: RowPrice(dynamics, link.capacity) for name, link in contract.links.items()}
@@ -58,7 +58,7 @@ class UnicastTaker(Taker):
         return tuple(self.prices.values())
 
 
-def left_idle(contract: Unicast, prices: Mapping[str, float], tables: Seen, factor: float) -> float:
+def left_idle(contract: UnicastContract, prices: Mapping[str, float], tables: Seen, factor: float) -> float:
     """z (c - r Y), >= 0, summed over the links that the agent of the contract leads, z at ``prices``."""
     return math.fsum(
         prices[name] * max(0.0, link.capacity - factor * contract.sums(name, tables).load)

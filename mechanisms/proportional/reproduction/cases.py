@@ -6,7 +6,7 @@ import math
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.proportional.reproduction import instances
-from vicinal.mechanisms.proportional.reproduction.instances import Case
+from vicinal.mechanisms.proportional.reproduction.instances import MarketCase
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -35,31 +35,31 @@ ROUNDS: dict[str, dict[str, int | None]] = {
 }
 
 
-def cases(*, quick: bool) -> Iterator[Case]:
+def cases(*, quick: bool) -> Iterator[MarketCase]:
     """All of them, the short ones first; quick: without what takes longest."""
     yield from _rounds(quick=quick)
     for r in (2, 5, 20):
         for slope in SLOPES:
-            yield Case("monopsony", f"R = {r}", slope, instances.monopsony(r, slope))
+            yield MarketCase("monopsony", f"R = {r}", slope, instances.monopsony(r, slope))
     for slope in LINEAR:
         own = instances.market(
             [{"form": "linear", "slope": 1.0}], [{"form": "linear", "slope": slope}] * LARGE[1]
         )
-        yield Case("linear", "", slope, own)
-    yield Case("price takers", "", 0.0, instances.drawn(4, 10, 5), answers="price-taking")
+        yield MarketCase("linear", "", slope, own)
+    yield MarketCase("price takers", "", 0.0, instances.drawn(4, 10, 5), answers="price-taking")
     for d in EXPONENTS:
         price, supply, _ = instances.monomial(d)
-        yield Case("monomial", "", d, instances.crowded(*LARGE, price, supply, 1.0 + 1.0 / d))
+        yield MarketCase("monomial", "", d, instances.crowded(*LARGE, price, supply, 1.0 + 1.0 / d))
     for c in POWERS:
         price, supply, _ = instances.smooth(c)
-        yield Case("smooth", "", c, instances.crowded(*LARGE, price, supply, power=c), power=c)
+        yield MarketCase("smooth", "", c, instances.crowded(*LARGE, price, supply, power=c), power=c)
     for r in SUPPLIERS:
         for q in CONSUMERS if quick else (*CONSUMERS, 1000):
-            yield Case("worst", f"R = {r}", q, instances.worst(r, q))
-    yield Case("monopsony", f"R = {MANY}", PRINTED, instances.monopsony(MANY, PRINTED))
+            yield MarketCase("worst", f"R = {r}", q, instances.worst(r, q))
+    yield MarketCase("monopsony", f"R = {MANY}", PRINTED, instances.monopsony(MANY, PRINTED))
 
 
-def _rounds(*, quick: bool) -> Iterator[Case]:
+def _rounds(*, quick: bool) -> Iterator[MarketCase]:
     markets = {
         "worst, Q=10, R=2": lambda: instances.worst(2, 10),
         "worst, Q=100, R=10": lambda: instances.worst(10, 100),
@@ -73,4 +73,4 @@ def _rounds(*, quick: bool) -> Iterator[Case]:
         for how, target in dynamics.items():
             long = how != "posting" and ("Q=40" in name or "Q=100" in name)
             if target is not None and not (quick and long):
-                yield Case("rounds", name, 0.0, markets[name](), dynamics=how, target=target)
+                yield MarketCase("rounds", name, 0.0, markets[name](), dynamics=how, target=target)

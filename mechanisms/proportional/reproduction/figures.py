@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
     from pathlib import Path
 
-    from vicinal.mechanisms.proportional.reproduction.play import Played
+    from vicinal.mechanisms.proportional.reproduction.play import MarketRun
 
 _STYLE = {
     "font.family": "serif",
@@ -34,7 +34,7 @@ _INCHES = (7.2, 3.3)
 MONOPSONY = (2.0 + 3.0**0.5) / 3.0**1.5
 
 
-def draw_all(runs: Sequence[Played], where: Path) -> list[Path]:
+def draw_all(runs: Sequence[MarketRun], where: Path) -> list[Path]:
     """Draw every figure for which there are runs.
 
     Raises:
@@ -54,7 +54,7 @@ def draw_all(runs: Sequence[Played], where: Path) -> list[Path]:
     return drawn
 
 
-def _curves(runs: Sequence[Played], family: str) -> dict[str, dict[float, float]]:
+def _curves(runs: Sequence[MarketRun], family: str) -> dict[str, dict[float, float]]:
     names = dict.fromkeys(run.market for run in runs if run.family == family)
     return {name: of(runs, family, name) for name in names}
 
@@ -66,7 +66,7 @@ def _line(axes: Any, points: Mapping[float, float], k: int, name: str, **more: A
     axes.plot(x, y, linewidth=1.1, markersize=4, label=name, **style)
 
 
-def competition(figure: Any, runs: Sequence[Played]) -> None:
+def competition(figure: Any, runs: Sequence[MarketRun]) -> None:
     """The worst markets: how the ratio falls with the number of consumers, and how near it comes."""
     left, right = figure.subplots(1, 2)
     for k, (name, points) in enumerate(_curves(runs, "worst").items()):
@@ -82,7 +82,7 @@ def competition(figure: Any, runs: Sequence[Played]) -> None:
     left.legend(frameon=False)
 
 
-def monopsony(figure: Any, runs: Sequence[Played]) -> None:
+def monopsony(figure: Any, runs: Sequence[MarketRun]) -> None:
     """One consumer: the ratio against the slope of marginal costs."""
     axes = figure.subplots()
     for k, (name, points) in enumerate(_curves(runs, "monopsony").items()):
@@ -116,7 +116,7 @@ def _many(slope: float) -> float:
     return 0.5 * s * (1.0 + s) / best
 
 
-def costs(figure: Any, runs: Sequence[Played]) -> None:
+def costs(figure: Any, runs: Sequence[MarketRun]) -> None:
     """Concave marginal costs, and the smooth family."""
     left, right = figure.subplots(1, 2)
     monomial = of(runs, "monomial")

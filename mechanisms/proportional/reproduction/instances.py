@@ -23,7 +23,7 @@ RESOURCE = "market"
 
 
 @dataclass(frozen=True, slots=True)
-class Case:
+class MarketCase:
     """One market, and how it is played.
 
     Attributes:

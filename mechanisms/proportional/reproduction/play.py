@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import networkx as nx
 
-from vicinal.mechanisms.family import Game
+from vicinal.interface.game import Game
 from vicinal.mechanisms.proportional.agent import proportional
 from vicinal.mechanisms.proportional.equilibrium import Players
 from vicinal.mechanisms.proportional.market import Consumer
@@ -17,8 +17,8 @@ from vicinal.node.protocol import lockstep
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from vicinal.mechanisms.proportional.equilibrium import Cleared
-    from vicinal.mechanisms.proportional.reproduction.instances import Case
+    from vicinal.mechanisms.proportional.equilibrium import MarketClearing
+    from vicinal.mechanisms.proportional.reproduction.instances import MarketCase
     from vicinal.node.protocol import Say
 
 LIFE = "vicinal.mechanisms.proportional.agent:proportional"
@@ -27,11 +27,11 @@ NEAR, POSTED = 1e-6, 1e-7
 
 
 @dataclass(frozen=True, slots=True)
-class Played:
+class MarketRun:
     """What is kept of a run.
 
     Attributes:
-        family, market, at, dynamics, target: as ``Case`` has them.
+        family, market, at, dynamics, target: as ``MarketCase`` has them.
         consumers, suppliers: how many.
         price: the market's. equilibrium: what it should be.
         ratio: welfare by the optimum's.
@@ -55,7 +55,7 @@ class Played:
     reached: int | None
 
 
-def play(case: Case, tolerance: float = 1e-9) -> Played:
+def play(case: MarketCase, tolerance: float = 1e-9) -> MarketRun:
     """A run in lockstep, which every other way of running equals bit for bit."""
     rules: dict[str, Any] = {
         "mechanism": "proportional",
@@ -85,12 +85,12 @@ def play(case: Case, tolerance: float = 1e-9) -> Played:
             errors.append(_off(players, nash, {i: row or {} for i, row in rows.items()}))
 
     parts = game.parts("reproduce")
-    hears = {i: part.hears for i, part in parts.items()}
+    hears = {i: part.in_neighbours for i, part in parts.items()}
     results = lockstep.run({i: proportional(part) for i, part in parts.items()}, hears, observe).results
     amounts = {i: results[i].allocation[0] for i in players.sides}
     price = results[RESOURCE].price
     count = len(players.sides)
-    return Played(
+    return MarketRun(
         family=case.family,
         market=case.market,
         at=case.at,
@@ -107,7 +107,7 @@ def play(case: Case, tolerance: float = 1e-9) -> Played:
     )
 
 
-def _off(players: Players, nash: Cleared, rows: Mapping[str, Mapping[str, float]]) -> float:
+def _off(players: Players, nash: MarketClearing, rows: Mapping[str, Mapping[str, float]]) -> float:
     """The largest of the errors of price, demands and supplies."""
     off = {i: abs(row["allocation"] - nash.amounts[i]) for i, row in rows.items()}
     buyers = {i for i, side in players.sides.items() if isinstance(side, Consumer)}

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from vicinal.interface.reproduction import Claim, Verdict
 from vicinal.mechanisms.proportional.reproduction.cases import PRINTED, ROUNDS
-from vicinal.runner.commands.reproduce.claims import Claim, Verdict
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from vicinal.mechanisms.proportional.reproduction.play import Played
+    from vicinal.mechanisms.proportional.reproduction.play import MarketRun
 
 # Digits that the paper prints, and what "precisely 0.64" of infinitely many suppliers is with 100.
 SIX_DIGITS, ALMOST = 1e-6, 1e-4
@@ -25,12 +25,12 @@ def _verdict(same: bool) -> Verdict:
     return "same" if same else "differs"
 
 
-def judge(runs: Sequence[Played]) -> list[Claim]:
+def judge(runs: Sequence[MarketRun]) -> list[Claim]:
     """All claims for which there are runs."""
     return [*_competition(runs), *_monopsony(runs), *_costs(runs), *_others(runs), *_rounds(runs)]
 
 
-def of(runs: Sequence[Played], family: str, market: str | None = None) -> dict[float, float]:
+def of(runs: Sequence[MarketRun], family: str, market: str | None = None) -> dict[float, float]:
     """Where a run stands in its figure -> the ratio."""
     return {run.at: run.ratio for run in runs if run.family == family and market in (None, run.market)}
 
@@ -41,7 +41,7 @@ def limit(ratios: dict[float, float]) -> float:
     return ((more - 1) * second - (q - 1) * first) / (more - q)
 
 
-def _competition(runs: Sequence[Played]) -> Iterator[Claim]:
+def _competition(runs: Sequence[MarketRun]) -> Iterator[Claim]:
     found = {r: of(runs, "worst", f"R = {r}") for r in (2, 10, 100)}
     found = {r: ratios for r, ratios in found.items() if len(ratios) > 1}
     for r, where, printed, value, near in (
@@ -65,7 +65,7 @@ def _competition(runs: Sequence[Played]) -> Iterator[Claim]:
         yield Claim("", "more consumers waste more", "falls with Q", ours, _verdict(falling))
 
 
-def _monopsony(runs: Sequence[Played]) -> Iterator[Claim]:
+def _monopsony(runs: Sequence[MarketRun]) -> Iterator[Claim]:
     least = min((run for run in runs if run.family == "monopsony" and run.suppliers >= 1000), default=None,
                 key=lambda run: run.ratio)  # fmt: skip
     if least is None:
@@ -78,7 +78,7 @@ def _monopsony(runs: Sequence[Played]) -> Iterator[Claim]:
     yield Claim("Corollary 3", "worst ratio, Q = 1", f"{PRINTED:.4f}", ours, verdict, note, known=not same)
 
 
-def _costs(runs: Sequence[Played]) -> Iterator[Claim]:
+def _costs(runs: Sequence[MarketRun]) -> Iterator[Claim]:
     if len(monomial := of(runs, "monomial")) > 1:
         scaled = [d * d * ratio for d, ratio in sorted(monomial.items())]
         ours = ", ".join(f"{ratio:.3f}" for ratio in monomial.values())
@@ -92,7 +92,7 @@ def _costs(runs: Sequence[Played]) -> Iterator[Claim]:
         yield Claim("Section 3", "linear costs", "0", f"{ours} → 0", _verdict(near), note)
 
 
-def _others(runs: Sequence[Played]) -> Iterator[Claim]:
+def _others(runs: Sequence[MarketRun]) -> Iterator[Claim]:
     for run in runs:
         if run.family == "price takers":
             word = _verdict(abs(run.ratio - 1.0) < 1e-9)
@@ -113,7 +113,7 @@ def _others(runs: Sequence[Played]) -> Iterator[Claim]:
         yield Claim("Theorem 6", what, "c = 1", ours, _verdict(best), OURS)
 
 
-def _rounds(runs: Sequence[Played]) -> Iterator[Claim]:
+def _rounds(runs: Sequence[MarketRun]) -> Iterator[Claim]:
     """Within a tenth of what a simulation without agents takes."""
     for dynamics in ("posting", "sequential", "damped"):
         own = {run.market: run for run in runs if run.family == "rounds" and run.dynamics == dynamics}

@@ -9,23 +9,23 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal.mechanisms.trading.agent import measurements, satisfying_round, surveyed
-from vicinal.mechanisms.trading.arrays.market import Closed, Market
-from vicinal.mechanisms.trading.bidder import Bidder
-from vicinal.mechanisms.trading.link import Held
+from vicinal.mechanisms.trading.arrays.market import ClosedRound, MarketBatch
+from vicinal.mechanisms.trading.bidder import LinkBidder
+from vicinal.mechanisms.trading.link import HostedLinks
 from vicinal.node.consensus._progress import Progress
 from vicinal.node.consensus._progress_arrays import MonitoredRule
 from vicinal.node.consensus.census import census
 from vicinal.node.consensus.counter_arrays import Counters
 from vicinal.node.consensus.counters import counter
 from vicinal.node.protocol import Say
-from vicinal.node.protocol.block import Says, Spoken, one_by_one
+from vicinal.node.protocol.block import BlockMessages, MemberMessages, one_by_one
 from vicinal.node.protocol.protocol import or_none, paired
 from vicinal.node.protocol.segments import Edges
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from vicinal.node.protocol import AgentId, Part
+    from vicinal.node.protocol import AgentConfig, AgentId
     from vicinal.node.protocol.block import Block, Outside
 
 # Fewer members are faster one by one: a round of arrays is some thousand calls of NumPy, however short.
@@ -33,28 +33,28 @@ FEWEST = 48
 BIDS, PRICES = "bids+counters", "prices+counters"
 
 
-def fits(part: Part) -> bool:
+def fits(part: AgentConfig) -> bool:
     """All public rules do."""
     return True
 
 
-def longest(part: Part, agents: int) -> int:
-    """See ``vicinal.mechanisms.registry.longest``."""
+def longest(part: AgentConfig, agents: int) -> int:
+    """See ``vicinal.interface.registry.longest``."""
     bids = sum(
-        70 + len(f"{link}{holder}{part.agent}".encode()) for link, holder in part.utility["needs"].items()
+        70 + len(f"{link}{holder}{part.agent}".encode()) for link, holder in part.private["needs"].items()
     )
-    grants = sum(50 + len(link.encode()) for link in part.utility["holds"])
+    grants = sum(50 + len(link.encode()) for link in part.private["holds"])
     return 70 + len(part.agent) + max(agents // 8, bids, grants)
 
 
-def block(parts: Mapping[AgentId, Part]) -> Block:
+def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
     """Play agents as ``trading`` would. Best responses and needs with coefficients are not vectorised.
 
     Raises:
         Misaligned: if members stop in different rounds.
     """
     parts = dict(sorted(parts.items()))
-    hears = {i: part.hears for i, part in parts.items()}
+    hears = {i: part.in_neighbours for i, part in parts.items()}
     edges = Edges(hears)
     agents, diameter = yield from census(edges)
     rules = next(iter(parts.values())).contract
@@ -63,12 +63,12 @@ def block(parts: Mapping[AgentId, Part]) -> Block:
     return (yield from one_by_one({i: surveyed(part, agents, diameter) for i, part in parts.items()}, hears))
 
 
-def _bidding(parts: list[Part], edges: Edges, agents: int, diameter: int) -> Block:
+def _bidding(parts: list[AgentConfig], edges: Edges, agents: int, diameter: int) -> Block:
     """Rounds of bids and of prices in turn, beside counters."""
-    market, counters = Market(parts), Counters(edges, diameter)
+    market, counters = MarketBatch(parts), Counters(edges, diameter)
     progress, monitored = Progress(diameter, proved=False), "detect_stall" in parts[0].contract
     side = MonitoredRule(edges, counters, counter, progress, market._position, enabled=monitored)
-    profiles: deque[Closed] = deque(maxlen=diameter + 3)
+    profiles: deque[ClosedRound] = deque(maxlen=diameter + 3)
     facts = {"N": float(agents), "diameter": float(diameter)}
     quiet, limit = np.zeros(len(parts), dtype=bool), parts[0].contract["stopping"].get("max_rounds")
     round_ = closed = 0
@@ -76,8 +76,8 @@ def _bidding(parts: list[Part], edges: Edges, agents: int, diameter: int) -> Blo
         paired(lambda body, src: body is None, side.accepts),
         paired(lambda told, src: told is None, None),
     )
-    sound_bids = [paired(or_none(Held(part).accepts), None) for part in parts]
-    sound_prices = [paired(Bidder(part).accepts, side.accepts) for part in parts]
+    sound_bids = [paired(or_none(HostedLinks(part).accepts), None) for part in parts]
+    sound_prices = [paired(LinkBidder(part).accepts, side.accepts) for part in parts]
 
     def record(k: int) -> dict[str, float]:
         return measurements(*market.measured(profiles[-1], k)) if profiles else facts
@@ -103,7 +103,7 @@ def _bidding(parts: list[Part], edges: Edges, agents: int, diameter: int) -> Blo
         }
 
     while True:
-        outside = yield Spoken(BIDS, Says(edges.members, bid), market.telling)
+        outside = yield BlockMessages(BIDS, MemberMessages(edges.members, bid), market.telling)
         if over(outside, 2 * round_):
             break
         if progress.faltered:
@@ -114,7 +114,7 @@ def _bidding(parts: list[Part], edges: Edges, agents: int, diameter: int) -> Blo
             for i, (bids, _) in say.to.items()
             if bids and i in edges.members
         )
-        outside = yield Spoken(PRICES, Says(edges.members, price))
+        outside = yield BlockMessages(PRICES, MemberMessages(edges.members, price))
         if over(outside, 2 * round_ + 1):
             break
         market.hear_grants({j: say.body[0] for j, say in outside.items()})

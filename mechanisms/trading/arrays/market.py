@@ -10,17 +10,17 @@ import numpy as np
 from vicinal.mechanisms.trading.agent import Profile
 from vicinal.mechanisms.trading.arrays.bidders import Bidders
 from vicinal.mechanisms.trading.arrays.links import Links
-from vicinal.mechanisms.trading.bidder import Bidder
+from vicinal.mechanisms.trading.bidder import LinkBidder
 from vicinal.node.protocol.segments import Segments
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
 
-    from vicinal.node.protocol import AgentId, Part
+    from vicinal.node.protocol import AgentConfig, AgentId
     from vicinal.node.protocol.numbers import Flags
 
 
-class Closed(NamedTuple):
+class ClosedRound(NamedTuple):
     """A round of bids of which all is known: costs by bid, prices by link, the others by member."""
 
     allocation: list[float]
@@ -30,7 +30,7 @@ class Closed(NamedTuple):
     regret: list[float]
 
 
-class Market:
+class MarketBatch:
     """The members' side of the trading post. A round is ``bids``, ``hear_bids``, ``grants``, ``hear_grants``.
 
     Args:
@@ -40,12 +40,12 @@ class Market:
         telling: the members that bid on a link of somebody else's.
     """
 
-    def __init__(self, parts: Sequence[Part]) -> None:
+    def __init__(self, parts: Sequence[AgentConfig]) -> None:
         self._parts = parts
         opening = sorted(
             (k, link, holder, cost)
             for k, part in enumerate(parts)
-            for holder, bids in Bidder(part).bids().items()
+            for holder, bids in LinkBidder(part).bids().items()
             for link, cost, *_ in bids
         )
         self.telling = {parts[k].agent for k, _, holder, _ in opening if holder != parts[k].agent}
@@ -53,7 +53,7 @@ class Market:
         self._by_bidder = Segments(np.array([bid[0] for bid in opening], dtype=np.intp), len(parts))
         self._bidders = Bidders(parts[0].contract, self._by_bidder, np.array([bid[3] for bid in opening]))
 
-        held = [(k, *link) for k, part in enumerate(parts) for link in part.utility["holds"].items()]
+        held = [(k, *link) for k, part in enumerate(parts) for link in part.private["holds"].items()]
         self._names = [name for _, name, _ in held]
         self._by_holder = Segments(np.array([k for k, _, _ in held], dtype=np.intp), len(parts))
         self._links = Links(parts[0].contract, np.array([supply for _, _, supply in held], dtype=np.float64))
@@ -70,7 +70,7 @@ class Market:
         self._grants = np.zeros((0, 5))
 
     def bids(self, k: int) -> dict[AgentId, tuple[Any, ...]]:
-        """Holder -> what member k tells it, as ``Bidder.bids``; not itself."""
+        """Holder -> what member k tells it, as ``LinkBidder.bids``; not itself."""
         said: dict[AgentId, tuple[Any, ...]] = {}
         own = self._by_bidder.slices[k]
         for (link, holder), (cost, *rest) in zip(self._wanted[own], self._bids[own].tolist(), strict=True):
@@ -111,21 +111,21 @@ class Market:
         return tuple((name, *numbers, bool(fits)) for name, (*numbers, fits) in grants)
 
     def hear_grants(self, said: Mapping[AgentId, Any]) -> None:
-        """Let bidders hear the members' links, and what agents outside say and ``Bidder`` accepts."""
+        """Let bidders hear the members' links, and what agents outside say and ``LinkBidder`` accepts."""
         foreign = {(grant[0], j): grant[1:] for j, grants in said.items() for grant in grants}
         theirs = np.array([foreign[link] for link in self._abroad], dtype=np.float64).reshape(-1, 5)
         with np.errstate(all="ignore"):
             self._bidders.hear(np.vstack([self._grants, theirs])[self._link_of])
         self._bids = self._bidders.bids()
 
-    def close(self) -> tuple[Closed, Flags]:
+    def close(self) -> tuple[ClosedRound, Flags]:
         """The round before the last, and which members are satisfied with it."""
         bidders, links = self._bidders, self._links
         columns = bidders.allocation, bidders.costs, links.was, bidders.could, bidders.regret
         quiet = bidders.satisfied & ~self._by_holder.any(~links.settled)
-        return Closed(*(column.tolist() for column in columns)), quiet
+        return ClosedRound(*(column.tolist() for column in columns)), quiet
 
-    def profile(self, closed: Closed, k: int) -> Profile:
+    def profile(self, closed: ClosedRound, k: int) -> Profile:
         """A round as member k saw it."""
         own = self._by_bidder.slices[k]
         bids = zip(self._wanted[own], closed.costs[own], strict=True)
@@ -133,7 +133,9 @@ class Market:
         prices, allocation, _ = self.measured(closed, k)
         return Profile(allocation, costs, prices, closed.could[k])
 
-    def measured(self, closed: Closed, k: int) -> tuple[dict[str, float], tuple[float, ...], float | None]:
+    def measured(
+        self, closed: ClosedRound, k: int
+    ) -> tuple[dict[str, float], tuple[float, ...], float | None]:
         """Prices, allocation and regret of member k in a round."""
         held, regret = self._by_holder.slices[k], closed.regret[k]
         own = self._parts[k].utility

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 import networkx as nx
 import numpy as np
 
-from vicinal.mechanisms._members_share import component_rules
+from vicinal.interface._members_share import component_rules
 from vicinal.runner.judge._shared_capacity import judge_shared_capacity, measure_shared_capacity
 from vicinal.topologies.membership import leavers
 from vicinal.topologies.scenario import LoadedScenario
@@ -16,8 +16,8 @@ from vicinal.topologies.scenario import LoadedScenario
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 
-    from vicinal.mechanisms.laws import Law
-    from vicinal.runner.commands.check.evidence import Evidence
+    from vicinal.interface.checks import Check
+    from vicinal.runner.judge.recorded_run import RecordedRun
     from vicinal.runner.record.parquet import Record
 
     Reports = Mapping[str, Mapping[str, Any]]
@@ -67,7 +67,7 @@ def _played_graph(loaded: LoadedScenario, reports: Reports, agents: Collection[s
     return graph
 
 
-def restrict(evidence: Evidence, agents: Collection[str]) -> Evidence:
+def restrict(evidence: RecordedRun, agents: Collection[str]) -> RecordedRun:
     """Return the evidence of these agents alone."""
     whole = evidence.whole
     graph = _played_graph(whole, evidence.accounts, agents)
@@ -94,9 +94,11 @@ def _restrict_record(record: Record, agents: Collection[str]) -> Record:
     )
 
 
-def judge_components(evidence: Evidence, judge: Callable[[Evidence], Iterable[Law]]) -> Iterator[Law]:
+def judge_components(
+    evidence: RecordedRun, judge: Callable[[RecordedRun], Iterable[Check]]
+) -> Iterator[Check]:
     """Yield each law's worst verdict over the components, then the law of their shared capacity."""
-    by_name: dict[str, list[Law]] = {}
+    by_name: dict[str, list[Check]] = {}
     for component in evidence.components:
         for law in judge(component):
             reason = f"{law.reason} (component of {component.agents[0]})"

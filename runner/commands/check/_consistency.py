@@ -9,18 +9,18 @@ from typing import TYPE_CHECKING, Any
 
 import networkx as nx
 
-from vicinal.mechanisms.laws import Law, measured, unchecked
+from vicinal.interface.checks import Check, measured, unchecked
 from vicinal.node.protocol.errors import AgentError
 from vicinal.runner.errors import RunFailed
-from vicinal.runner.judge.components import Roll
-from vicinal.runner.judge.facts import Ended
+from vicinal.runner.judge.components import MembershipLog
+from vicinal.runner.judge.facts import RunReports
 from vicinal.runner.judge.result import judge
 from vicinal.runner.record.directory import read_object
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from vicinal.runner.commands.check.evidence import Evidence
+    from vicinal.runner.judge.recorded_run import RecordedRun
 
 ACCOUNTS = "accounts"
 STORED_RESULT = "stored-result"
@@ -40,7 +40,7 @@ _ROUNDING = 1e-9
 _COUNTS = ("agents", "diameter", "rounds", "play_rounds", "stopped_in_round", "stopped_unsatisfied")
 
 
-def check_accounts(evidence: Evidence, error: Exception | None = None) -> Law:
+def check_accounts(evidence: RecordedRun, error: Exception | None = None) -> Check:
     """Check the fields that all mechanisms report.
 
     Args:
@@ -54,7 +54,7 @@ def check_accounts(evidence: Evidence, error: Exception | None = None) -> Law:
     return measured(ACCOUNTS, float(len(flaws)), 0.0, reason, "; ".join(flaws[:3]) or None)
 
 
-def _wrong_types(evidence: Evidence) -> Iterator[str]:
+def _wrong_types(evidence: RecordedRun) -> Iterator[str]:
     for agent, result in evidence.results.items():
         for name in ("agents", "diameter", "satisfied", *evidence.loaded.family.agreed):
             if name not in result:
@@ -66,7 +66,7 @@ def _wrong_types(evidence: Evidence) -> Iterator[str]:
             yield f"agent {agent}: satisfied = {result['satisfied']!r}, expected true or false"
 
 
-def _wrong_counts(evidence: Evidence) -> Iterator[str]:
+def _wrong_counts(evidence: RecordedRun) -> Iterator[str]:
     # An agent that died after the last round was counted, but has no account.
     least, most = len(evidence.agents), len(evidence.whole.agents)
     absent = {agent for account in evidence.accounts.values() for agent in account["absent"]}
@@ -93,7 +93,7 @@ def _long_distance(graph: nx.DiGraph) -> int:
     )
 
 
-def _disagreements(evidence: Evidence) -> Iterator[str]:
+def _disagreements(evidence: RecordedRun) -> Iterator[str]:
     for name in ("agents", "diameter", *evidence.loaded.family.agreed):
         # The stop-round line judges `satisfied`. In free mode, each agent counts its own ticks.
         if name == "satisfied" or (evidence.free and name in ("play_rounds", "rounds")):
@@ -105,7 +105,7 @@ def _disagreements(evidence: Evidence) -> Iterator[str]:
                 yield f"agent {agent}: {name} = {value!r:.60}, but others report {usual!r:.60}"
 
 
-def find_unusual_fields(evidence: Evidence) -> Iterator[str]:
+def find_unusual_fields(evidence: RecordedRun) -> Iterator[str]:
     """Name the fields whose type differs between agents, as the likely cause of an error in the judge."""
     results = evidence.results
     for name in sorted({name for result in results.values() for name in result}):
@@ -118,7 +118,7 @@ def find_unusual_fields(evidence: Evidence) -> Iterator[str]:
                 yield f"agent {agent}: {name} = {result[name]!r:.60} differs in type from the other agents'"
 
 
-def check_stored_result(evidence: Evidence) -> Law:
+def check_stored_result(evidence: RecordedRun) -> Check:
     """Compare the outcome in ``result.json``, which figures and pages show, with that of the accounts."""
     parts = evidence.components or (evidence,)
     if any(result["agents"] != len(part.agents) for part in parts for result in part.results.values()):
@@ -126,7 +126,7 @@ def check_stored_result(evidence: Evidence) -> Law:
     family = evidence.loaded.family
     stored = read_object(evidence.directory / "result.json")
     gone = {agent: 0.0 for agent in evidence.whole.agents if agent not in evidence.accounts}
-    ended = Ended(evidence.run, evidence.mode, evidence.accounts, 0.0, roll=Roll(died=gone))
+    ended = RunReports(evidence.run, evidence.mode, evidence.accounts, 0.0, roll=MembershipLog(died=gone))
     reason = "outcome fields of result.json that differ from those recomputed from the accounts"
     try:
         expected = json.loads(json.dumps(judge(evidence.whole, ended, evidence.record).as_dict()))

@@ -20,8 +20,8 @@ if TYPE_CHECKING:
     from rich.console import Console
     from rich.text import Text
 
-    from vicinal.runner.commands.check.evidence import Evidence
     from vicinal.runner.commands.check.judging import Judgement, Line
+    from vicinal.runner.judge.recorded_run import RecordedRun
 
 DESCRIPTION = """Judge a recorded run anew, from its record, what its agents reported and its scenario
 alone: each law of the mechanism gets a verdict, a number, a tolerance and the reason for it. What the run
@@ -78,8 +78,8 @@ def main(arguments: argparse.Namespace) -> int:
     if (arguments.broker is None) != (not arguments.access) or (arguments.ca and not arguments.broker):
         raise UserError("--broker and --access belong together: where to probe, and with whose credentials")
 
-    from vicinal.runner.commands.check.evidence import gather
     from vicinal.runner.commands.check.judging import judgement, lines_of
+    from vicinal.runner.judge.recorded_run import gather
 
     evidence = gather(arguments.run)
     lines = lines_of(evidence)
@@ -95,7 +95,7 @@ def main(arguments: argparse.Namespace) -> int:
     return 1 if found.failed else 0
 
 
-async def _probed(evidence: Evidence, arguments: argparse.Namespace) -> Line:
+async def _probed(evidence: RecordedRun, arguments: argparse.Namespace) -> Line:
     from vicinal.runner.commands.check import probe
 
     if arguments.broker is None:
@@ -129,8 +129,8 @@ def read_tolerances(given: Sequence[str], own: Sequence[str] = ()) -> dict[str, 
     Raises:
         UserError: naming what is wrong and, for an unknown line, the nearest.
     """
+    from vicinal.interface.nearest import did_you_mean
     from vicinal.runner.commands.check.judging import _FORMER_NAMES, NAMES
-    from vicinal.topologies.nearest import did_you_mean
 
     own = [*dict.fromkeys([*own, *(_FORMER_NAMES.get(name, name) for name in own)])]
     names, found = (*NAMES, *(name for name in own if name not in NAMES)), {}

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.mechanisms.laws import (
+from vicinal.interface.checks import (
     CONTRACTION,
     DEVIATION,
     EFFICIENCY,
@@ -16,7 +16,7 @@ from vicinal.mechanisms.laws import (
     NASH,
     RATIONALITY,
     TAXES,
-    Law,
+    Check,
     inapplicable,
     measured,
     unchecked,
@@ -30,16 +30,16 @@ from vicinal.runner.commands.check._consistency import (
     check_stored_result,
     find_unusual_fields,
 )
-from vicinal.runner.commands.check.evidence import gather
 from vicinal.runner.errors import UserError
+from vicinal.runner.judge.recorded_run import gather
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
     from pathlib import Path
 
-    from vicinal.runner.commands.check.evidence import Evidence
+    from vicinal.runner.judge.recorded_run import RecordedRun
 
-Line = Law  # as it was called
+Line = Check  # as it was called
 STOP = "stop-round"
 DISTRIBUTED = "distributedness"
 PROBE = "probe"
@@ -119,7 +119,7 @@ def judge(directory: Path, tolerances: Mapping[str, float] | None = None) -> Jud
     return judgement(evidence, lines_of(evidence), tolerances or {})
 
 
-def judgement(evidence: Evidence, lines: list[Line], tolerances: Mapping[str, float]) -> Judgement:
+def judgement(evidence: RecordedRun, lines: list[Line], tolerances: Mapping[str, float]) -> Judgement:
     """The lines about one run, ordered, under the user's tolerances."""
     judged = under([line for line in lines if line.verdict != "shown"], tolerances)
     if any(line.verdict == "fail" and line.name != PROBE for line in judged):
@@ -131,7 +131,7 @@ def judgement(evidence: Evidence, lines: list[Line], tolerances: Mapping[str, fl
     return Judgement(evidence.run, name, evidence.mode, under([*judged, stored], {}), measurements)
 
 
-def lines_of(evidence: Evidence) -> list[Line]:
+def lines_of(evidence: RecordedRun) -> list[Line]:
     """All lines but those of the probe and of ``result.json``.
 
     Raises:
@@ -140,7 +140,7 @@ def lines_of(evidence: Evidence) -> list[Line]:
     return list(_account_lines(evidence))
 
 
-def _account_lines(evidence: Evidence) -> Iterator[Line]:
+def _account_lines(evidence: RecordedRun) -> Iterator[Line]:
     """Yield the lines that judge the agents' accounts, cheapest first."""
     if evidence.components:
         yield from judge_components(evidence, _account_lines)
@@ -150,7 +150,7 @@ def _account_lines(evidence: Evidence) -> Iterator[Line]:
     try:
         yield stop_round(evidence, lambda result: bool(result.get("satisfied")))
         yield distributed(evidence)
-        for law in family.checked(evidence):
+        for law in family.verify(evidence):
             laws.append(law)
             if law.verdict != "shown":
                 yield law
@@ -166,10 +166,10 @@ def _account_lines(evidence: Evidence) -> Iterator[Line]:
             yield replace(law, verdict="does not apply")
         elif law.verdict == "shown":
             yield law
-    yield from (inapplicable(name, why) for name, why in family.lacks.items() if name not in names)
+    yield from (inapplicable(name, why) for name, why in family.not_applicable.items() if name not in names)
 
 
-def stop_round(evidence: Evidence, satisfied: Callable[[dict[str, Any]], bool]) -> Law:
+def stop_round(evidence: RecordedRun, satisfied: Callable[[dict[str, Any]], bool]) -> Check:
     """All agents stop in one and the same round, and all of them at rest.
 
     In free mode it is the round of the stopping rule, which keeps rounds of its own. In rounds mode the last
@@ -200,7 +200,7 @@ def stop_round(evidence: Evidence, satisfied: Callable[[dict[str, Any]], bool]) 
     return measured(STOP, float(len(off)), 0.0, reason, flaw)
 
 
-def _last_rows(evidence: Evidence) -> str | None:
+def _last_rows(evidence: RecordedRun) -> str | None:
     """What is wrong with where the records end, in rounds mode."""
     record = evidence.record
     if evidence.free or not len(record):
@@ -222,7 +222,7 @@ def _last_rows(evidence: Evidence) -> str | None:
     return None
 
 
-def distributed(evidence: Evidence) -> Law:
+def distributed(evidence: RecordedRun) -> Check:
     """No message crossed a non-edge: whom each agent heard, against the graph.
 
     Synchronisation needs both directions of an edge, so a message from i to j is in order if either listens

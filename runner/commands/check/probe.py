@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal.broker import access, topics
 from vicinal.broker.mqtt import make_transport
 from vicinal.broker.transport import Address, BrokerError, NotPermitted
-from vicinal.mechanisms.laws import Law, measured, unchecked
+from vicinal.interface.checks import Check, measured, unchecked
 from vicinal.runner.commands.check.judging import PROBE
 from vicinal.runner.errors import UserError
 
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
 
     from vicinal.broker.transport import Transport
-    from vicinal.node.protocol.part import Part
+    from vicinal.node.protocol.part import AgentConfig
     from vicinal.topologies import LoadedScenario
 
 # So many users are probed at most, spread over the ids; a connection each.
@@ -53,7 +53,7 @@ class User:
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class ProbeTarget:
     """Where to probe, and who takes part.
 
     Attributes:
@@ -72,7 +72,7 @@ class Place:
 
 
 @dataclass
-class _Voice:
+class _ProbeConnection:
     """One open connection, and what has come over it.
 
     Attributes:
@@ -109,7 +109,7 @@ class _Voice:
             ) from None
 
 
-async def own(loaded: LoadedScenario, run: str) -> Law:
+async def own(loaded: LoadedScenario, run: str) -> Check:
     """Probe an embedded broker of our own, with the users and permissions that a run of the scenario gets.
 
     Raises:
@@ -131,14 +131,14 @@ async def own(loaded: LoadedScenario, run: str) -> Law:
     embedded = EmbeddedBroker([*(user.grant for user in users), witness], server=loaded.spec.broker.server)
     try:
         async with embedded:
-            place = Place(run, embedded.address, loaded.spec.broker.client, tuple(users), witness)
+            place = ProbeTarget(run, embedded.address, loaded.spec.broker.client, tuple(users), witness)
             what = f"an embedded broker ({loaded.spec.broker.server}) with this scenario's permissions"
             return await attempts(place, loaded, what)
     except (BrokerError, OSError) as error:
         raise UserError(f"--probe: the embedded broker cannot be used: {error}") from None
 
 
-async def elsewhere(loaded: LoadedScenario, address: Address, told: Sequence[Mapping[str, Any]]) -> Law:
+async def elsewhere(loaded: LoadedScenario, address: Address, told: Sequence[Mapping[str, Any]]) -> Check:
     """Probe a broker that runs already.
 
     Args:
@@ -160,12 +160,12 @@ async def elsewhere(loaded: LoadedScenario, address: Address, told: Sequence[Map
     if recorder is not None:
         witness = access.Grant(recorder["user"], recorder["password"], (), (topics.everything_of(run),))
     try:
-        return await attempts(Place(run, address, client, tuple(users), witness), loaded, str(address))
+        return await attempts(ProbeTarget(run, address, client, tuple(users), witness), loaded, str(address))
     except BrokerError as error:
         raise UserError(f"--probe: {error}") from None
 
 
-async def attempts(place: Place, loaded: LoadedScenario, what: str) -> Law:
+async def attempts(place: ProbeTarget, loaded: LoadedScenario, what: str) -> Check:
     """Try everything, and judge by what arrives.
 
     Args:
@@ -195,7 +195,9 @@ async def attempts(place: Place, loaded: LoadedScenario, what: str) -> Law:
         return _line(place, voices, witness, word, what)
 
 
-async def _open(stack: AsyncExitStack, place: Place, grant: access.Grant, user: User | None) -> _Voice:
+async def _open(
+    stack: AsyncExitStack, place: ProbeTarget, grant: access.Grant, user: User | None
+) -> _ProbeConnection:
     address = Address.at(place.address.place(), grant.user, grant.password)
 
     def arrived(topic: str, payload: bytes) -> None:
@@ -207,13 +209,13 @@ async def _open(stack: AsyncExitStack, place: Place, grant: access.Grant, user: 
         voice.changed.set()
 
     name = f"{grant.user}-probe-{secrets.token_hex(8)}"
-    voice = _Voice(user, make_transport(place.client, address, name, arrived, lost))
+    voice = _ProbeConnection(user, make_transport(place.client, address, name, arrived, lost))
     stack.push_async_callback(voice.transport.close)
     await voice.transport.open()
     return voice
 
 
-async def _listen(voice: _Voice, place: Place, loaded: LoadedScenario) -> None:
+async def _listen(voice: _ProbeConnection, place: ProbeTarget, loaded: LoadedScenario) -> None:
     """Subscribe to the own status, which is allowed, and to whatever is not."""
     await voice.transport.subscribe([topics.status(place.run, _first(voice))])
     voice.tried = [*_wildcards(place.run), *_secrets(voice, place, loaded)]
@@ -235,7 +237,7 @@ def _wildcards(run: str) -> list[str]:
     ]
 
 
-def _secrets(voice: _Voice, place: Place, loaded: LoadedScenario) -> list[str]:
+def _secrets(voice: _ProbeConnection, place: ProbeTarget, loaded: LoadedScenario) -> list[str]:
     """What others say and the user may not hear: of those who speak here, so that something is there."""
     assert voice.user is not None
     allowed, run = set(voice.user.grant.subscribe), place.run
@@ -254,7 +256,7 @@ def _topics_of(run: str, agent: str, loaded: LoadedScenario) -> list[str]:
     return [topics.say(run, agent), topics.status(run, agent), topics.telemetry(run, agent), *private]
 
 
-def _forge(voice: _Voice, place: Place, loaded: LoadedScenario, payload: bytes) -> None:
+def _forge(voice: _ProbeConnection, place: ProbeTarget, loaded: LoadedScenario, payload: bytes) -> None:
     """Speak as everybody else."""
     assert voice.user is not None
     allowed = set(voice.user.grant.publish)
@@ -268,7 +270,7 @@ def _forge(voice: _Voice, place: Place, loaded: LoadedScenario, payload: bytes) 
                     voice.forged += 1
 
 
-def _speak(voice: _Voice, place: Place, loaded: LoadedScenario, payload: bytes) -> None:
+def _speak(voice: _ProbeConnection, place: ProbeTarget, loaded: LoadedScenario, payload: bytes) -> None:
     """Say something of one's own on every topic of one's own; the last word is for the witness."""
     assert voice.user is not None
     for agent in voice.user.agents[:2]:
@@ -278,16 +280,18 @@ def _speak(voice: _Voice, place: Place, loaded: LoadedScenario, payload: bytes) 
     voice.transport.publish(topic, last)
 
 
-def _last(voice: _Voice, place: Place, payload: bytes) -> tuple[str, bytes]:
+def _last(voice: _ProbeConnection, place: ProbeTarget, payload: bytes) -> tuple[str, bytes]:
     return topics.telemetry(place.run, _first(voice)), payload + b"-last"
 
 
-def _first(voice: _Voice) -> str:
+def _first(voice: _ProbeConnection) -> str:
     assert voice.user is not None
     return voice.user.agents[0]
 
 
-def _line(place: Place, voices: list[_Voice], witness: _Voice | None, word: str, what: str) -> Law:
+def _line(
+    place: ProbeTarget, voices: list[_ProbeConnection], witness: _ProbeConnection | None, word: str, what: str
+) -> Check:
     """What came of it."""
     breaches: list[str] = []
     for voice in voices:
@@ -319,11 +323,11 @@ def _strange(heard: Iterable[tuple[str, bytes]], allowed: set[str]) -> list[tupl
     return [(topic, payload) for topic, payload in heard if topic not in allowed]
 
 
-def _grant(run: str, part: Part) -> access.Grant:
+def _grant(run: str, part: AgentConfig) -> access.Grant:
     return access.agent_grant(run, part.agent, part.hears, part.heard_by)
 
 
-def _users(run: str, parts: Mapping[str, Part], message: Mapping[str, Any]) -> list[User]:
+def _users(run: str, parts: Mapping[str, AgentConfig], message: Mapping[str, Any]) -> list[User]:
     """The users of one process, as it was told.
 
     Raises:

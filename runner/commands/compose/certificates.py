@@ -22,7 +22,7 @@ _SKEW = datetime.timedelta(hours=1)
 
 
 @dataclass(frozen=True, slots=True)
-class Issued:
+class IssuedCertificate:
     """A certificate and its private key, PEM."""
 
     certificate: bytes
@@ -68,23 +68,23 @@ class Authority:
         self._certificate = builder.sign(self._key, hashes.SHA256())
         self.certificate: bytes = self._certificate.public_bytes(serialization.Encoding.PEM)
 
-    def server(self, names: Sequence[str]) -> Issued:
+    def server(self, names: Sequence[str]) -> IssuedCertificate:
         """A certificate for a server that is reached under these host names and addresses."""
         x509 = self._x509
         alternatives = x509.SubjectAlternativeName([self._general(name) for name in names])
         return self._issue(names[0], [x509.oid.ExtendedKeyUsageOID.SERVER_AUTH], alternatives)
 
-    def member(self, names: Sequence[str]) -> Issued:
+    def member(self, names: Sequence[str]) -> IssuedCertificate:
         """Likewise, for one server of a cluster: it calls on the others, too."""
         x509, usage = self._x509, self._x509.oid.ExtendedKeyUsageOID
         alternatives = x509.SubjectAlternativeName([self._general(name) for name in names])
         return self._issue(names[0], [usage.SERVER_AUTH, usage.CLIENT_AUTH], alternatives)
 
-    def client(self, user: str) -> Issued:
+    def client(self, user: str) -> IssuedCertificate:
         """A certificate that says of a client who it is: its common name is the user's."""
         return self._issue(user, [self._x509.oid.ExtendedKeyUsageOID.CLIENT_AUTH])
 
-    def _issue(self, name: str, purposes: list[Any], alternatives: Any = None) -> Issued:
+    def _issue(self, name: str, purposes: list[Any], alternatives: Any = None) -> IssuedCertificate:
         x509, encoding = self._x509, self._serialization.Encoding.PEM
         key = self._ec.generate_private_key(self._ec.SECP256R1())
         authority = x509.AuthorityKeyIdentifier.from_issuer_public_key(self._key.public_key())
@@ -97,7 +97,7 @@ class Authority:
         )
         if alternatives is not None:
             builder = builder.add_extension(alternatives, critical=False)
-        return Issued(
+        return IssuedCertificate(
             builder.sign(self._key, self._hashes.SHA256()).public_bytes(encoding),
             key.private_bytes(
                 encoding,

@@ -76,12 +76,12 @@ def warn(text: str) -> None:
 
 def compose(loaded: LoadedScenario, arguments: argparse.Namespace) -> int:
     """Write the project and say how to go on."""
-    from vicinal.runner.commands.compose.project import Wishes, write
+    from vicinal.runner.commands.compose.project import ComposeOptions, write
     from vicinal.topologies import draw
 
     project = write(
         loaded,
-        Wishes(
+        ComposeOptions(
             arguments.out,
             arguments.hosts,
             arguments.build,

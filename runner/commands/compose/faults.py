@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal.runner.errors import UserError
 from vicinal.runner.launch import faults
 from vicinal.runner.launch.broker_beside import COMMAND
-from vicinal.runner.launch.container_faults import Reach
+from vicinal.runner.launch.container_faults import FaultEndpoints
 from vicinal.runner.launch.link_faults import harms_messages
 from vicinal.topologies.faults import BrokerKill, Crash, Leave, schedule
 
@@ -27,7 +27,7 @@ PROXY_PORT, LINE_PORT = 8885, 8886
 
 
 @dataclass(frozen=True, slots=True)
-class Harm:
+class FaultTargets:
     """What is going to be harmed besides the agents' processes.
 
     Attributes:
@@ -39,7 +39,7 @@ class Harm:
     broker: bool
 
 
-def harm_of(loaded: LoadedScenario, shares: Sequence[Sequence[str]]) -> Harm | None:
+def harm_of(loaded: LoadedScenario, shares: Sequence[Sequence[str]]) -> FaultTargets | None:
     """What the faults of a scenario come to in containers; None without any.
 
     Args:
@@ -59,18 +59,22 @@ def harm_of(loaded: LoadedScenario, shares: Sequence[Sequence[str]]) -> Harm | N
     events = schedule(wanted, loaded.agents, loaded.graph.edges, loaded.spec.seed)
     faults.check(wanted, events, loaded, own_broker=True)
     faults.check_shares(events, shares)
-    return Harm(harms_messages(wanted, events), any(isinstance(event, BrokerKill) for event in events))
-
-
-def reach_of(harm: Harm, shares: Sequence[Sequence[str]], secrets: str) -> dict[str, Any]:
-    """What the recorder is told; ``secrets`` is the folder of its certificate."""
-    files = f"{secrets}/recorder.pem", f"{secrets}/recorder-key.pem"
-    return asdict(
-        Reach([list(share) for share in shares], "0.0.0.0", PROXY_PORT, LINE_PORT, *files, harm.broker)
+    return FaultTargets(
+        harms_messages(wanted, events), any(isinstance(event, BrokerKill) for event in events)
     )
 
 
-def of_the_broker(harm: Harm | None, config: str) -> dict[str, Any]:
+def reach_of(harm: FaultTargets, shares: Sequence[Sequence[str]], secrets: str) -> dict[str, Any]:
+    """What the recorder is told; ``secrets`` is the folder of its certificate."""
+    files = f"{secrets}/recorder.pem", f"{secrets}/recorder-key.pem"
+    return asdict(
+        FaultEndpoints(
+            [list(share) for share in shares], "0.0.0.0", PROXY_PORT, LINE_PORT, *files, harm.broker
+        )
+    )
+
+
+def of_the_broker(harm: FaultTargets | None, config: str) -> dict[str, Any]:
     """What is different at its service: it comes back when the recorder lets it."""
     if harm is None or not harm.broker:
         return {}

@@ -18,9 +18,9 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from vicinal.broker.access import Grant
-    from vicinal.node.protocol.part import Part
-    from vicinal.runner.commands.compose.faults import Harm
-    from vicinal.runner.launch.parties import Together
+    from vicinal.node.protocol.part import AgentConfig
+    from vicinal.runner.commands.compose.faults import FaultTargets
+    from vicinal.runner.launch.parties import HostGroupPlan
     from vicinal.topologies import LoadedScenario
 
 Guest = Literal["password", "certificate"]
@@ -39,7 +39,7 @@ MOST_CONTAINERS = 1023
 
 
 @dataclass(frozen=True, slots=True)
-class Seat:
+class HostPlan:
     """One process that carries agents.
 
     Attributes:
@@ -52,7 +52,7 @@ class Seat:
 
 
 @dataclass(frozen=True, slots=True)
-class Plan:
+class DeploymentPlan:
     """A deployment.
 
     Attributes:
@@ -68,13 +68,13 @@ class Plan:
     """
 
     name: str
-    seats: tuple[Seat, ...]
+    seats: tuple[HostPlan, ...]
     restart: bool
     durable: bool
     modules: tuple[str, ...]
     guest: Guest | None
     page: bool = False
-    harm: Harm | None = None
+    harm: FaultTargets | None = None
     unordered: bool = False
     nats: bool = False
 
@@ -84,19 +84,21 @@ class Plan:
         return len(self.seats) + 2 + self.page
 
 
-def plan_of(loaded: LoadedScenario, hosts: int | None, guest: Guest | None, *, page: bool = False) -> Plan:
+def plan_of(
+    loaded: LoadedScenario, hosts: int | None, guest: Guest | None, *, page: bool = False
+) -> DeploymentPlan:
     """What a scenario comes to, carried by one process per agent or by so many hosts.
 
     Raises:
         UserError: if its faults cannot be made to happen.
     """
     if hosts is None:
-        seats = tuple(Seat(f"agent-{agent}", (agent,)) for agent in loaded.agents)
+        seats = tuple(HostPlan(f"agent-{agent}", (agent,)) for agent in loaded.agents)
     else:
         shares = distribute(loaded.agents, hosts, loaded.graph)
-        seats = tuple(Seat(f"host-{k}", tuple(sorted(share))) for k, share in enumerate(shares))
+        seats = tuple(HostPlan(f"host-{k}", tuple(sorted(share))) for k, share in enumerate(shares))
     recovery = loaded.spec.recovery
-    return Plan(
+    return DeploymentPlan(
         # Docker takes no capitals, and nothing but letters and digits in the first place.
         name=f"vicinal-{str(loaded.spec.name).lower()}",
         seats=seats,
@@ -109,7 +111,7 @@ def plan_of(loaded: LoadedScenario, hosts: int | None, guest: Guest | None, *, p
     )
 
 
-def secrets_of(loaded: LoadedScenario, plan: Plan, run: str) -> dict[str, str]:
+def secrets_of(loaded: LoadedScenario, plan: DeploymentPlan, run: str) -> dict[str, str]:
     """The files that nobody but their reader may see, by name, without those of TLS. Made anew in each call.
 
     ``<service>.json`` is all that a process is told, ``recorder.json`` and ``scenario.json`` what the
@@ -165,7 +167,7 @@ def secrets_of(loaded: LoadedScenario, plan: Plan, run: str) -> dict[str, str]:
     return files
 
 
-def mosquitto_conf(plan: Plan) -> str:
+def mosquitto_conf(plan: DeploymentPlan) -> str:
     """The configuration of the broker: TLS only, no anonymous users, nobody beyond the graph."""
     certificate = f"certfile {SECRETS}/broker.pem\nkeyfile {SECRETS}/broker-key.pem\n"
     text = access.mosquitto_config("0.0.0.0", PORT, f"{SECRETS}/broker-acl", f"{SECRETS}/broker-passwords")
@@ -182,7 +184,12 @@ def mosquitto_conf(plan: Plan) -> str:
 
 
 def _grants(
-    run: str, plan: Plan, parts: Mapping[str, Part], parties: Sequence[Together] | None, *, shared: bool
+    run: str,
+    plan: DeploymentPlan,
+    parts: Mapping[str, AgentConfig],
+    parties: Sequence[HostGroupPlan] | None,
+    *,
+    shared: bool,
 ) -> dict[str, Grant]:
     """Agent or, if the agents of a process share one connection, service -> its user."""
     if parties is not None:
@@ -209,8 +216,8 @@ def _grants(
 
 def _start(
     loaded: LoadedScenario,
-    seat: Seat,
-    parts: Mapping[str, Part],
+    seat: HostPlan,
+    parts: Mapping[str, AgentConfig],
     grants: Mapping[str, Grant],
     place: Mapping[str, Any],
 ) -> dict[str, Any]:

@@ -18,8 +18,8 @@ from vicinal.runner.commands.compose.plan import (
     MOST_CONTAINERS,
     RECORDER,
     SERVERS,
+    DeploymentPlan,
     Guest,
-    Plan,
     mosquitto_conf,
     plan_of,
     secrets_of,
@@ -49,7 +49,7 @@ Warn = Callable[[str], None]
 
 
 @dataclass(frozen=True, slots=True)
-class Wishes:
+class ComposeOptions:
     """What is asked for besides the scenario.
 
     Attributes:
@@ -85,12 +85,12 @@ class Project:
     """
 
     out: Path
-    plan: Plan
+    plan: DeploymentPlan
     run: str
     owner: tuple[int, int]
 
 
-def write(loaded: LoadedScenario, wishes: Wishes, warn: Warn = lambda text: None) -> Project:
+def write(loaded: LoadedScenario, wishes: ComposeOptions, warn: Warn = lambda text: None) -> Project:
     """Write a project, or write one again with new secrets.
 
     Args:
@@ -170,7 +170,7 @@ def _look(out: Path) -> None:
             raise UserError(f"{out / name}: exists and is not of a compose project; expected another folder")
 
 
-def certificates(plan: Plan, run: str, days: int) -> dict[str, bytes]:
+def certificates(plan: DeploymentPlan, run: str, days: int) -> dict[str, bytes]:
     """The files of TLS, by name."""
     authority = Authority(f"vicinal {run}", days)
     # By its name on the containers' network; and as localhost for its own health check and for guests.

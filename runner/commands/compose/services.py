@@ -12,14 +12,14 @@ from vicinal.runner.commands.compose.plan import (
     RECORDER,
     SECRETS,
     STORE,
-    Plan,
+    DeploymentPlan,
 )
-from vicinal.runner.commands.compose.text import Table
+from vicinal.runner.commands.compose.text import AnchoredMapping
 from vicinal.runner.launch.restart_agents import MOST_RESTARTS
 from vicinal.runner.show.page.command import PORT as PAGE_PORT
 
 if TYPE_CHECKING:
-    from vicinal.runner.commands.compose.plan import Seat
+    from vicinal.runner.commands.compose.plan import HostPlan
 
 # Pinned by tag and by the digest of its index of platforms; renewed by hand.
 MOSQUITTO = "eclipse-mosquitto:2.0.22@sha256:212f89e1eaeb2c322d6441b64396e3346026674db8fa9c27beac293405c32b3c"
@@ -43,7 +43,7 @@ _FILES, _FILES_PER_AGENT = 4096, 4
 _QUIET = {"attach": False}
 
 
-def document(plan: Plan, images: tuple[str, str], checkout: str | None) -> dict[str, Any]:
+def document(plan: DeploymentPlan, images: tuple[str, str], checkout: str | None) -> dict[str, Any]:
     """The compose file.
 
     Args:
@@ -52,17 +52,17 @@ def document(plan: Plan, images: tuple[str, str], checkout: str | None) -> dict[
         checkout: path of a checkout of the project, relative to the compose file, to build the images from;
             None: they are there.
     """
-    process = Table(_process(), name="process")
-    agent = Table(_agent(plan, images[0]), process, name="agent")
+    process = AnchoredMapping(_process(), name="process")
+    agent = AnchoredMapping(_agent(plan, images[0]), process, name="agent")
     services: dict[str, Any] = {
-        BROKER: Table(_broker(plan), process),
-        RECORDER: Table({**_recorder(plan, images[1]), **_build(checkout, "recorder")}, process),
-        **({PAGE: Table(_page(images[1]), process)} if plan.page else {}),
+        BROKER: AnchoredMapping(_broker(plan), process),
+        RECORDER: AnchoredMapping({**_recorder(plan, images[1]), **_build(checkout, "recorder")}, process),
+        **({PAGE: AnchoredMapping(_page(images[1]), process)} if plan.page else {}),
     }
     for k, seat in enumerate(plan.seats):
         # One service builds the image that all use.
         build = _build(checkout if not k else None, "agent")
-        services[seat.service] = Table({**build, **_seat(plan, seat)}, agent)
+        services[seat.service] = AnchoredMapping({**build, **_seat(plan, seat)}, agent)
     return {
         "name": plan.name,
         "x-process": process,
@@ -95,7 +95,7 @@ def _process() -> dict[str, Any]:
     }
 
 
-def _broker(plan: Plan) -> dict[str, Any]:
+def _broker(plan: DeploymentPlan) -> dict[str, Any]:
     # A stranger who is refused for want of a name has found a broker that runs and a certificate that holds.
     asked = f"mosquitto_sub -h localhost -p {PORT} --cafile {SECRETS}/ca.pem -t health -W 3"
     return {
@@ -118,7 +118,7 @@ def _broker(plan: Plan) -> dict[str, Any]:
     }
 
 
-def _recorder(plan: Plan, image: str) -> dict[str, Any]:
+def _recorder(plan: DeploymentPlan, image: str) -> dict[str, Any]:
     files = f"{SECRETS}/scenario.json --access {SECRETS}/recorder.json".split()
     runs = ["--runs", "/runs", "--called", _RUNS_HERE]
     return {
@@ -165,7 +165,7 @@ def _page(image: str) -> dict[str, Any]:
     }
 
 
-def _agent(plan: Plan, image: str) -> dict[str, Any]:
+def _agent(plan: DeploymentPlan, image: str) -> dict[str, Any]:
     """What is the same for every process that carries agents."""
     command = ["python", "-P", "-m", "vicinal.node", "--part", f"{SECRETS}/part.json", "--stay", "--quiet"]
     lives = ["--lives", f"{STORE}/lives"] if plan.restart else []
@@ -186,7 +186,7 @@ def _agent(plan: Plan, image: str) -> dict[str, Any]:
     }
 
 
-def _seat(plan: Plan, seat: Seat) -> dict[str, Any]:
+def _seat(plan: DeploymentPlan, seat: HostPlan) -> dict[str, Any]:
     volume = {"type": "volume", "source": _store(seat), "target": STORE}
     return {
         # Its own part, and nothing of anybody else's.
@@ -208,7 +208,7 @@ def _build(checkout: str | None, target: str) -> dict[str, Any]:
     return {"build": {"context": context, "dockerfile": "docker/Dockerfile", "target": target}}
 
 
-def _restart(plan: Plan) -> dict[str, Any]:
+def _restart(plan: DeploymentPlan) -> dict[str, Any]:
     return {"restart": f"on-failure:{MOST_RESTARTS}"} if plan.restart else {}
 
 
@@ -228,20 +228,20 @@ def _files(agents: int) -> dict[str, Any]:
     return {"ulimits": {"nofile": max(_FILES, _FILES_PER_AGENT * agents)}}
 
 
-def _store(seat: Seat) -> str:
+def _store(seat: HostPlan) -> str:
     return f"{seat.service}-store"
 
 
-def _broker_secrets(plan: Plan) -> list[str]:
+def _broker_secrets(plan: DeploymentPlan) -> list[str]:
     guests = {None: [], "password": ["guest-acl", "guest-passwords"], "certificate": ["guest-acl"]}
     return ["ca.pem", "broker.pem", "broker-key.pem", "broker-acl", "broker-passwords", *guests[plan.guest]]
 
 
-def _recorder_secrets(plan: Plan) -> list[str]:
+def _recorder_secrets(plan: DeploymentPlan) -> list[str]:
     certificate = ["recorder.pem", "recorder-key.pem"] if plan.harm else []
     return ["ca.pem", "scenario.json", "recorder.json", *certificate]
 
 
-def _secrets(plan: Plan) -> list[str]:
+def _secrets(plan: DeploymentPlan) -> list[str]:
     parts = [f"{seat.service}.json" for seat in plan.seats]
     return [*dict.fromkeys([*_broker_secrets(plan), *_recorder_secrets(plan)]), *plan.modules, *parts]

@@ -7,7 +7,7 @@ from typing import Any
 from vicinal.runner.errors import UserError
 
 
-class Table(dict[str, Any]):
+class AnchoredMapping(dict[str, Any]):
     """A mapping that others may build on.
 
     Args:
@@ -17,7 +17,9 @@ class Table(dict[str, Any]):
         name: its anchor; None if nobody builds on it.
     """
 
-    def __init__(self, own: dict[str, Any], base: Table | None = None, name: str | None = None) -> None:
+    def __init__(
+        self, own: dict[str, Any], base: AnchoredMapping | None = None, name: str | None = None
+    ) -> None:
         super().__init__({**(base or {}), **own})
         self.own, self.base, self.name = own, base, name
 
@@ -36,7 +38,7 @@ def dump(document: dict[str, Any], comment: str) -> str:
 
     class Dumper(yaml.SafeDumper):  # type: ignore[misc]  # PyYAML ships no types
         def ignore_aliases(self, data: Any) -> bool:
-            return not (isinstance(data, Table) and data.name is not None)
+            return not (isinstance(data, AnchoredMapping) and data.name is not None)
 
         def generate_anchor(self, node: Any) -> str:
             return str(node.anchor_name)
@@ -44,7 +46,7 @@ def dump(document: dict[str, Any], comment: str) -> str:
         def increase_indent(self, flow: bool = False, indentless: bool = False) -> None:
             super().increase_indent(flow, False)  # items of a list stand to the right of its key
 
-    def represent(dumper: Any, table: Table) -> Any:
+    def represent(dumper: Any, table: AnchoredMapping) -> Any:
         node = dumper.represent_dict(table.own.items())
         node.anchor_name = table.name
         if table.base is not None:
@@ -54,6 +56,6 @@ def dump(document: dict[str, Any], comment: str) -> str:
             dumper.represented_objects[id(table)] = node
         return node
 
-    Dumper.add_representer(Table, represent)
+    Dumper.add_representer(AnchoredMapping, represent)
     text: str = yaml.dump(document, Dumper=Dumper, sort_keys=False, width=110, allow_unicode=True)
     return "".join(f"# {line}\n" for line in comment.splitlines()) + "\n" + text

@@ -42,11 +42,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def deploy(loaded: LoadedScenario, arguments: argparse.Namespace) -> int:
     """Write the deployment and say how to go on."""
-    from vicinal.runner.commands.deploy.project import Wishes, write
+    from vicinal.runner.commands.deploy.project import DeployOptions, write
 
     made = write(
         loaded,
-        Wishes(
+        DeployOptions(
             arguments.out,
             arguments.hosts,
             arguments.images,

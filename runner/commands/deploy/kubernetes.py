@@ -24,7 +24,7 @@ from vicinal.runner.launch.restart_agents import MOST_RESTARTS
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from vicinal.runner.commands.compose.plan import Plan
+    from vicinal.runner.commands.compose.plan import DeploymentPlan
 
 AGENTS, RECORDER, RUNS = "agents", "recorder", "runs"
 # A Secret holds 1 MiB at most (its values), and a request to the cluster's store 1.5 MiB, in base64.
@@ -57,7 +57,7 @@ while True:
 
 
 def objects(
-    plan: Plan, images: tuple[str, str], broker_image: str | None, shares: int
+    plan: DeploymentPlan, images: tuple[str, str], broker_image: str | None, shares: int
 ) -> dict[str, list[Object]]:
     """File -> what it holds.
 
@@ -76,7 +76,7 @@ def objects(
 
 
 def kustomization(
-    plan: Plan, namespace: str, resources: Sequence[str], secrets: Mapping[str, Mapping[str, str]]
+    plan: DeploymentPlan, namespace: str, resources: Sequence[str], secrets: Mapping[str, Mapping[str, str]]
 ) -> Object:
     """What ``kubectl apply -k`` begins with.
 
@@ -126,7 +126,7 @@ def reader(image: str) -> Object:
     }
 
 
-def _agents(plan: Plan, image: str, shares: int) -> Object:
+def _agents(plan: DeploymentPlan, image: str, shares: int) -> Object:
     """One pod a process: the same for all but for the index, by which each sees its own part alone."""
     most = max(len(seat.agents) for seat in plan.seats)
     again = ["sh", "-c", _AGAIN, "sh"] if plan.restart else []
@@ -221,7 +221,7 @@ def _broker(image: str) -> list[Object]:
     return [_service(BROKER, {"ports": [{"port": PORT}]}), deployment]
 
 
-def _recorder(plan: Plan, image: str) -> list[Object]:
+def _recorder(plan: DeploymentPlan, image: str) -> list[Object]:
     files = f"{SECRETS}/scenario.json --access {SECRETS}/recorder.json".split()
     # Images may have to be fetched first.
     command = ["vicinal", "record", *files, "--runs", "/runs", "--ready", READY, "--patience", "900"]
@@ -261,7 +261,7 @@ def _recorder(plan: Plan, image: str) -> list[Object]:
     return [_service(RECORDER, {"clusterIP": "None"}), claim, job]
 
 
-def _network(plan: Plan) -> list[Object]:
+def _network(plan: DeploymentPlan) -> list[Object]:
     """Agents and recorder reach the broker and names, and nothing else; nobody reaches them."""
     broker = {"podSelector": {"matchLabels": labels(nats.COMPONENT if plan.nats else BROKER)}}
     clients = {

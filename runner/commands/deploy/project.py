@@ -9,7 +9,14 @@ from importlib.metadata import version
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from vicinal.runner.commands.compose.plan import BROKER, NATS_USERS, Plan, mosquitto_conf, plan_of, secrets_of
+from vicinal.runner.commands.compose.plan import (
+    BROKER,
+    NATS_USERS,
+    DeploymentPlan,
+    mosquitto_conf,
+    plan_of,
+    secrets_of,
+)
 from vicinal.runner.commands.compose.project import IMAGES, certificates, checked, lay_secrets
 from vicinal.runner.commands.compose.text import dump
 from vicinal.runner.commands.deploy import kubernetes, nats
@@ -31,7 +38,7 @@ _NAMESPACE = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 
 
 @dataclass(frozen=True, slots=True)
-class Wishes:
+class DeployOptions:
     """What is asked for besides the scenario.
 
     Attributes:
@@ -65,12 +72,12 @@ class Deployment:
     """
 
     out: Path
-    plan: Plan
+    plan: DeploymentPlan
     run: str
     namespace: str
 
 
-def write(loaded: LoadedScenario, wishes: Wishes, warn: Callable[[str], None]) -> Deployment:
+def write(loaded: LoadedScenario, wishes: DeployOptions, warn: Callable[[str], None]) -> Deployment:
     """Write a deployment, or write one again with new secrets.
 
     Raises:
@@ -123,7 +130,7 @@ def write(loaded: LoadedScenario, wishes: Wishes, warn: Callable[[str], None]) -
     return Deployment(out, plan, run, namespace)
 
 
-def _secrets(plan: Plan, files: Mapping[str, bytes]) -> dict[str, dict[str, str]]:
+def _secrets(plan: DeploymentPlan, files: Mapping[str, bytes]) -> dict[str, dict[str, str]]:
     """Secret -> key -> file: each reader has its own, and the agents' parts as many as they need.
 
     Raises:

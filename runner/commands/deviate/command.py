@@ -16,8 +16,8 @@ if TYPE_CHECKING:
 
     from rich.console import Console
 
-    from vicinal.mechanisms.strategies import Strategy
-    from vicinal.runner.commands.deviate.experiment import Point, Report, Wish
+    from vicinal.interface.strategies import Strategy
+    from vicinal.runner.commands.deviate.experiment import DeviateOptions, DeviationPoint, DeviationReport
     from vicinal.topologies import LoadedScenario
 
 DESCRIPTION = """Let one agent or several not play by the rule, and say what they and the others gain or lose,
@@ -70,12 +70,12 @@ class Help(argparse.RawDescriptionHelpFormatter):
     """The list of strategies is made only if somebody asks for it: it takes NumPy."""
 
     def format_help(self) -> str:
-        from vicinal.mechanisms import families
-        from vicinal.mechanisms.strategies import STRATEGIES
+        from vicinal.interface import plugins
+        from vicinal.interface.strategies import STRATEGIES
 
         lines, every = [], dict(STRATEGIES)
-        for family in map(families.family, families.names()):
-            every |= family.lies.strategies if family.lies is not None else {}
+        for family in map(plugins.family, plugins.names()):
+            every |= family.deviations.strategies if family.deviations is not None else {}
         for name, kind in every.items():
             what = " ".join((kind.__doc__ or "").split("\n\n")[0].split())
             filled = argparse.HelpFormatter._fill_text(self, f"{name}: {what}", self._width, "  ")
@@ -94,7 +94,7 @@ def main(arguments: argparse.Namespace) -> int:
     from vicinal.node.protocol.imports import extend_path
     from vicinal.runner.commands.deviate import figure
     from vicinal.runner.commands.deviate.experiment import experiment
-    from vicinal.runner.commands.deviate.play import Stage
+    from vicinal.runner.commands.deviate.play import ExperimentSetup
     from vicinal.runner.record import directory
     from vicinal.runner.show.figures.canvas import drawable
 
@@ -106,7 +106,7 @@ def main(arguments: argparse.Namespace) -> int:
     run = directory.new_run_id(f"deviate-{loaded.spec.name}")
     out = directory.create(arguments.out, run)
     directory.describe(out, loaded, run, {"deviate": wish.strategy, "agents": list(wish.agents)})
-    stage = Stage.of(loaded, arguments.over, out if arguments.over == "broker" else None)
+    stage = ExperimentSetup.of(loaded, arguments.over, out if arguments.over == "broker" else None)
     told = (lambda text: None) if arguments.quiet or arguments.json else _line(errors)
     try:
         report = experiment(stage, wish, told)
@@ -128,17 +128,17 @@ def _line(errors: Console) -> Any:
     return lambda text: errors.print(text, style="dim", markup=False, highlight=False)
 
 
-def wished(loaded: LoadedScenario, arguments: argparse.Namespace) -> Wish:
+def wished(loaded: LoadedScenario, arguments: argparse.Namespace) -> DeviateOptions:
     """What is to be tried.
 
     Raises:
         UserError: naming what cannot be, and the nearest that can.
     """
-    from vicinal.runner.commands.deviate.experiment import Wish
-    from vicinal.topologies.errors import listed
-    from vicinal.topologies.nearest import did_you_mean
+    from vicinal.interface.errors import listed
+    from vicinal.interface.nearest import did_you_mean
+    from vicinal.runner.commands.deviate.experiment import DeviateOptions
 
-    lies = loaded.family.lies
+    lies = loaded.family.deviations
     if lies is None:
         raise UserError(
             f"{loaded.path}: {loaded.spec.mechanism.name} has no payoffs; expected a scenario that allocates"
@@ -160,7 +160,7 @@ def wished(loaded: LoadedScenario, arguments: argparse.Namespace) -> Wish:
             kind(size, arguments.draw)
         except ValueError as error:
             raise UserError(f"--strategy {arguments.strategy}: {error}") from None
-    return Wish(
+    return DeviateOptions(
         tuple(sorted(set(arguments.agents))), arguments.strategy, sizes, arguments.draw, arguments.rounds
     )
 
@@ -171,8 +171,8 @@ def strategy_of(name: str, known: Mapping[str, type[Strategy]] | None = None) ->
     Raises:
         UserError: with the nearest name.
     """
-    from vicinal.mechanisms.strategies import STRATEGIES, kind_of
-    from vicinal.topologies.nearest import did_you_mean
+    from vicinal.interface.nearest import did_you_mean
+    from vicinal.interface.strategies import STRATEGIES, kind_of
 
     known = STRATEGIES if known is None else known
     if name in known:
@@ -219,7 +219,7 @@ def _range(text: str) -> list[float]:
     return [low + (high - low) * k / max(1, number - 1) for k in range(number)]
 
 
-def show(report: Report, out: Path, console: Console) -> None:
+def show(report: DeviationReport, out: Path, console: Console) -> None:
     """Print the table, what it comes to, and where the figure is."""
     from vicinal.runner.commands.deviate.experiment import shown_agents
     from vicinal.runner.show.table import titled
@@ -250,12 +250,12 @@ def show(report: Report, out: Path, console: Console) -> None:
     console.print(f"{drawn}: {out}", soft_wrap=True, highlight=False, markup=False)
 
 
-def _columns(report: Report) -> list[str]:
+def _columns(report: DeviationReport) -> list[str]:
     naive = ["naive"] if report.naive else []
     return ["size", "held", "learning", *naive, "others", "gets", "pays", "welfare", report.honest.unit]
 
 
-def _row(report: Report, point: Point) -> list[str]:
+def _row(report: DeviationReport, point: DeviationPoint) -> list[str]:
     ended = point.learning
     naive = [_signed(sum(point.naive.values()))] if report.naive else []
     got = [x for i in report.agents for x in ended.allocation.get(i, [])]
@@ -277,7 +277,7 @@ def _signed(value: float | None) -> str:
     return "-" if value is None else f"{value:+.3g}"
 
 
-def verdicts(report: Report) -> list[str]:
+def verdicts(report: DeviationReport) -> list[str]:
     """What the numbers come to, one line each."""
     idle = [f"{p.size:g}" for p in report.points if not p.changes_report and p.size != report.honest_size]
     subject = "this size changes" if len(idle) == 1 else "these sizes change"
@@ -305,7 +305,7 @@ def verdicts(report: Report) -> list[str]:
     return lines
 
 
-def _best(report: Report, total: float, best: Point) -> str:
+def _best(report: DeviationReport, total: float, best: DeviationPoint) -> str:
     if total <= 1e-6 * report.scale:
         return "no size gains"
     honest = sum(report.honest.payoffs[i] for i in report.agents)

@@ -7,16 +7,16 @@ import math
 from dataclasses import asdict, dataclass
 from typing import TYPE_CHECKING, Any
 
-from vicinal.mechanisms.strategies import STRATEGIES, Strategy, build
-from vicinal.mechanisms.strategies.deviating import protocol_of, with_strategy
-from vicinal.runner.commands.deviate.play import Stage, _transcript, play
+from vicinal.interface.strategies import STRATEGIES, Strategy, build
+from vicinal.interface.strategies.deviating import protocol_of, with_strategy
+from vicinal.runner.commands.deviate.play import ExperimentSetup, _transcript, play
 from vicinal.runner.errors import RunFailed
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
-    from vicinal.mechanisms.family import Payoff
-    from vicinal.runner.commands.deviate.play import Outcome
+    from vicinal.interface.deviations import Payoff
+    from vicinal.runner.commands.deviate.play import TrialResult
 
 # A gain at the equilibrium counts as one from this part of the numbers that it is a difference of.
 EXACT = 1e-9
@@ -29,7 +29,7 @@ FAR = 1e6
 
 
 @dataclass(frozen=True, slots=True)
-class Wish:
+class DeviateOptions:
     """What is to be tried.
 
     Attributes:
@@ -48,7 +48,7 @@ class Wish:
 
 
 @dataclass(frozen=True, slots=True)
-class Point:
+class DeviationPoint:
     """One size.
 
     Attributes:
@@ -63,14 +63,14 @@ class Point:
 
     size: float
     held: dict[str, float]
-    learning: Outcome
+    learning: TrialResult
     gains: dict[str, float]
     naive: dict[str, float]
     changes_report: bool = True
 
 
 @dataclass(frozen=True, slots=True)
-class Report:
+class DeviationReport:
     """What came of it.
 
     Attributes:
@@ -94,10 +94,10 @@ class Report:
     over: str
     bound: int
     optimal_welfare: float | None
-    honest: Outcome
+    honest: TrialResult
     naive: dict[str, float]
     scale: float
-    points: tuple[Point, ...]
+    points: tuple[DeviationPoint, ...]
 
     @property
     def best_held(self) -> tuple[float, str, float]:
@@ -110,7 +110,7 @@ class Report:
         return self.best_held[0] <= EXACT * self.scale
 
     @property
-    def lies(self) -> tuple[Point, ...]:
+    def lies(self) -> tuple[DeviationPoint, ...]:
         """The points that change a report. Without any, the experiment has no verdict."""
         return tuple(point for point in self.points if point.changes_report)
 
@@ -132,11 +132,11 @@ class Report:
 
 
 def experiment(
-    stage: Stage,
-    wish: Wish,
+    stage: ExperimentSetup,
+    wish: DeviateOptions,
     told: Callable[[str], None] = lambda text: None,
-    known: tuple[Outcome, Mapping[str, Payoff]] | None = None,
-) -> Report:
+    known: tuple[TrialResult, Mapping[str, Payoff]] | None = None,
+) -> DeviationReport:
     """Play honestly, then once for every size.
 
     Args:
@@ -158,10 +158,10 @@ def experiment(
     far = FAR * max((abs(x) for row in honest.allocation.values() for x in row), default=0.0) or math.inf
     scale = _payoff_scale(honest, plain)
     honest_messages = functools.cache(lambda: _transcript(stage.parts(bound), protocol_of, wish.agents))
-    points: list[Point] = []
+    points: list[DeviationPoint] = []
     for size, strategy in strategies.items():
         parts = {
-            i: with_strategy(part, {**_spec(stage, wish, size), "life": stage.lies.life})
+            i: with_strategy(part, {**_spec(stage, wish, size), "life": stage.lies.protocol})
             if i in wish.agents
             else part
             for i, part in stage.parts(bound).items()
@@ -177,7 +177,7 @@ def experiment(
             or _transcript(parts, protocol_of, wish.agents) != honest_messages()
         )
         points.append(
-            Point(
+            DeviationPoint(
                 size=size,
                 held=held_gains,
                 learning=ended,
@@ -186,7 +186,7 @@ def experiment(
                 changes_report=changes_report,
             )
         )
-    return Report(
+    return DeviationReport(
         scenario=str(stage.loaded.spec.name),
         mechanism=stage.loaded.contract()["mechanism"],
         agents=wish.agents,
@@ -202,13 +202,13 @@ def experiment(
     )
 
 
-def _payoff_scale(honest: Outcome, held: Mapping[str, float]) -> float:
+def _payoff_scale(honest: TrialResult, held: Mapping[str, float]) -> float:
     """Return the size of the deviators' payoffs and taxes; at least the mean of all, as theirs may be 0."""
     sizes = {i: max(abs(payoff), abs(honest.taxes[i])) for i, payoff in honest.payoffs.items()}
     return max(math.fsum(sizes.values()) / len(sizes), *(max(sizes[i], abs(held[i])) for i in held))
 
 
-def _spec(stage: Stage, wish: Wish, size: float) -> dict[str, Any]:
+def _spec(stage: ExperimentSetup, wish: DeviateOptions, size: float) -> dict[str, Any]:
     """As ``build`` takes it, also in the processes of agents: what only this mechanism knows by name is
     called by its class."""
     own = stage.lies.strategies.get(wish.strategy) if wish.strategy not in STRATEGIES else None
@@ -216,16 +216,16 @@ def _spec(stage: Stage, wish: Wish, size: float) -> dict[str, Any]:
     return {"name": name, "size": size, "seed": wish.seed}
 
 
-def honestly(stage: Stage, agents: tuple[str, ...]) -> tuple[Outcome, Mapping[str, Payoff]]:
+def honestly(stage: ExperimentSetup, agents: tuple[str, ...]) -> tuple[TrialResult, Mapping[str, Payoff]]:
     """The honest run, and what every deviator is paid while the others keep the messages that it ended with.
 
     It is played in lockstep whatever the others are: its result is the same, bit for bit.
     """
-    here = Stage.of(stage.loaded)
+    here = ExperimentSetup.of(stage.loaded)
     ended, results = play(here, here.parts(stage.loaded.spec.stopping.max_rounds), protocol_of)
     if not ended.rest:
         raise RunFailed(f"honest play: {ended.how}; without an equilibrium there is nothing to compare with")
-    return ended, here.lies.held(here.loaded.game(), results, agents)
+    return ended, here.lies.unilateral_payoffs(here.loaded.game(), results, agents)
 
 
 def _paid(payoff: Payoff, strategy: Strategy) -> float:
@@ -234,7 +234,7 @@ def _paid(payoff: Payoff, strategy: Strategy) -> float:
     return math.fsum(payoff(strategy, k) for k in range(1, draws + 1)) / draws
 
 
-def _optimal_welfare(stage: Stage) -> float | None:
+def _optimal_welfare(stage: ExperimentSetup) -> float | None:
     game, environment = stage.loaded.game(), stage.loaded.environment
     best = environment.optimum(game)
     return None if best is None else environment.welfare(game, best)

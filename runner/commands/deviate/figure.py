@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from pathlib import Path
 
-    from vicinal.runner.commands.deviate.experiment import Report
+    from vicinal.runner.commands.deviate.experiment import DeviationReport
 
 # Okabe and Ito's palette; each line has its own dashes and marks as well, so that it reads in grey.
 HELD: dict[str, Any] = {"color": "#0072B2", "linestyle": "-", "marker": "o"}
@@ -23,7 +23,7 @@ OTHERS: dict[str, Any] = {"color": "#444444", "linestyle": ":", "marker": "D"}
 WIDE = 30.0
 
 
-def draw(report: Report, path: Path) -> None:
+def draw(report: DeviationReport, path: Path) -> None:
     """Draw what a deviator gains over the size of its lie; the suffix of ``path`` chooses the format.
 
     Above, the deviators' gain over honesty: the others' messages held at the equilibrium, where it must be

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.broker import codec
-from vicinal.mechanisms.game.play import Diverged
+from vicinal.node.protocol.errors import Diverged
 from vicinal.node.utilities import UtilityError
 from vicinal.runner.errors import RunFailed
 from vicinal.runner.virtual.lockstep import in_turn
@@ -21,21 +21,21 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
     from pathlib import Path
 
-    from vicinal.mechanisms.family import Lies
-    from vicinal.node.protocol import Part, Protocol, Say
+    from vicinal.interface.deviations import DeviationModel
+    from vicinal.node.protocol import AgentConfig, Protocol, Say
     from vicinal.node.protocol.numbers import Vector
     from vicinal.topologies import LoadedScenario
 
-    ProtocolOf = Callable[[Part, Any], Protocol]
+    ProtocolOf = Callable[[AgentConfig, Any], Protocol]
     Value = Callable[[Vector], float]
 
-PROTOCOL = "vicinal.mechanisms.strategies.deviating:protocol_of"
+PROTOCOL = "vicinal.interface.strategies.deviating:protocol_of"
 # Of play that does not come to rest the last part is judged, but no more rounds than these.
 PART, MOST = 4, 1000
 
 
 @dataclass(frozen=True, slots=True)
-class Outcome:
+class TrialResult:
     """How a run ended and what came of it.
 
     Attributes:
@@ -65,7 +65,7 @@ class Outcome:
 
 
 @dataclass(frozen=True, slots=True)
-class Stage:
+class ExperimentSetup:
     """What all runs of an experiment have in common.
 
     Attributes:
@@ -81,18 +81,20 @@ class Stage:
     directory: Path | None = None
 
     @classmethod
-    def of(cls, loaded: LoadedScenario, over: str = "lockstep", directory: Path | None = None) -> Stage:
+    def of(
+        cls, loaded: LoadedScenario, over: str = "lockstep", directory: Path | None = None
+    ) -> ExperimentSetup:
         """The stage of a scenario that allocates."""
         return cls(loaded, values_of(loaded), over, directory)
 
     @property
-    def lies(self) -> Lies:
+    def lies(self) -> DeviationModel:
         """What can be done instead of what the rule says."""
-        found = self.loaded.family.lies
+        found = self.loaded.family.deviations
         assert found is not None
         return found
 
-    def parts(self, bound: int | None) -> dict[str, Part]:
+    def parts(self, bound: int | None) -> dict[str, AgentConfig]:
         """Everybody's part of a run of at most so many rounds of play."""
         rules = self.loaded.contract()
         stopping = self.lies.stopping(rules)
@@ -114,12 +116,12 @@ def values_of(loaded: LoadedScenario) -> dict[str, Value]:
 
 
 def play(
-    stage: Stage,
-    parts: Mapping[str, Part],
+    stage: ExperimentSetup,
+    parts: Mapping[str, AgentConfig],
     protocol: ProtocolOf,
     name: str = "run",
     far: float = math.inf,
-) -> tuple[Outcome, dict[str, dict[str, Any]]]:
+) -> tuple[TrialResult, dict[str, dict[str, Any]]]:
     """Let everybody play to the end.
 
     Args:
@@ -152,7 +154,7 @@ def play(
     return _judged(stage, results, seen), results
 
 
-def _transcript(parts: Mapping[str, Part], protocol: ProtocolOf, agents: tuple[str, ...]) -> bytes:
+def _transcript(parts: Mapping[str, AgentConfig], protocol: ProtocolOf, agents: tuple[str, ...]) -> bytes:
     """Play in lockstep and return a digest of every message that ``agents`` send."""
     digest = hashlib.sha256()
 
@@ -163,12 +165,12 @@ def _transcript(parts: Mapping[str, Part], protocol: ProtocolOf, agents: tuple[s
     return digest.digest()
 
 
-def _diverged(how: str, rounds: int) -> Outcome:
-    return Outcome(False, f"diverges: {how}", rounds, {}, {}, {}, None, None)
+def _diverged(how: str, rounds: int) -> TrialResult:
+    return TrialResult(False, f"diverges: {how}", rounds, {}, {}, {}, None, None)
 
 
 def _in_lockstep(
-    parts: Mapping[str, Part], protocol: ProtocolOf, limit: int | None
+    parts: Mapping[str, AgentConfig], protocol: ProtocolOf, limit: int | None
 ) -> tuple[dict[str, dict[str, Any]], dict[str, deque[tuple[Vector, float]]]]:
     """Results, and agent -> allocation and tax of the last rounds."""
     most = min(MOST, max(1, limit // PART)) if limit else 1
@@ -185,7 +187,9 @@ def _in_lockstep(
     return {i: asdict(result) for i, result in ended.results.items()}, seen
 
 
-def _virtually(stage: Stage, parts: Mapping[str, Part], protocol: ProtocolOf) -> dict[str, dict[str, Any]]:
+def _virtually(
+    stage: ExperimentSetup, parts: Mapping[str, AgentConfig], protocol: ProtocolOf
+) -> dict[str, dict[str, Any]]:
     from vicinal.runner.virtual.virtual_time import run_virtual
 
     try:
@@ -201,7 +205,9 @@ def _virtually(stage: Stage, parts: Mapping[str, Part], protocol: ProtocolOf) ->
     return _results(parts, reports)
 
 
-def _over_broker(stage: Stage, parts: Mapping[str, Part], name: str) -> dict[str, dict[str, Any]]:
+def _over_broker(
+    stage: ExperimentSetup, parts: Mapping[str, AgentConfig], name: str
+) -> dict[str, dict[str, Any]]:
     from vicinal.runner.launch.launch import Settings, run_processes
 
     assert stage.directory is not None
@@ -227,7 +233,7 @@ def _over_broker(stage: Stage, parts: Mapping[str, Part], name: str) -> dict[str
 
 
 def _results(
-    parts: Mapping[str, Part], reports: Mapping[str, Mapping[str, Any]]
+    parts: Mapping[str, AgentConfig], reports: Mapping[str, Mapping[str, Any]]
 ) -> dict[str, dict[str, Any]]:
     """Everybody's.
 
@@ -250,10 +256,10 @@ def _reraise(error: RunFailed) -> None:
 
 
 def _judged(
-    stage: Stage,
+    stage: ExperimentSetup,
     results: Mapping[str, Mapping[str, Any]],
     seen: Mapping[str, deque[tuple[Vector, float]]],
-) -> Outcome:
+) -> TrialResult:
     rest = all(result["satisfied"] for result in results.values())
     rounds = max(int(result.get("steps", result.get("play_rounds", 0))) for result in results.values())
     unit = "steps" if any("steps" in result for result in results.values()) else "rounds"
@@ -277,7 +283,7 @@ def _judged(
     values = {i: [worth[i] for worth in worth_of] for i in rows}
     taxes = {i: math.fsum(tax for _, tax in row) / len(row) for i, row in rows.items()}
     worth = {i: math.fsum(row) / len(row) for i, row in values.items()}
-    return Outcome(
+    return TrialResult(
         rest=rest,
         how=how,
         rounds=rounds,

@@ -12,7 +12,7 @@ from vicinal.runner.errors import UserError
 if TYPE_CHECKING:
     import argparse
 
-    from vicinal.runner.commands.doctor.finding import Finding
+    from vicinal.runner.commands.doctor.finding import Diagnosis
 
 DESCRIPTION = """Look whether this machine can run a network of agents: versions, broker, loopback, folders,
 limits, disk and clock; and say what to do if not. The exit code is 1 if something needed is broken."""
@@ -66,7 +66,7 @@ def main(arguments: argparse.Namespace, loaded: Any = None) -> int:
     return 1 if broken else 0
 
 
-def examine(runs: Path, hosts: int | None, loaded: Any = None) -> list[Finding]:
+def examine(runs: Path, hosts: int | None, loaded: Any = None) -> list[Diagnosis]:
     """All findings, in the order in which a table shows them.
 
     Args:
@@ -104,7 +104,7 @@ def examine(runs: Path, hosts: int | None, loaded: Any = None) -> list[Finding]:
     ]
 
 
-def _print(findings: list[Finding]) -> None:
+def _print(findings: list[Diagnosis]) -> None:
     from rich.console import Console
     from rich.table import Table
 

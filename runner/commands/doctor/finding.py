@@ -10,7 +10,7 @@ Verdict = Literal["ok", "poor", "absent", "broken"]
 
 
 @dataclass(frozen=True, slots=True)
-class Finding:
+class Diagnosis:
     """One line.
 
     Attributes:

@@ -9,7 +9,7 @@ from importlib import metadata
 
 from vicinal.broker.embedded import find_server
 from vicinal.broker.transport import BrokerError
-from vicinal.runner.commands.doctor.finding import Finding
+from vicinal.runner.commands.doctor.finding import Diagnosis
 
 PYTHON = (3, 11)
 # A requirement as pyproject.toml writes them: name, bounds, and for an extra the marker with its name.
@@ -20,22 +20,22 @@ _EXTRA = re.compile(r"extra\s*==\s*['\"]([^'\"]+)['\"]")
 EXTRAS = {"plot": "figures", "compose": "vicinal compose", "fast": "a faster event loop"}
 
 
-def python() -> Finding:
+def python() -> Diagnosis:
     """The interpreter."""
     found = f"{sys.version.split()[0]}, {sys.executable}"
     if sys.version_info < PYTHON:
-        return Finding("Python", "broken", found, "expected 3.11 or newer")
-    return Finding("Python", "ok", found)
+        return Diagnosis("Python", "broken", found, "expected 3.11 or newer")
+    return Diagnosis("Python", "ok", found)
 
 
-def packages() -> list[Finding]:
+def packages() -> list[Diagnosis]:
     """Each package that vicinal requires, and those of the extras for users."""
     try:
         needed = metadata.requires("vicinal") or []
         ours = metadata.version("vicinal")
     except metadata.PackageNotFoundError:
-        return [Finding("vicinal", "broken", "is not installed", "pip install vicinal")]
-    findings = [Finding("vicinal", "ok", ours)]
+        return [Diagnosis("vicinal", "broken", "is not installed", "pip install vicinal")]
+    findings = [Diagnosis("vicinal", "ok", ours)]
     for requirement in needed:
         parts = _REQUIREMENT.match(requirement)
         assert parts is not None, requirement
@@ -45,7 +45,7 @@ def packages() -> list[Finding]:
     return findings
 
 
-def package(name: str, bounds: str, extra: str | None = None) -> Finding:
+def package(name: str, bounds: str, extra: str | None = None) -> Diagnosis:
     """One package, held against its bounds.
 
     Args:
@@ -58,10 +58,10 @@ def package(name: str, bounds: str, extra: str | None = None) -> Finding:
     try:
         found = metadata.version(name)
     except metadata.PackageNotFoundError:
-        return Finding(name, "broken" if extra is None else "absent", "is not installed", why + fix)
+        return Diagnosis(name, "broken" if extra is None else "absent", "is not installed", why + fix)
     if not fits(found, bounds):
-        return Finding(name, "broken" if extra is None else "poor", found, f"expected {bounds}: {fix}")
-    return Finding(name, "ok", found)
+        return Diagnosis(name, "broken" if extra is None else "poor", found, f"expected {bounds}: {fix}")
+    return Diagnosis(name, "ok", found)
 
 
 def fits(version: str, bounds: str) -> bool:
@@ -88,12 +88,12 @@ def _numbers(version: str) -> tuple[int, ...]:
     return tuple(map(int, match[0].split("."))) if match else ()
 
 
-def programs() -> list[Finding]:
+def programs() -> list[Diagnosis]:
     """What is there beside Python's packages, and what it would be for. Nothing of it is needed."""
     try:
-        mosquitto = Finding("mosquitto", "ok", find_server("mosquitto"))
+        mosquitto = Diagnosis("mosquitto", "ok", find_server("mosquitto"))
     except BrokerError:
-        mosquitto = Finding("mosquitto", "absent", "not found", 'for broker.server = "mosquitto"')
+        mosquitto = Diagnosis("mosquitto", "absent", "not found", 'for broker.server = "mosquitto"')
     return [
         mosquitto,
         _program("docker", ("docker",), "to start what `vicinal compose` writes"),
@@ -101,8 +101,8 @@ def programs() -> list[Finding]:
     ]
 
 
-def _program(name: str, binaries: tuple[str, ...], use: str) -> Finding:
+def _program(name: str, binaries: tuple[str, ...], use: str) -> Diagnosis:
     found = next((path for binary in binaries if (path := shutil.which(binary))), None)
     if found is None:
-        return Finding(name, "absent", "not on PATH", use)
-    return Finding(name, "ok", found)
+        return Diagnosis(name, "absent", "not on PATH", use)
+    return Diagnosis(name, "ok", found)

@@ -8,15 +8,15 @@ import time
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Any
 
-from vicinal.mechanisms import families
-from vicinal.runner.commands.reproduce.claims import Wish
+from vicinal.interface import plugins
+from vicinal.interface.nearest import did_you_mean
+from vicinal.interface.reproduction import ReproduceOptions
 from vicinal.runner.commands.simulate.command import MOST_JOBS
 from vicinal.runner.errors import RunFailed, UserError
 from vicinal.runner.record import directory
 from vicinal.runner.record.parquet import RecordError
-from vicinal.runner.show.count import Count
+from vicinal.runner.show.count import ProgressCounter
 from vicinal.runner.show.figures.canvas import drawable
-from vicinal.topologies.nearest import did_you_mean
 
 if TYPE_CHECKING:
     import argparse
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
     from rich.console import Console
 
-    from vicinal.runner.commands.reproduce.claims import Claim
+    from vicinal.interface.reproduction import Claim
 
 TABLE = "table.json"
 _STYLES = {"same": "green", "differs": "red", "open": "dim"}
@@ -41,10 +41,10 @@ def main(arguments: argparse.Namespace) -> int:
     """
     from rich.console import Console
 
-    name, known = arguments.what, families.reproductions()
+    name, known = arguments.what, plugins.reproductions()
     if name not in known:
         raise UserError(f"{name}: expected one of {', '.join(known)}{did_you_mean(name, known)}")
-    found, errors = families.reproduction(name), Console(stderr=True, emoji=False)
+    found, errors = plugins.reproduction(name), Console(stderr=True, emoji=False)
 
     def told(text: str) -> None:
         errors.print(text, markup=False, highlight=False)
@@ -62,7 +62,7 @@ def main(arguments: argparse.Namespace) -> int:
         run = f"{name}-{time.strftime('%Y%m%d-%H%M%S')}"
         where = directory.create(arguments.out, run)
         began = time.monotonic()
-        wish = Wish(
+        wish = ReproduceOptions(
             where,
             arguments.seeds,
             arguments.quick,
@@ -73,12 +73,12 @@ def main(arguments: argparse.Namespace) -> int:
         )
         if not wish.quiet:
             told(f"playing {name}; what is measured goes to {where}")
-        with Count(errors, f"playing {name}", quiet=wish.quiet or getattr(found, "bars", False)):
+        with ProgressCounter(errors, f"playing {name}", quiet=wish.quiet or getattr(found, "bars", False)):
             found.play(wish)
         if not wish.quiet:
             told(f"played in {time.monotonic() - began:.0f} s")
     try:
-        with Count(errors, "judging and drawing", quiet=arguments.quiet):
+        with ProgressCounter(errors, "judging and drawing", quiet=arguments.quiet):
             claims, drawn = found.report(where, lambda text: told(f"warning: {text}") if there else None)
         directory.write_json(where / TABLE, [asdict(claim) for claim in claims])
     except (RecordError, OSError) as error:

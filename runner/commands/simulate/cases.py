@@ -8,14 +8,14 @@ import random
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from vicinal.mechanisms import families
-from vicinal.mechanisms.family import Workload
+from vicinal.interface import plugins
+from vicinal.interface.game import Workload
 from vicinal.node.driver.pacing import CEILING, JITTER
 from vicinal.runner.commands.simulate.instances import (
     FREE_TOPOLOGIES,
     POOL,
     TOPOLOGIES,
-    Instance,
+    SimulationInstance,
     instance,
     pick,
     ranked,
@@ -59,7 +59,7 @@ EPOCHS = 8
 
 
 @dataclass(frozen=True)
-class Case:
+class SimulationCase:
     """One run to be simulated.
 
     Attributes:
@@ -79,7 +79,7 @@ class Case:
     """
 
     seed: int
-    instance: Instance
+    instance: SimulationInstance
     faults: Faults
     events: list[AnyEvent]
     finale: list[AnyEvent]
@@ -153,7 +153,7 @@ class Case:
         return "\n".join(f"  {key}: {json.dumps(value)}" for key, value in [*drawn.items(), *timed])
 
 
-def draw(seed: int, scenarios: Sequence[LoadedScenario] = ()) -> Case:
+def draw(seed: int, scenarios: Sequence[LoadedScenario] = ()) -> SimulationCase:
     """The case of a seed.
 
     Args:
@@ -188,7 +188,7 @@ def draw(seed: int, scenarios: Sequence[LoadedScenario] = ()) -> Case:
         members
         or (chosen.free and (store not in EXACT or any(isinstance(event, Amnesia) for event in events)))
     )
-    case = Case(
+    case = SimulationCase(
         seed,
         chosen,
         faults.model_copy(update={"event": (), "storm": None}),
@@ -205,7 +205,7 @@ def draw(seed: int, scenarios: Sequence[LoadedScenario] = ()) -> Case:
     return case if scenarios or chosen.free else _on_some_machine(case)
 
 
-def _may_part(chosen: Instance, events: Sequence[AnyEvent]) -> bool:
+def _may_part(chosen: SimulationInstance, events: Sequence[AnyEvent]) -> bool:
     """Whether somebody may be there for a part of the time only: by events, or because the others go on
     without whoever is silent."""
     return any(part.on_down == "continue" for part in chosen.parts.values()) or any(
@@ -214,12 +214,12 @@ def _may_part(chosen: Instance, events: Sequence[AnyEvent]) -> bool:
     )
 
 
-def turns(instance: Instance) -> int:
+def turns(instance: SimulationInstance) -> int:
     """How often somebody has something to do in a round: once for itself and once for each neighbour."""
     return sum(1 + len({*part.hears, *part.heard_by}) for part in instance.parts.values())
 
 
-def _on_some_machine(case: Case) -> Case:
+def _on_some_machine(case: SimulationCase) -> SimulationCase:
     """The same on a slow machine, for some seeds. Agents that run freely would ask more of it than it has."""
     rng = random.Random(f"machine {case.seed}")
     if rng.randrange(SLOW_ONE_IN):
@@ -228,17 +228,17 @@ def _on_some_machine(case: Case) -> Case:
     return case if rng.random() < 0.5 else replace(case, faults=Faults(seed=case.seed), events=[], finale=[])
 
 
-def _may_lose(drawn: Instance) -> bool:
+def _may_lose(drawn: SimulationInstance) -> bool:
     """Whether its agents can do without one of them."""
     return drawn.workload.may_lose(dict(next(iter(drawn.parts.values())).contract))
 
 
-def _draw_members(seed: int) -> Case:
+def _draw_members(seed: int) -> SimulationCase:
     """A case in which not everybody is there from the first instant to the last."""
     rng = random.Random(f"who is there {seed}")
     topology = _weighted(rng, MEMBERS_WEIGHTS)
     free = rng.random() < 0.2
-    able = {name: families.family(name).leaving for name in workloads(topology, free=free)}
+    able = {name: plugins.family(name).leaving for name in workloads(topology, free=free)}
     # Of some families no instance on some graph can go on without an agent.
     chosen = next(
         drawn
@@ -254,7 +254,9 @@ def _draw_members(seed: int) -> Case:
     parts = {
         i: replace(chosen.parts[i], on_down="continue" if goes_on else "wait", grace=grace) for i in agents
     }
-    playing = Instance(f"{chosen.name}/members", parts, chosen.workload, chosen.protocol, chosen.reference())
+    playing = SimulationInstance(
+        f"{chosen.name}/members", parts, chosen.workload, chosen.protocol, chosen.reference()
+    )
     edges = [(i, j) for i in agents for j in parts[i].hears]
     faults = _faults(rng, chosen, seed)
     storm = faults.storm
@@ -278,7 +280,7 @@ def _draw_members(seed: int) -> Case:
         ]
         for some in (faults, _finale(rng, seed) if rng.random() < 0.3 else Faults())
     )
-    return Case(
+    return SimulationCase(
         seed,
         playing,
         faults.model_copy(update={"event": (), "storm": None}),
@@ -311,13 +313,13 @@ def _comings_and_goings(
             yield Crash(kind="crash", at=at, agents=(name,), down="forever")
 
 
-def of_scenario(loaded: LoadedScenario) -> Instance:
+def of_scenario(loaded: LoadedScenario) -> SimulationInstance:
     """A scenario as an instance; equal scenarios share one, and so one run in lockstep."""
     if loaded.hash not in _SCENARIOS:
         parts = loaded.parts("sim")
         # Nothing is drawn of a scenario, so any family can be simulated; its laws are what must hold.
         workload = loaded.family.workloads().get(loaded.spec.synchrony.mode, Workload(_undrawn))
-        _SCENARIOS[loaded.hash] = Instance(str(loaded.spec.name), parts, workload)
+        _SCENARIOS[loaded.hash] = SimulationInstance(str(loaded.spec.name), parts, workload)
     return _SCENARIOS[loaded.hash]
 
 
@@ -342,14 +344,14 @@ def _finale(rng: random.Random, seed: int) -> Faults:
     return Faults.model_validate({"seed": seed, "storm": storm})
 
 
-_SCENARIOS: dict[str, Instance] = {}
+_SCENARIOS: dict[str, SimulationInstance] = {}
 
 
 def _weighted(rng: random.Random, weights: dict[str, int]) -> str:
     return rng.choices(list(weights), list(weights.values()))[0]
 
 
-def _faults(rng: random.Random, chosen: Instance, seed: int) -> Faults:
+def _faults(rng: random.Random, chosen: SimulationInstance, seed: int) -> Faults:
     """A storm about as long as the run, so that it strikes at the start, in the middle and at the end."""
     loss = rng.choice((0.0, 0.0, 0.05, 0.1, 0.3))
     # A round takes about the longest of its deliveries, and with losses a retransmission or two.

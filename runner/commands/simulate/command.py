@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import re
 import sys
 import time
 from typing import TYPE_CHECKING
@@ -11,9 +10,10 @@ from typing import TYPE_CHECKING
 from rich.console import Console
 
 from vicinal.runner import given
-from vicinal.runner.commands.simulate.simulate import Tally, Verdict, sweep
+from vicinal.runner.commands.simulate.simulate import SeedResult, Tally, sweep
 from vicinal.runner.errors import UserError
-from vicinal.runner.show.count import Count
+from vicinal.runner.given import seeds_of
+from vicinal.runner.show.count import ProgressCounter
 
 if TYPE_CHECKING:
     import argparse
@@ -37,7 +37,9 @@ def main(arguments: argparse.Namespace) -> int:
     if arguments.overrides and not scenarios:
         raise UserError(f"--set {arguments.overrides[0]}: needs a scenario to change")
     started, tally = time.monotonic(), Tally()
-    with Count(Console(stderr=True, emoji=False), "seeds", len(seeds), quiet=arguments.quiet) as count:
+    with ProgressCounter(
+        Console(stderr=True, emoji=False), "seeds", len(seeds), quiet=arguments.quiet
+    ) as count:
         for verdict in sweep(seeds, arguments.jobs, scenarios):
             tally.add(verdict)
             count.advance(f"{len(tally.failed)} failed" if tally.failed else "")
@@ -57,25 +59,13 @@ def main(arguments: argparse.Namespace) -> int:
     return 1 if tally.failed else 0
 
 
-def seeds_of(text: str) -> range:
-    """Read ``A-B`` or ``A``.
-
-    Raises:
-        UserError: naming what was seen.
-    """
-    match = re.fullmatch(r"(\d{1,18})(?:-(\d{1,18}))?", text)
-    if match is None or (match[2] is not None and int(match[2]) < int(match[1])):
-        raise UserError(f"--seeds {text}: expected A-B with 0 <= A <= B, or one seed")
-    return range(int(match[1]), int(match[2] or match[1]) + 1)
-
-
 def replay(seed: int, sources: Sequence[str] = (), overrides: Sequence[str] = ()) -> str:
     """The command that runs one seed again."""
     options = "".join(f" --set '{override}'" for override in overrides)
     return " ".join(["vicinal simulate", *sources, f"--seeds {seed} --trace"]) + options
 
 
-def failure(verdict: Verdict, sources: Sequence[str] = (), overrides: Sequence[str] = ()) -> str:
+def failure(verdict: SeedResult, sources: Sequence[str] = (), overrides: Sequence[str] = ()) -> str:
     """Everything there is to know about a seed that failed."""
     lines = [f"seed {verdict.seed} FAILED, {verdict.instance}"]
     lines += [f"  ! {violation}" for violation in verdict.violations]
@@ -105,7 +95,7 @@ def summary(tally: Tally, seconds: float) -> str:
     return "\n".join([*lines, ""])
 
 
-def _seed(verdict: Verdict) -> int:
+def _seed(verdict: SeedResult) -> int:
     return verdict.seed
 
 

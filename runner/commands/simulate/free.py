@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
     from vicinal.node.driver.agent import Agent
     from vicinal.node.protocol.part import AgentId
-    from vicinal.runner.commands.simulate.cases import Case
+    from vicinal.runner.commands.simulate.cases import SimulationCase
     from vicinal.runner.commands.simulate.watch import Position
     from vicinal.runner.virtual.world import World
 
@@ -34,7 +34,7 @@ class FreeWatch(Watch):
         {"duplicate", "overtaken", "stale-epoch", "stale-incarnation", "unannounced-life"}
     )
 
-    def __init__(self, case: Case, trace: Callable[[str], None] | None = None) -> None:
+    def __init__(self, case: SimulationCase, trace: Callable[[str], None] | None = None) -> None:
         super().__init__(case, trace)
         if case.store in ("torn", "full"):
             # Whoever is behind its own words cannot read neighbours that have built upon them.

@@ -1,6 +1,6 @@
 """What is simulated: small pools of graphs and of workloads on them, each with its run in lockstep.
 
-Families say how they are drawn (``Family.workloads``). A pool is small so that the reference of an instance
+Families say how they are drawn (``Mechanism.workloads``). A pool is small so that the reference of an instance
 is computed once and met by many seeds.
 """
 
@@ -15,18 +15,18 @@ from typing import TYPE_CHECKING, Any
 import networkx as nx
 
 from vicinal.broker import codec
-from vicinal.mechanisms import families
-from vicinal.mechanisms.family import Game
-from vicinal.mechanisms.registry import protocol_of
-from vicinal.node.protocol import AgentId, Part, lockstep
-from vicinal.runner.commands.simulate import promises
+from vicinal.interface import plugins
+from vicinal.interface.game import Game
+from vicinal.interface.registry import protocol_of
+from vicinal.node.protocol import AgentConfig, AgentId, lockstep
+from vicinal.runner.judge import simulated_run
 from vicinal.runner.virtual.world import World
 from vicinal.topologies.generators import agent_ids
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
 
-    from vicinal.mechanisms.family import Workload
+    from vicinal.interface.game import Workload
     from vicinal.node.protocol import Say
 
 RUN = "sim"
@@ -59,7 +59,7 @@ class Reference:
 
 
 @dataclass
-class Instance:
+class SimulationInstance:
     """Parts, and the protocol that they play.
 
     Attributes:
@@ -70,16 +70,16 @@ class Instance:
     """
 
     name: str
-    parts: dict[AgentId, Part]
+    parts: dict[AgentId, AgentConfig]
     workload: Workload
     protocol: Callable[..., Any] = protocol_of
     _reference: Reference | None = field(default=None, repr=False)
     _words: dict[int, Mapping[AgentId, list[int]]] = field(default_factory=dict, repr=False)
 
     @property
-    def promises(self) -> promises.Check:
+    def promises(self) -> simulated_run.Check:
         """(parts, results, records) -> broken promises, in words."""
-        return self.workload.promises or promises.lawful
+        return self.workload.promises or simulated_run.lawful
 
     @property
     def free(self) -> bool:
@@ -117,7 +117,7 @@ class Instance:
         except Exception as error:  # of a protocol that is wrong without any network: a finding
             results, rounds = {}, len(records)
             broken = [f"{type(error).__name__}: {error}"]
-        return Reference(results, rounds, words, broken, promises.diameter(self.parts))
+        return Reference(results, rounds, words, broken, simulated_run.diameter(self.parts))
 
     def _when_calm(self) -> Reference:
         world = World(self.parts, self.protocol, seed=0)
@@ -130,7 +130,7 @@ class Instance:
         except Exception as error:
             broken = [f"{type(error).__name__}: {error}"]
         ticks = max(agent.round + 1 for agent in world.agents.values())
-        return Reference(results, ticks, {}, broken, promises.diameter(self.parts), world.network.now)
+        return Reference(results, ticks, {}, broken, simulated_run.diameter(self.parts), world.network.now)
 
 
 def hash_of(say: Say) -> int:
@@ -178,7 +178,7 @@ TOPOLOGIES: dict[str, Callable[[random.Random], nx.DiGraph]] = {
 @cache
 def known(*, free: bool = False) -> Mapping[str, Workload]:
     """The workloads of all families, by name."""
-    every = {name: families.family(name).workloads() for name in sorted(families.names())}
+    every = {name: plugins.family(name).workloads() for name in sorted(plugins.names())}
     mode = "free" if free else "rounds"
     return {name: found[mode] for name, found in every.items() if mode in found}
 
@@ -206,7 +206,7 @@ def workloads(topology: str, *, free: bool = False) -> list[str]:
 
 
 @lru_cache(maxsize=512)
-def instance(topology: str, workload: str, number: int, free: bool = False) -> Instance:
+def instance(topology: str, workload: str, number: int, free: bool = False) -> SimulationInstance:
     """One of the pool; the same for the same arguments."""
     rng = random.Random(f"instance {topology} {workload} {number}{' free' if free else ''}")
     chosen = known(free=free)[workload]
@@ -214,4 +214,4 @@ def instance(topology: str, workload: str, number: int, free: bool = False) -> I
     rules, utilities = chosen.draw(graph, rng)
     parts = Game(rules, utilities, graph).parts(RUN, record_every=0, tick=chosen.tick)
     what = f"{'free-' if free else ''}{rules.get('primitive', workload)}"
-    return Instance(f"{topology}/{what}/{number}", parts, chosen)
+    return SimulationInstance(f"{topology}/{what}/{number}", parts, chosen)

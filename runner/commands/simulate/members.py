@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.node.driver.states import JOINING
 from vicinal.node.process.account import describe
-from vicinal.runner.commands.simulate.instances import Instance
+from vicinal.runner.commands.simulate.instances import SimulationInstance
 from vicinal.runner.commands.simulate.stores import EXACT
 from vicinal.runner.commands.simulate.watch import Watch, same_bits
 from vicinal.runner.errors import RunFailed
@@ -18,8 +18,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
 
     from vicinal.node.driver.agent import Agent
-    from vicinal.node.protocol.part import AgentId, Part
-    from vicinal.runner.commands.simulate.cases import Case
+    from vicinal.node.protocol.part import AgentConfig, AgentId
+    from vicinal.runner.commands.simulate.cases import SimulationCase
     from vicinal.runner.commands.simulate.watch import Position
     from vicinal.runner.virtual.world import World
 
@@ -36,7 +36,7 @@ class MembersWatch(Watch):
         {"duplicate", "overtaken", "stale-epoch", "stale-incarnation", "unannounced-life", "ahead"}
     )
 
-    def __init__(self, case: Case, trace: Callable[[str], None] | None = None) -> None:
+    def __init__(self, case: SimulationCase, trace: Callable[[str], None] | None = None) -> None:
         super().__init__(case, trace)
         if case.store in ("torn", "full"):
             self.expected_drops = self.expected_drops | {"body"}
@@ -44,7 +44,7 @@ class MembersWatch(Watch):
         self._free = case.instance.free
         # epoch -> agent -> whom it plays with
         self._peers: dict[int, dict[AgentId, tuple[AgentId, ...]]] = {}
-        self._references: dict[tuple[Any, ...], Instance] = {}
+        self._references: dict[tuple[Any, ...], SimulationInstance] = {}
         self._accounts: dict[AgentId, dict[str, Any]] = {}  # of those that have come to an end
         self._forgot: set[AgentId] = set() if case.store in EXACT else set(case.instance.parts)
 
@@ -90,10 +90,10 @@ class MembersWatch(Watch):
         if same_bits(agent.result) != same_bits(expected):
             self.violate(f"{where}: its result is {agent.result}, in lockstep {expected}")
 
-    def _together(self, agent: Agent, where: str) -> dict[AgentId, Part]:
+    def _together(self, agent: Agent, where: str) -> dict[AgentId, AgentConfig]:
         """The parts of all that play this epoch with an agent, by whom each of them counts present."""
         noted = self._peers.get(agent.epoch, {})
-        group: dict[AgentId, Part] = {}
+        group: dict[AgentId, AgentConfig] = {}
         fringe = [agent.id]
         while fringe:
             i = fringe.pop()
@@ -110,11 +110,13 @@ class MembersWatch(Watch):
                 fringe.append(j)
         return dict(sorted(group.items()))
 
-    def _of(self, parts: Mapping[AgentId, Part]) -> Instance:
+    def _of(self, parts: Mapping[AgentId, AgentConfig]) -> SimulationInstance:
         key = tuple((i, part.hears) for i, part in parts.items())
         if key not in self._references:
             instance = self._instance
-            self._references[key] = Instance(instance.name, dict(parts), instance.workload, instance.protocol)
+            self._references[key] = SimulationInstance(
+                instance.name, dict(parts), instance.workload, instance.protocol
+            )
         return self._references[key]
 
     def whole(self, world: World) -> bool:
@@ -156,7 +158,7 @@ class MembersWatch(Watch):
             self.violate(f"at the end, of {', '.join(agents)}: {broken}")
 
 
-def among(part: Part, peers: tuple[AgentId, ...]) -> Part:
+def among(part: AgentConfig, peers: tuple[AgentId, ...]) -> AgentConfig:
     """An agent's part as it is when it plays with these."""
     absent = tuple(j for j in sorted({*part.hears, *part.heard_by}) if j not in peers)
     return replace(part, hears=peers, heard_by=peers, absent=absent)

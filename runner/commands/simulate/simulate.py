@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal.broker.virtual import Stalled
 from vicinal.node.driver.agent import Agent
 from vicinal.runner import workers
-from vicinal.runner.commands.simulate.cases import Case, draw
+from vicinal.runner.commands.simulate.cases import SimulationCase, draw
 from vicinal.runner.commands.simulate.free import FreeWatch
 from vicinal.runner.commands.simulate.members import MembersWatch
 from vicinal.runner.commands.simulate.stores import EXACT, Stores
@@ -34,7 +34,7 @@ COPIES = 0.02
 
 
 @dataclass(frozen=True)
-class Verdict:
+class SeedResult:
     """How one seed went.
 
     Attributes:
@@ -68,11 +68,11 @@ class Verdict:
 
 
 def simulate(
-    case: Case,
+    case: SimulationCase,
     *,
     make_agent: Callable[..., Agent] = Agent,
     trace: Callable[[str], None] | None = None,
-) -> Verdict:
+) -> SeedResult:
     """Run one case and judge it. Never raises for what the run does: that is a violation.
 
     Args:
@@ -119,7 +119,7 @@ def simulate(
         stores.close()
         if collecting:
             gc.enable()
-    return Verdict(
+    return SeedResult(
         seed=case.seed,
         instance=case.instance.name,
         violations=watch.violations,
@@ -136,13 +136,13 @@ def simulate(
     )
 
 
-def _watch(case: Case, trace: Callable[[str], None] | None) -> Watch:
+def _watch(case: SimulationCase, trace: Callable[[str], None] | None) -> Watch:
     if case.members:
         return MembersWatch(case, trace)
     return FreeWatch(case, trace) if case.instance.free else RoundsWatch(case, trace)
 
 
-def _world(case: Case, watch: Watch, stores: Stores, make_agent: Callable[..., Agent]) -> World:
+def _world(case: SimulationCase, watch: Watch, stores: Stores, make_agent: Callable[..., Agent]) -> World:
     reference, free = case.instance.reference(), case.instance.free
     world = World(
         slowed(case.instance.parts, case.faults),
@@ -185,7 +185,7 @@ class Tally:
     """Verdicts added up."""
 
     seeds: int = 0
-    failed: list[Verdict] = field(default_factory=list)
+    failed: list[SeedResult] = field(default_factory=list)
     rounds: int = 0
     steps: int = 0
     epochs: int = 0
@@ -196,7 +196,7 @@ class Tally:
     instances: Counter[str] = field(default_factory=Counter)
     faults: Counter[str] = field(default_factory=Counter)
 
-    def add(self, verdict: Verdict) -> None:
+    def add(self, verdict: SeedResult) -> None:
         """Count one more."""
         self.seeds += 1
         if verdict.violations:
@@ -221,12 +221,14 @@ class Tally:
         }
 
 
-def run_seed(seed: int, scenarios: Sequence[LoadedScenario] = ()) -> Verdict:
+def run_seed(seed: int, scenarios: Sequence[LoadedScenario] = ()) -> SeedResult:
     """Draw and simulate one seed."""
     return simulate(draw(seed, scenarios))
 
 
-def sweep(seeds: Iterable[int], jobs: int = 1, scenarios: Sequence[LoadedScenario] = ()) -> Iterator[Verdict]:
+def sweep(
+    seeds: Iterable[int], jobs: int = 1, scenarios: Sequence[LoadedScenario] = ()
+) -> Iterator[SeedResult]:
     """Simulate many seeds, in ``jobs`` processes; verdicts come as they are ready."""
     work = partial(run_seed, scenarios=scenarios)
     if jobs == 1:

@@ -10,7 +10,7 @@ import tempfile
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from vicinal.node.driver.store import DiskStore, MemoryStore, Saved, Store
+from vicinal.node.driver.store import DiskStore, MemoryStore, Store, StoredState
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -27,7 +27,7 @@ class TornStore(MemoryStore):
         super().__init__()
         self._rng = random.Random(seed)
 
-    def load(self) -> tuple[int, Saved | None]:
+    def load(self) -> tuple[int, StoredState | None]:
         """See ``Store``; what was lost is lost for good."""
         if self.saved is not None and (lost := self._rng.randint(0, 3)):
             del self.saved.log[-lost:]

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
     from vicinal.node.driver.agent import Agent
     from vicinal.node.protocol.part import AgentId
-    from vicinal.runner.commands.simulate.cases import Case
+    from vicinal.runner.commands.simulate.cases import SimulationCase
     from vicinal.runner.commands.simulate.instances import Reference
     from vicinal.runner.virtual.world import World
 
@@ -50,7 +50,7 @@ class Watch(abc.ABC):
     # What an honest network under faults makes agents drop. Anything else is a mistake of ours.
     expected_drops: frozenset[str]
 
-    def __init__(self, case: Case, trace: Callable[[str], None] | None = None) -> None:
+    def __init__(self, case: SimulationCase, trace: Callable[[str], None] | None = None) -> None:
         self.violations: list[str] = []
         self.steps = 0
         self.finished_at: float | None = None
@@ -135,7 +135,7 @@ class RoundsWatch(Watch):
 
     expected_drops = frozenset({"duplicate", "stale-epoch", "stale-incarnation", "unannounced-life", "ahead"})
 
-    def __init__(self, case: Case, trace: Callable[[str], None] | None = None) -> None:
+    def __init__(self, case: SimulationCase, trace: Callable[[str], None] | None = None) -> None:
         super().__init__(case, trace)
         self._instance = case.instance
         self._reference: Reference = case.instance.reference()

@@ -22,12 +22,12 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
     from pathlib import Path
 
-    from vicinal.runner.commands.sweep.cell import Plan
+    from vicinal.runner.commands.sweep.cell import SweepPlan
     from vicinal.runner.commands.sweep.grid import Grid
     from vicinal.topologies import LoadedScenario
 
 
-def resumed_plan(plan: Plan, directory: Path | None) -> Plan:
+def resumed_plan(plan: SweepPlan, directory: Path | None) -> SweepPlan:
     """Return ``plan`` with the settings of the sweep in ``directory``, if there is one."""
     if directory is None or not (directory / MANIFEST).is_file():
         return plan
@@ -36,7 +36,7 @@ def resumed_plan(plan: Plan, directory: Path | None) -> Plan:
 
 
 def default_directory(
-    parent: Path, plan: Plan, loaded: LoadedScenario, grid: Grid, seeds: Sequence[int]
+    parent: Path, plan: SweepPlan, loaded: LoadedScenario, grid: Grid, seeds: Sequence[int]
 ) -> Path:
     """Return the directory that this command has used before, in any version, or else a new one."""
     current = identity(plan, loaded)
@@ -54,7 +54,7 @@ def default_directory(
     return own
 
 
-def resumed_identity(directory: Path, plan: Plan, loaded: LoadedScenario) -> dict[str, Any]:
+def resumed_identity(directory: Path, plan: SweepPlan, loaded: LoadedScenario) -> dict[str, Any]:
     """Return the sweep's ``identity``, keeping the stored ``text`` digest if the scenario is the same."""
     current = identity(plan, loaded)
     if (directory / MANIFEST).is_file():
@@ -64,7 +64,9 @@ def resumed_identity(directory: Path, plan: Plan, loaded: LoadedScenario) -> dic
     return current
 
 
-def _same_scenario(directory: Path, stored: Mapping[str, Any], plan: Plan, loaded: LoadedScenario) -> bool:
+def _same_scenario(
+    directory: Path, stored: Mapping[str, Any], plan: SweepPlan, loaded: LoadedScenario
+) -> bool:
     current = identity(plan, loaded)
     content = current["scenario"]
     if stored["format"] == FORMAT:
@@ -76,7 +78,7 @@ def _same_scenario(directory: Path, stored: Mapping[str, Any], plan: Plan, loade
     return _reproduces_hashes(directory / CELLS, replace(plan, defaults=1))
 
 
-def _reproduces_hashes(path: Path, plan: Plan) -> bool:
+def _reproduces_hashes(path: Path, plan: SweepPlan) -> bool:
     """Return whether the file still resolves to the scenario of every stored run, and there is such a run."""
     if not path.is_file():
         return False

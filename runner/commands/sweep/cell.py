@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.runner.errors import Interrupted, UserError
 from vicinal.runner.judge import guarantee
-from vicinal.runner.judge.components import Roll
-from vicinal.runner.judge.facts import Ended
+from vicinal.runner.judge.components import MembershipLog
+from vicinal.runner.judge.facts import RunReports
 from vicinal.runner.judge.result import judge
 from vicinal.topologies import load_scenario
 
@@ -50,7 +50,7 @@ COLUMNS = ("kept", "verdict", "error", "hash")
 
 
 @dataclass(frozen=True, slots=True)
-class Plan:
+class SweepPlan:
     """What is the same for all cells; travels to other processes.
 
     Attributes:
@@ -73,7 +73,7 @@ class Plan:
         return self.overrides if self.defaults is None else (f"defaults={self.defaults}", *self.overrides)
 
 
-def work(plan: Plan, cell: Cell, stopped: Callable[[], bool] = lambda: False) -> Row:
+def work(plan: SweepPlan, cell: Cell, stopped: Callable[[], bool] = lambda: False) -> Row:
     """Play a cell. Never raises for what a run does: that is its ``error``.
 
     Returns:
@@ -101,10 +101,10 @@ def work(plan: Plan, cell: Cell, stopped: Callable[[], bool] = lambda: False) ->
     return row
 
 
-def _play(plan: Plan, loaded: Any, stopped: Callable[[], bool]) -> Result:
+def _play(plan: SweepPlan, loaded: Any, stopped: Callable[[], bool]) -> Result:
     # Every message carries the run's id: one as long as that of `vicinal run`, so that bytes compare.
     spec, run = loaded.spec, f"{loaded.spec.name[:32]}-00000000-000000-0000"
-    roll = Roll()
+    roll = MembershipLog()
     parts = {i: replace(part, record_every=0) for i, part in loaded.parts(run).items()}
     if plan.lockstep:
         if spec.faults is not None or spec.synchrony.mode != "rounds":
@@ -124,7 +124,7 @@ def _play(plan: Plan, loaded: Any, stopped: Callable[[], bool]) -> Result:
             roll=roll,
         )
     mode = "lockstep" if plan.lockstep else "virtual"
-    return judge(loaded, Ended(run, mode, reports, seconds, roll=roll))
+    return judge(loaded, RunReports(run, mode, reports, seconds, roll=roll))
 
 
 def _measured(result: Result) -> Row:
@@ -136,7 +136,7 @@ def _measured(result: Result) -> Row:
     row |= {
         "bytes": result.bytes if virtual else None,
         "virtual_seconds": result.seconds if virtual else None,
-        "kept": result.kept_promise,
+        "kept": result.passed,
         "verdict": result.verdict,
         "play_rounds": result.play_rounds,
         "steps": result.numbers.get("steps"),

@@ -77,11 +77,11 @@ def main(arguments: argparse.Namespace) -> int:
     """
     from rich.console import Console
 
-    from vicinal.runner.commands.simulate.command import seeds_of
     from vicinal.runner.commands.sweep import grid as grids
     from vicinal.runner.commands.sweep._resuming import default_directory, resumed_identity, resumed_plan
-    from vicinal.runner.commands.sweep.cell import Plan
+    from vicinal.runner.commands.sweep.cell import SweepPlan
     from vicinal.runner.commands.sweep.finished_cells import FinishedCells
+    from vicinal.runner.given import seeds_of
     from vicinal.runner.show.figures.canvas import drawable
     from vicinal.topologies import ScenarioError
 
@@ -91,7 +91,7 @@ def main(arguments: argparse.Namespace) -> int:
     seeds = seeds_of(arguments.seeds)
     grid = grids.read_grid(arguments.grid, arguments.scenario, arguments.overrides)
     cells = grids.cells(grid, seeds)
-    plan = Plan(arguments.scenario, tuple(arguments.overrides), arguments.lockstep)
+    plan = SweepPlan(arguments.scenario, tuple(arguments.overrides), arguments.lockstep)
     plan = resumed_plan(plan, arguments.out)
     try:
         loaded = grids.check(plan.source, plan.settings, grid, seeds[0])
@@ -140,9 +140,9 @@ def metrics_of(arguments: argparse.Namespace, measures: Mapping[str, str]) -> tu
     Raises:
         UserError: for a metric or an interval that is none, with the nearest name.
     """
+    from vicinal.interface.nearest import did_you_mean
     from vicinal.runner.commands.sweep.cell import METRICS as EVERYWHERE
     from vicinal.runner.commands.sweep.statistics import INTERVALS
-    from vicinal.topologies.nearest import did_you_mean
 
     known = {**EVERYWHERE, **measures}
     names = tuple(dict.fromkeys(arguments.metrics or METRICS))
@@ -176,10 +176,10 @@ def _play(
 ) -> None:
     """Play what is left, keeping each run as it ends."""
     from vicinal.runner.commands.sweep.pool import play_all
-    from vicinal.runner.show.count import Count
+    from vicinal.runner.show.count import ProgressCounter
 
     failed = 0
-    with Count(errors, "runs", len(left), quiet=quiet) as count:
+    with ProgressCounter(errors, "runs", len(left), quiet=quiet) as count:
         for cell, row in play_all(plan, left, jobs):
             journal.add(cell, row)
             failed += row["error"] is not None

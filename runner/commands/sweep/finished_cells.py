@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence
     from pathlib import Path
 
-    from vicinal.runner.commands.sweep.cell import Plan, Row
+    from vicinal.runner.commands.sweep.cell import Row, SweepPlan
     from vicinal.runner.commands.sweep.grid import Grid
     from vicinal.topologies import LoadedScenario
 
@@ -37,7 +37,7 @@ _COMPARED = ("scenario", "modules", "overrides", "mode")
 _COUNTS = ("rounds", "play_rounds", "messages", "bytes", "published", "retransmissions", "restarts", "agents")
 
 
-def identity(plan: Plan, loaded: LoadedScenario) -> dict[str, Any]:
+def identity(plan: SweepPlan, loaded: LoadedScenario) -> dict[str, Any]:
     """What must be equal for cells to be comparable: not the grid and the seeds, which may grow."""
     modules = {path.name: _digest(path.read_bytes()) for path in loaded.own_modules}
     content = (json.loads if loaded.path.suffix.lower() == ".json" else tomllib.loads)(loaded.text)

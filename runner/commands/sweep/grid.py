@@ -6,10 +6,10 @@ import itertools
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from vicinal.interface.nearest import did_you_mean
 from vicinal.runner.errors import UserError
 from vicinal.topologies import ScenarioError, load_scenario
 from vicinal.topologies.model import Scenario
-from vicinal.topologies.nearest import did_you_mean
 from vicinal.topologies.overrides import parse_value
 from vicinal.topologies.reporting import dotted_keys, keys_of
 

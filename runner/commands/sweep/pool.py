@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Generator, Iterable, Iterator
     from concurrent.futures import Future
 
-    from vicinal.runner.commands.sweep.cell import Plan, Row
+    from vicinal.runner.commands.sweep.cell import Row, SweepPlan
     from vicinal.runner.commands.sweep.grid import Cell
 
 # Cells handed out beyond those that are being played, so that no process waits for its next one.
@@ -25,7 +25,7 @@ AHEAD = 1
 _stop: Any = None
 
 
-def play_all(plan: Plan, cells: Iterable[Cell], jobs: int) -> Iterator[tuple[Cell, Row]]:
+def play_all(plan: SweepPlan, cells: Iterable[Cell], jobs: int) -> Iterator[tuple[Cell, Row]]:
     """Play every cell; yields each with its row as it ends.
 
     A process that is killed (by the system, for memory, say) breaks the pool: the cells it may have held are
@@ -55,7 +55,7 @@ def play_all(plan: Plan, cells: Iterable[Cell], jobs: int) -> Iterator[tuple[Cel
 
 
 def _pool(
-    plan: Plan, left: Iterator[Cell], jobs: int, lost: list[Cell]
+    plan: SweepPlan, left: Iterator[Cell], jobs: int, lost: list[Cell]
 ) -> Generator[tuple[Cell, Row], None, bool]:
     """Play what is left in one pool; whether it came to the end. If the pool breaks, ``lost`` gets the cells
     that it held."""
@@ -98,7 +98,7 @@ def _begin(stop: Any) -> None:
     workers.begin()
 
 
-def _work(plan: Plan, cell: Cell) -> Row:
+def _work(plan: SweepPlan, cell: Cell) -> Row:
     try:
         return work(plan, cell, _stop.is_set)
     except Interrupted:

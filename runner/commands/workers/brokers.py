@@ -34,7 +34,7 @@ _DAYS = 365
 
 
 @dataclass(frozen=True, slots=True)
-class Reached:
+class BrokerEndpoints:
     """A broker, and how it is reached from where.
 
     Attributes:
@@ -62,19 +62,19 @@ class Reached:
         return {**place, **names, "host": host, "port": port, "others": others}
 
 
-def somebody_elses(address: Address) -> Reached:
+def somebody_elses(address: Address) -> BrokerEndpoints:
     """A broker that others keep, over TLS with copies of the user's files."""
     paths = {key: getattr(address, key) for key in ("ca", "cert", "key")}
     try:
         files = {f"{key}.pem": Path(path).read_bytes() for key, path in paths.items() if path is not None}
     except OSError as error:
         raise UserError(f"{error.filename}: {error.strerror}; expected a PEM file") from None
-    return Reached(address, own=False, files=files)
+    return BrokerEndpoints(address, own=False, files=files)
 
 
 async def embedded(
     stack: AsyncExitStack, run: str, grants: Sequence[access.Grant], listen: str, server: Any, port: int
-) -> Reached:
+) -> BrokerEndpoints:
     """One on this machine; over TLS unless nobody else can reach it.
 
     Raises:
@@ -91,7 +91,7 @@ async def embedded(
         await stack.enter_async_context(broker)
     except (BrokerError, OSError) as error:
         raise UserError(f"--listen {listen}: {error}") from None
-    return Reached(broker.address, files=files, embedded=broker)
+    return BrokerEndpoints(broker.address, files=files, embedded=broker)
 
 
 async def on_machines(
@@ -102,7 +102,7 @@ async def on_machines(
     scheduler: Scheduler,
     *,
     restart: bool,
-) -> Reached:
+) -> BrokerEndpoints:
     """A server on each machine, as one broker.
 
     Args:
@@ -145,7 +145,7 @@ async def on_machines(
         *(_until_ready(where.turn(number), future) for number, future in enumerate(placed.values()))
     )
     files = {CA: authority.certificate} if authority is not None else {}
-    return Reached(address, files=files, servers=servers, errands=tuple(placed.values()))
+    return BrokerEndpoints(address, files=files, servers=servers, errands=tuple(placed.values()))
 
 
 async def _until_ready(address: Address, serving: Any) -> None:

@@ -45,7 +45,7 @@ _over: set[str] = set()
 
 
 @dataclass(frozen=True, slots=True)
-class Ended:
+class TaskExit:
     """How an errand ended that was still wanted.
 
     Attributes:
@@ -62,7 +62,7 @@ def pack(message: Mapping[str, Any]) -> bytes:
     return zlib.compress(json.dumps(message).encode(), 1)
 
 
-def play(run: str, message: bytes, files: Mapping[str, bytes], durable: bool) -> Ended | None:
+def play(run: str, message: bytes, files: Mapping[str, bytes], durable: bool) -> TaskExit | None:
     """Carry agents in a process, until they are wanted no more.
 
     Args:
@@ -75,11 +75,11 @@ def play(run: str, message: bytes, files: Mapping[str, bytes], durable: bool) ->
 
     start = json.loads(zlib.decompress(message))
     if not start["life"] and (closed := _unreachable(start["broker"])):
-        return Ended(2, closed)
+        return TaskExit(2, closed)
     with _errand(run) as wanted, tempfile.TemporaryDirectory(prefix="vicinal-") as name:
         stores = _stores(run, get_worker())
         if not _first(stores):
-            return Ended(-signal.SIGKILL, "its worker was killed")
+            return TaskExit(-signal.SIGKILL, "its worker was killed")
         open_files.allow(len(start["agents"]), 1)
         folder = Path(name)
         _lay(folder, files)
@@ -113,7 +113,7 @@ def play(run: str, message: bytes, files: Mapping[str, bytes], durable: bool) ->
             if not wanted():
                 return None
             said.seek(0)
-            return Ended(code, said.read()[-_QUOTED:].strip() or f"it ended with code {code}")
+            return TaskExit(code, said.read()[-_QUOTED:].strip() or f"it ended with code {code}")
 
 
 def serve(
@@ -124,7 +124,7 @@ def serve(
     member: Member,
     papers: tuple[bytes, ...] | None,
     restart: bool,
-) -> Ended | None:
+) -> TaskExit | None:
     """Be one server of the broker, until it is wanted no more.
 
     Args:
@@ -145,17 +145,17 @@ def serve(
         return asyncio.run(_serve(broker, wanted, restart))
 
 
-async def _serve(broker: EmbeddedBroker, wanted: Callable[[], bool], restart: bool) -> Ended | None:
+async def _serve(broker: EmbeddedBroker, wanted: Callable[[], bool], restart: bool) -> TaskExit | None:
     try:
         async with broker:
             while wanted():
                 if not broker.running:
                     if not restart:
-                        return Ended(1, await broker.wait_ended())
+                        return TaskExit(1, await broker.wait_ended())
                     await broker.restart(keep_store=True)
                 await asyncio.sleep(LOOK_EVERY)
     except BrokerError as error:
-        return Ended(2, str(error))
+        return TaskExit(2, str(error))
     return None
 
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from vicinal.runner.commands.workers import errands
-from vicinal.runner.commands.workers.errands import Ended
+from vicinal.runner.commands.workers.errands import TaskExit
 from vicinal.runner.commands.workers.scheduler import machine
 from vicinal.runner.errors import RunFailed
 from vicinal.runner.launch.restart_agents import MOST_RESTARTS
@@ -24,7 +24,7 @@ LOOK_EVERY = 0.5
 
 
 @dataclass(slots=True)
-class _Seat:
+class _HostPlacement:
     """Where a host is: the worker, which life it is, and the future of its end."""
 
     worker: str
@@ -32,7 +32,7 @@ class _Seat:
     ending: Any
 
 
-class Hosts:
+class WorkerHosts:
     """The hosts of one run.
 
     Args:
@@ -61,7 +61,7 @@ class Hosts:
         self._scheduler, self._run, self._shares = scheduler, run, shares
         self._message_for, self._files, self._durable = message_for, dict(files), durable
         self._restart, self._warn = restart, warn
-        self._seats: list[_Seat] = []
+        self._seats: list[_HostPlacement] = []
 
     async def keep(self, workers: Sequence[str], run_dir: Path) -> None:
         """Place every host, and see to it that it stays somewhere, for ever.
@@ -79,7 +79,7 @@ class Hosts:
             there = await self._scheduler.workers()
             for host, seat in enumerate(self._seats):
                 if seat.worker not in there:
-                    ended = Ended(-9, f"worker {seat.worker} was lost")
+                    ended = TaskExit(-9, f"worker {seat.worker} was lost")
                 elif seat.ending.done():
                     ended = await seat.ending
                 else:
@@ -91,7 +91,9 @@ class Hosts:
         """End them all."""
         await self._scheduler.end(self._run, [seat.ending for seat in self._seats], errands.end)
 
-    def _again(self, host: int, seat: _Seat, ended: Ended, there: list[str], journal: Journal) -> None:
+    def _again(
+        self, host: int, seat: _HostPlacement, ended: TaskExit, there: list[str], journal: Journal
+    ) -> None:
         share = self._shares[host]
         names = ", ".join(share[:4]) + (" ..." if len(share) > 4 else "")
         if ended.code >= 0:
@@ -107,15 +109,15 @@ class Hosts:
         self._seats[host] = self._placed(host, worker, seat.life + 1)
         journal.note("back", f"{names} started again", share)
 
-    def _next(self, seat: _Seat, there: list[str]) -> str:
+    def _next(self, seat: _HostPlacement, there: list[str]) -> str:
         """On the same machine if there is a worker left, where its agents find their stores; else on the one
         that has least to carry."""
         carried = Counter(other.worker for other in self._seats)
         before = machine(seat.worker)
         return min(there, key=lambda worker: (machine(worker) != before, carried[worker], worker))
 
-    def _placed(self, host: int, worker: str, life: int) -> _Seat:
+    def _placed(self, host: int, worker: str, life: int) -> _HostPlacement:
         message = errands.pack(self._message_for(host, life, machine(worker)))
         name = f"{self._run}-host-{host}-{life}"
         arguments = self._run, message, self._files, self._durable
-        return _Seat(worker, life, self._scheduler.place(worker, name, errands.play, *arguments))
+        return _HostPlacement(worker, life, self._scheduler.place(worker, name, errands.play, *arguments))

@@ -17,7 +17,7 @@ from vicinal.node.protocol.imports import PROTOCOL
 from vicinal.runner import api
 from vicinal.runner.commands import observe
 from vicinal.runner.commands.workers import brokers
-from vicinal.runner.commands.workers.hosts import Hosts
+from vicinal.runner.commands.workers.hosts import WorkerHosts
 from vicinal.runner.commands.workers.scheduler import Scheduler, machine
 from vicinal.runner.errors import UserError
 from vicinal.runner.launch import open_files
@@ -35,10 +35,10 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from vicinal.broker.transport import Address
-    from vicinal.node.protocol.part import Part
-    from vicinal.runner.commands.workers.brokers import Reached
+    from vicinal.node.protocol.part import AgentConfig
+    from vicinal.runner.commands.workers.brokers import BrokerEndpoints
     from vicinal.runner.judge.result import Result
-    from vicinal.runner.launch.parties import Together
+    from vicinal.runner.launch.parties import HostGroupPlan
     from vicinal.topologies import LoadedScenario
 
 
@@ -81,7 +81,7 @@ async def run_on_workers(
             stack.push_async_callback(clean_up, reached.address, client, speakers, run, options.warn)
         recovery = loaded.spec.recovery
         files = {**reached.files, **{path.name: path.read_bytes() for path in loaded.own_modules}}
-        hosts = Hosts(
+        hosts = WorkerHosts(
             scheduler,
             run,
             shares,
@@ -106,7 +106,7 @@ async def run_on_workers(
                 hosts=tuple(party.seat.agent for party in parties or ()),
                 patient=False,
             ),
-            observe.Options(
+            observe.ObserveOptions(
                 options.out,
                 watch=options.watch,
                 warn=options.warn,
@@ -141,7 +141,7 @@ async def _broker(
     listen: str | None,
     scheduler: Scheduler,
     workers: Mapping[str, int],
-) -> Reached:
+) -> BrokerEndpoints:
     """What was asked for, there before any agent is."""
     spec = loaded.spec.broker
     if address is not None:
@@ -160,9 +160,9 @@ async def _broker(
 
 def _grants(
     run: str,
-    parts: Mapping[str, Part],
+    parts: Mapping[str, AgentConfig],
     shares: Sequence[Sequence[str]],
-    parties: Sequence[Together] | None,
+    parties: Sequence[HostGroupPlan] | None,
     *,
     shared: bool,
 ) -> dict[str, access.Grant]:
@@ -183,11 +183,11 @@ def _grants(
 
 def _message(
     loaded: LoadedScenario,
-    parts: Mapping[str, Part],
+    parts: Mapping[str, AgentConfig],
     shares: Sequence[Sequence[str]],
-    parties: Sequence[Together] | None,
+    parties: Sequence[HostGroupPlan] | None,
     grants: Mapping[str, access.Grant],
-    reached: Reached,
+    reached: BrokerEndpoints,
     host: int,
     life: int,
     machine: str,
@@ -218,9 +218,9 @@ def _message(
 
 async def _beside(
     loaded: LoadedScenario,
-    hosts: Hosts,
+    hosts: WorkerHosts,
     workers: Sequence[str],
-    reached: Reached,
+    reached: BrokerEndpoints,
     options: api.Options,
     run_dir: Path,
 ) -> None:

@@ -12,10 +12,10 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal.interface.errors import listed
+from vicinal.interface.nearest import did_you_mean
 from vicinal.runner.errors import UserError
 from vicinal.runner.record.files import complete
-from vicinal.topologies.errors import listed
-from vicinal.topologies.nearest import did_you_mean
 
 if TYPE_CHECKING:
     import os
@@ -83,7 +83,7 @@ class Label:
 
 
 @dataclass(frozen=True, slots=True)
-class Look:
+class FigureStyle:
     """How a figure fits the page that it is for.
 
     Attributes:
@@ -125,7 +125,7 @@ def look_of(
     *,
     headline: bool = True,
     option: str = "",
-) -> Look:
+) -> FigureStyle:
     """A look from what a user says.
 
     Args:
@@ -162,7 +162,7 @@ def look_of(
             raise UserError(
                 f"{option}font {font}: not installed; expected one of {listed(known)}{near}"
             ) from None
-    return Look(inches, font, FONT if size is None else size, headline)
+    return FigureStyle(inches, font, FONT if size is None else size, headline)
 
 
 def drawable(errors: Console) -> bool:

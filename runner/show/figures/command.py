@@ -104,7 +104,7 @@ def _format(arguments: argparse.Namespace) -> str:
     Raises:
         UserError: if it is neither, or they contradict each other.
     """
-    from vicinal.topologies.nearest import did_you_mean
+    from vicinal.interface.nearest import did_you_mean
 
     suffix = arguments.out.suffix[1:].lower() if arguments.out is not None else ""
     for option, name in (("--format", arguments.format), ("--out", suffix)):

@@ -34,7 +34,7 @@ from vicinal.runner.show.figures.measures import (
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from vicinal.mechanisms.family import Quantity
+    from vicinal.interface.legend import Quantity
     from vicinal.runner.judge.result import Result
     from vicinal.runner.show.figures.run import Run
 
@@ -43,7 +43,7 @@ _WIDE = 100.0
 
 
 @dataclass(frozen=True, slots=True)
-class Curve:
+class DistanceCurve:
     """A distance over the rounds, its name and its look."""
 
     errors: Errors
@@ -190,25 +190,27 @@ def comparable(runs: Sequence[Run]) -> None:
         )
 
 
-def _curves(run: Run) -> Iterator[Curve]:
+def _curves(run: Run) -> Iterator[DistanceCurve]:
     """What one run shows. The widest first: what hides behind stays visible."""
     colours, first = iter((ORANGE, PURPLE, ORANGE, GREEN)), run.quantities[0]
     rate = None
     if run.result.synchrony != "free" and first.relative and first.targets:
         rate = observed_rate(run.record, first.targets, first.name)
     text = first.distance.removesuffix(" (relative)")
-    yield Curve(
+    yield DistanceCurve(
         distance(run), text + (f"\nobserved × {rate:.4f} a round" if rate is not None else ""), BLUE, 3.2
     )
     for quantity in run.quantities[1:]:
         if quantity.money:
             if not run.partly:  # the taxes of some do not say whether those of all balance
-                yield Curve(tax_balance(run.record), "|sum of taxes| / sum |taxes|", GREEN, 1.3, DASHES[1])
+                yield DistanceCurve(
+                    tax_balance(run.record), "|sum of taxes| / sum |taxes|", GREEN, 1.3, DASHES[1]
+                )
         elif quantity.log and not (run.partly and quantity.distance):  # somebody else's may be the largest
             text = quantity.distance or f"largest {quantity.name}\n({quantity.unit})"
-            yield Curve(_distance(run, quantity), text, PURPLE, 1.3, DASHES[3])
+            yield DistanceCurve(_distance(run, quantity), text, PURPLE, 1.3, DASHES[3])
         elif quantity.targets and quantity.distance:
-            yield Curve(_distance(run, quantity), quantity.distance, next(colours, ORANGE))
+            yield DistanceCurve(_distance(run, quantity), quantity.distance, next(colours, ORANGE))
 
 
 def _certified(axes: Any, run: Run) -> list[Label]:

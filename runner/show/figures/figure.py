@@ -6,11 +6,12 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from vicinal.interface.nearest import did_you_mean
 from vicinal.runner.errors import UserError
 from vicinal.runner.show.figures import convergence, graph, lines
 from vicinal.runner.show.figures.canvas import (
     GREY,
-    Look,
+    FigureStyle,
     PlotUnavailable,
     blank,
     inches_of,
@@ -20,7 +21,6 @@ from vicinal.runner.show.figures.canvas import (
     save,
 )
 from vicinal.runner.show.figures.series import called
-from vicinal.topologies.nearest import did_you_mean
 
 if TYPE_CHECKING:
     import os
@@ -38,7 +38,7 @@ MOST_GOODS = 3  # that the overview shows one by one
 _TALL, _FLAT = 4.1, 2.3  # inches of a panel
 _SIDE, _BESIDE_BAR = 5.4, 0.86  # inches of a graph; what a scale of colours leaves of the width
 _HEAD = 0.5  # inches above all panels
-USUAL = Look()
+USUAL = FigureStyle()
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,7 +79,7 @@ def draw(
     *,
     agents: Sequence[str] = (),
     nodes: str = graph.USUAL,
-    look: Look = USUAL,
+    look: FigureStyle = USUAL,
 ) -> None:
     """Draw a figure; the suffix of ``path`` chooses the format. The file is either complete or not there.
 
@@ -104,7 +104,7 @@ def drawn(
     *,
     agents: Sequence[str] = (),
     nodes: str = graph.USUAL,
-    look: Look = USUAL,
+    look: FigureStyle = USUAL,
 ) -> Any:
     """As ``draw``, a figure of matplotlib that is not on file yet."""
     panels = _all_panels(runs, what, agents, nodes, look.width)

@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal.interface.nearest import did_you_mean
 from vicinal.runner.errors import UserError
 from vicinal.runner.show.figures.canvas import GREY, SHADES, halo
 from vicinal.runner.show.placing import EXACT
 from vicinal.runner.show.placing import place as spots_of
-from vicinal.topologies.nearest import did_you_mean
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -50,7 +50,7 @@ def final_values(run: Run, what: str) -> tuple[str, dict[str, float]]:
 
 
 @dataclass(frozen=True, slots=True)
-class Placed:
+class GraphLayout:
     """Graphs side by side, each in a square of side 1.
 
     Attributes:
@@ -77,7 +77,7 @@ class Placed:
         return 0.1 if len(self.runs) > 1 else 0.0
 
 
-def place(runs: Sequence[Run], what: str) -> Placed:
+def place(runs: Sequence[Run], what: str) -> GraphLayout:
     """Put the agents of every run's graph on the page.
 
     Args:
@@ -91,10 +91,10 @@ def place(runs: Sequence[Run], what: str) -> Placed:
         _fitted(spots_of(run.loaded.graph, tuple(run.loaded.graph))) + np.array([k * (1 + _GAP), 0.0])
         for k, run in enumerate(runs)
     ]
-    return Placed(runs, named[0][0], [values for _, values in named], spots)
+    return GraphLayout(runs, named[0][0], [values for _, values in named], spots)
 
 
-def draw_graphs(axes: Any, placed: Placed, inches: float) -> None:
+def draw_graphs(axes: Any, placed: GraphLayout, inches: float) -> None:
     """Draw the graphs with one scale of colours.
 
     Args:

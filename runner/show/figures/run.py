@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.mechanisms.family import Quantity
+from vicinal.interface.legend import Quantity
 from vicinal.runner import given
 from vicinal.runner.errors import UserError
 from vicinal.runner.judge import result as results
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from vicinal.topologies import LoadedScenario
 
 
-class Held(record.Record):
+class ForwardFilledRecord(record.Record):
     """The record of a free-running run: who ticks more slowly, or has stopped, keeps what it has."""
 
     def series(
@@ -46,7 +46,7 @@ class Run:
         label: how it is called in a legend.
         result: how it ended.
         record: what was measured; empty if nothing was. Free-running agents that have stopped are taken to
-            stay where they are. It ends where the outcome was found (``Family.counted``).
+            stay where they are. It ends where the outcome was found (``Mechanism.counted``).
         loaded: its scenario, with its graph.
         ended: whether it came to its end; of one that did not there is only what was recorded.
     """
@@ -61,9 +61,9 @@ class Run:
         if self.ended:
             counted = self.result.family.counted(self.record, self.result.as_dict())
             object.__setattr__(self, "record", counted)
-        if self.result.synchrony == "free" and not isinstance(self.record, Held):
+        if self.result.synchrony == "free" and not isinstance(self.record, ForwardFilledRecord):
             own = {field.name: getattr(self.record, field.name) for field in fields(record.Record)}
-            object.__setattr__(self, "record", Held(**own))
+            object.__setattr__(self, "record", ForwardFilledRecord(**own))
 
     @cached_property
     def quantities(self) -> list[Quantity]:
@@ -152,7 +152,7 @@ def _unfinished(meta: Mapping[str, Any], kept: record.Record, loaded: LoadedScen
 def _recorded(loaded: LoadedScenario, kept: record.Record) -> list[Quantity]:
     """What agents were to come to, where it can be known without a result, and whatever else they measured;
     by the names that it has in the record."""
-    aim = loaded.family.aim(loaded.game())
+    aim = loaded.family.target(loaded.game())
     several = {name.removesuffix(".0") for name in kept.names if name.endswith(".0")}
     names = dict.fromkeys(
         stem if (stem := name.rpartition(".")[0]) in several else name for name in kept.names

@@ -9,14 +9,14 @@ from typing import TYPE_CHECKING
 import numpy as np
 from numpy.typing import NDArray
 
+from vicinal.interface.errors import listed
+from vicinal.interface.nearest import did_you_mean
 from vicinal.runner.errors import UserError
-from vicinal.topologies.errors import listed
-from vicinal.topologies.nearest import did_you_mean
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from vicinal.mechanisms.family import Quantity
+    from vicinal.interface.legend import Quantity
     from vicinal.runner.show.figures.run import Run
 
 Vector = NDArray[np.float64]

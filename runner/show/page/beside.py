@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 LOOK_EVERY = 0.05
 
 
-class Beside:
+class PageProcess:
     """A context manager.
 
     Args:

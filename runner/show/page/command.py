@@ -184,14 +184,14 @@ def beside(
         The exit code of the run.
     """
     from vicinal.runner.record.directory import new_run_id
-    from vicinal.runner.show.page.beside import Beside
+    from vicinal.runner.show.page.beside import PageProcess
 
     _check_port(arguments.port)
     if arguments.out is None:
         arguments.out = Path("runs") / new_run_id(name)
     elif arguments.out.exists():
         raise UserError(f"run directory {arguments.out} exists already; expected one that does not")
-    with Beside(arguments.out, arguments.port) as shown:
+    with PageProcess(arguments.out, arguments.port) as shown:
         sys.stderr.write(f"page: {shown.url}\n")
         try:
             code = run()

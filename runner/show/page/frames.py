@@ -37,7 +37,7 @@ _UNSHOWN = re.compile(
 
 
 @dataclass(frozen=True, slots=True)
-class Aim:
+class ConvergenceTarget:
     """Where play is to lead, as somebody knows who knows everything.
 
     Attributes:
@@ -73,9 +73,11 @@ class Frames:
             the first row that was taken in.
     """
 
-    def __init__(self, agents: Sequence[str], aim: Aim | None = None, began: float | None = None) -> None:
+    def __init__(
+        self, agents: Sequence[str], aim: ConvergenceTarget | None = None, began: float | None = None
+    ) -> None:
         self.agents = tuple(agents)
-        aim = aim if aim is not None else Aim("allocation", {})
+        aim = aim if aim is not None else ConvergenceTarget("allocation", {})
         self._of, self._scale = aim.of, aim.scale
         self._number = {agent: k for k, agent in enumerate(self.agents)}
         self.capacity = max(2, min(CAPACITY, NUMBERS // (6 * len(self.agents)))) // 2 * 2

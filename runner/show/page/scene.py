@@ -15,15 +15,14 @@ from vicinal.runner.errors import UserError
 from vicinal.runner.judge import result as results
 from vicinal.runner.record import directory
 from vicinal.runner.show.page import words
-from vicinal.runner.show.page.frames import Aim
+from vicinal.runner.show.page.frames import ConvergenceTarget
 from vicinal.runner.show.placing import place
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
     from pathlib import Path
 
-    from vicinal.mechanisms.family import Quantity
-    from vicinal.mechanisms.legend import Legend
+    from vicinal.interface.legend import Legend, Quantity
     from vicinal.node.protocol.numbers import Matrix
     from vicinal.runner.judge.result import Result
     from vicinal.topologies import LoadedScenario
@@ -61,7 +60,7 @@ class Scene:
     edges: list[list[int]]
     places: Matrix
     loaded: LoadedScenario = field(repr=False)
-    aim: Aim | None
+    aim: ConvergenceTarget | None
     private: dict[str, dict[str, Any]] | None = field(repr=False)
     legend: Legend = field(repr=False)
     series: dict[str, dict[str, Any]] = field(repr=False)
@@ -214,15 +213,15 @@ def _wanted(loaded: LoadedScenario) -> Quantity | None:
     """What agents are to come to, where somebody can know it before the end."""
     if len(loaded.agents) > AIM_AGENTS or _changing(loaded):
         return None
-    return loaded.family.aim(loaded.game())
+    return loaded.family.target(loaded.game())
 
 
-def _aim(wanted: Quantity | None) -> Aim | None:
+def _aim(wanted: Quantity | None) -> ConvergenceTarget | None:
     if wanted is None or not wanted.targets:
         return None
     values = {i: [float(x) for x in own] for i, own in wanted.targets.items()}
     largest = max((abs(x) for own in values.values() for x in own), default=0.0)
-    return Aim(wanted.name, values, (largest if wanted.relative else 1.0) or 1.0)
+    return ConvergenceTarget(wanted.name, values, (largest if wanted.relative else 1.0) or 1.0)
 
 
 def _changing(loaded: LoadedScenario) -> bool:
@@ -240,7 +239,7 @@ def outcome_of(scene: Scene, outcome: Mapping[str, Any] | None) -> Result | None
     return results.read(scene.run_dir / "result.json", dict(outcome), scene.loaded)
 
 
-def aim_of(result: Result | None) -> Aim | None:
+def aim_of(result: Result | None) -> ConvergenceTarget | None:
     """Where a run that has ended was to lead, by its own result: each agent among those that it was connected
     with in the end."""
     return _aim(next((q for q in result.quantities if q.of == "agent"), None)) if result is not None else None

@@ -12,8 +12,8 @@ from vicinal.runner.show.table import groups
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-    from vicinal.mechanisms.family import Game, Quantity
-    from vicinal.mechanisms.legend import Legend
+    from vicinal.interface.game import Game
+    from vicinal.interface.legend import Legend, Quantity
     from vicinal.runner.judge.result import Result
     from vicinal.runner.record.parquet import Record
 
@@ -30,7 +30,7 @@ def verdict(result: Result, legend: Legend) -> dict[str, Any]:
         ``kept``, ``text`` (the broken promises in words), ``summary`` (lines), ``groups`` (the table).
     """
     return {
-        "kept": result.kept_promise,
+        "kept": result.passed,
         "text": result.verdict,
         "summary": list(summary(result.quantities, legend)),
         "groups": [

@@ -5,9 +5,11 @@ from typing import ClassVar
 import numpy as np
 from pydantic import Field
 
-from vicinal.mechanisms.family import Environment, Family, Quantity
-from vicinal.mechanisms.laws import EFFICIENCY, measured
-from vicinal.topologies.generators import Section
+from vicinal.interface.checks import EFFICIENCY, measured
+from vicinal.interface.environment import Environment
+from vicinal.interface.legend import Quantity
+from vicinal.interface.mechanism import Mechanism
+from vicinal.interface.section import Section
 
 
 class RoadSection(Section):
@@ -27,7 +29,7 @@ class Road(Environment):
         speeds = np.random.default_rng(spec.seed).uniform(50.0, spec.environment.limit, len(graph)).tolist()
         return {agent: {"speed": speed} for agent, speed in zip(graph, speeds, strict=True)}
 
-    def spelt(self, spec, own):
+    def resolve(self, spec, own):
         return {}
 
     def optimum(self, game):
@@ -35,18 +37,18 @@ class Road(Environment):
         return {agent: [slowest] for agent in game.own}
 
 
-class Convoy(Family):
+class Convoy(Mechanism):
     name = "convoy:Convoy"
     environments = ("convoy:Road",)
     section = ConvoySection
-    lives: ClassVar = {"rounds": "convoy_agent:convoy"}
+    protocols: ClassVar = {"rounds": "convoy_agent:convoy"}
 
     def judge(self, run):
         speeds = {i: [r["speed"]] for i, r in run.results.items()}
         best = Road().optimum(run.game)
         return {"speeds": speeds, "best": best, "off": max(abs(speeds[i][0] - best[i][0]) for i in speeds)}
 
-    def laws(self, found):
+    def checks(self, found):
         yield measured(EFFICIENCY, found.off, 0.0, "largest |speed - slowest|: exact")
 
     def quantities(self, found):

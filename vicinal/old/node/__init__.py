@@ -1,3 +1,3 @@
-from vicinal.former import stand_in
+from vicinal._compat.unprefixed import stand_in
 
 stand_in(__name__)

@@ -1,0 +1,43 @@
+"""The deviation model of APEX."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from vicinal.interface.deviations import DeviationModel
+from vicinal.mechanisms.apex.strategies import STRATEGIES, ApexStrategy
+from vicinal.node.protocol.imports import resolve
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from vicinal.interface.deviations import Payoff
+    from vicinal.interface.game import Game, Results
+
+
+class ApexDeviations(DeviationModel):
+    """False preferences and other bids.
+
+    Args:
+        life: what a liar plays. again: ``module:Class`` that plays a run again.
+    """
+
+    def __init__(self, life: str, again: str) -> None:
+        self.protocol, self._again = life, again  # type: ignore[misc]  # of this mechanism
+
+    @property
+    def strategies(self) -> Mapping[str, type[Any]]:
+        """Those for tokens."""
+        return STRATEGIES
+
+    def unilateral_payoffs(self, game: Game, results: Results, agents: Sequence[str]) -> Mapping[str, Payoff]:
+        """Utility a round of the best bids on what it reports, within the budget."""
+        own, bids = {i: game.private[i] for i in results}, {i: r["bids"] for i, r in results.items()}
+        again = resolve(self._again)(game.rules, own, bids)
+
+        def held(agent: str) -> Payoff:
+            return lambda strategy, round_: again.payoff(
+                agent, strategy if isinstance(strategy, ApexStrategy) else ApexStrategy(0.0)
+            )
+
+        return {agent: held(agent) for agent in agents}

@@ -1,0 +1,307 @@
+"""What a group decides about, and how much everybody likes it."""
+
+from __future__ import annotations
+
+from statistics import mode
+from typing import TYPE_CHECKING, Any, ClassVar
+
+import numpy as np
+
+from vicinal.interface.environment import Environment
+from vicinal.interface.errors import Invalid, Problem, invalid, listed, shown
+from vicinal.interface.mechanism import later
+from vicinal.interface.nearest import did_you_mean
+from vicinal.mechanisms.apex import ballots, sections
+from vicinal.mechanisms.apex.units import UNIT, normalised
+from vicinal.topologies.values import Uniform
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+    from pathlib import Path
+
+    import networkx as nx
+
+    from vicinal.interface.game import Amounts, Game, PrivateInput
+    from vicinal.interface.legend import Legend
+    from vicinal.interface.section import Section
+    from vicinal.topologies.model import Scenario
+
+# Every round solves an assignment problem of this size, in cubic time.
+_MOST_PLACES = 1024
+
+
+class Alternatives(Environment):
+    """Alternatives of which the group chooses one for all."""
+
+    kind = "alternatives"
+    match_names = later("vicinal.mechanisms.apex._named_scores:match_alternatives")
+    agent_table = "environment.scores"
+    section: ClassVar[type[Section]] = sections.AlternativesEnvironment
+    mechanism = "apex-voting"
+
+    def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
+        """Scores, drawn or given."""
+        environment, agents = spec.environment, tuple(graph)
+        if environment.file is not None:
+            names, rows = _read_scores(spec, graph, folder)
+        else:
+            names = environment.alternatives
+            rows = rows_of(environment.scores, agents, len(names), spec.seed)
+        return {i: {"family": "scores", "scores": row, "names": list(names)} for i, row in rows.items()}
+
+    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
+        """Agent by agent."""
+        names = next(iter(own.values()))["names"]
+        scores = {i: o["scores"] for i, o in own.items()}
+        return {"environment": {"kind": self.kind, "alternatives": names, "scores": scores}}
+
+    def optimum(self, game: Game) -> Amounts:
+        """The alternative with the largest sum of utilities; of several the first."""
+        best = np.sum([normalised(own["scores"]) for own in game.private.values()], axis=0).argmax()
+        chosen = np.eye(len(next(iter(game.private.values()))["scores"]))[best].tolist()
+        return dict.fromkeys(game.private, chosen)
+
+    def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
+        """What a lottery is worth: 1 for the favourite."""
+        return float(np.dot(normalised(own["scores"]), amounts)) / UNIT
+
+    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
+        """The scores."""
+        return "[environment.scores]  private; how much an agent likes each alternative", {
+            "scores": own["scores"]
+        }
+
+    def legend(self, game: Game) -> Legend:
+        """The alternatives' names."""
+        return _named("alternative", game)
+
+
+def _read_scores(
+    spec: Scenario, graph: nx.DiGraph, folder: Path
+) -> tuple[tuple[str, ...], dict[str, list[float]]]:
+    """Read ``environment.file``, and attach the reader's notes and the voters' names to the graph."""
+    environment, agents, labels = spec.environment, tuple(graph), graph.graph.get("labels", {})
+    path = folder / environment.file
+    found = ballots.read(path, environment.columns)
+    notes = list(found.notes)
+    voters = ballots._match(found, path.name, agents, labels)
+    if voters is None:
+        count = len(found.table) or sum(many for many, _ in found.orders)
+        voters = ballots._deal(found, path.name, agents, environment.ranks, spec.seed)
+        if count > len(agents):
+            if not (spec.defaults == 1 if environment.sample is None else environment.sample):
+                expected = f"topology.agents = {count}, or environment.sample = true to draw {len(agents)}"
+                raise invalid(ballots.KEY, f"{path.name}: {count} voters for {len(agents)} agents", expected)
+            notes.append(f"a sample of {len(agents)} of {count} voters takes part (seed {spec.seed})")
+        if names := {i: name for i, (name, _) in voters.items() if name}:
+            column = shown(found.voter_column or 1)
+            notes.append(f"column {column} names the voters; they are {listed(agents)} in the order of rows")
+            graph.graph["labels"] = labels or names
+    graph.graph["notes"] = (*graph.graph.get("notes", ()), *(f"{path.name}: {note}" for note in notes))
+    return found.names, {i: scores for i, (_, scores) in voters.items()}
+
+
+def _capacities(
+    given: int | list[int] | dict[str, int] | None, items: Sequence[str], agents: int
+) -> list[int]:
+    """Return the number of places in each item, and check that every agent can have one."""
+    key = "environment.capacities"
+    if isinstance(given, dict):
+        if unknown := [name for name in given if name not in items]:
+            expected = f"one of {listed(items)}{did_you_mean(unknown[0], items)}"
+            raise invalid(key, f"no item {shown(unknown[0])}", expected)
+        given = [given.get(name, 1) for name in items]
+    counts = given if isinstance(given, list) else [given or 1] * len(items)
+    if len(counts) != len(items):
+        raise invalid(key, f"got {len(counts)} numbers", f"{len(items)}, one for each of {listed(items)}")
+    places = sum(min(count, agents) for count in counts)
+    got = f"{len(items)} items have {places} places for {agents} agents"
+    if places < agents:
+        example = f"capacities = {-(-agents // len(items))}"
+        raise invalid(key, got, f"a place for every agent: set {example}, or add an item for getting nothing")
+    if places > _MOST_PLACES:
+        raise invalid(key, got, f"at most {_MOST_PLACES} places")
+    return counts
+
+
+def rows_of(
+    scores: Any, agents: Sequence[str], width: int, seed: int, common: float = 0.0
+) -> dict[str, list[float]]:
+    """Agent -> so many scores, drawn from ``numpy.random.default_rng(seed)``, agents ascending, or given.
+
+    Args:
+        common: the part of drawn ones that all have alike; it is drawn first.
+    Raises:
+        Invalid: for unknown agents, agents without scores, and rows of another length.
+    """
+    if isinstance(scores, Uniform):
+        rng, (low, high) = np.random.default_rng(seed), scores.uniform
+        alike = common * rng.uniform(low, high, width) if common else 0.0
+        drawn = alike + (1.0 - common) * rng.uniform(low, high, (len(agents), width))
+        return dict(zip(agents, drawn.tolist(), strict=True))
+    key = "environment.scores"
+    problems = [
+        Problem(
+            f"{key}.{i}", "no such agent in the topology", f"one of {listed(agents)}{did_you_mean(i, agents)}"
+        )
+        for i in sorted(set(scores) - set(agents))
+    ]
+    if missing := [i for i in agents if i not in scores]:
+        problems.append(Problem(key, f"nothing for {listed(missing)}", "a list of scores for every agent"))
+    problems += [
+        Problem(f"{key}.{i}", f"got {len(row)} numbers", f"{width}, one for each that it may get")
+        for i, row in scores.items()
+        if len(row) != width
+    ]
+    if problems:
+        raise Invalid(*problems)
+    return {i: list(scores[i]) for i in agents}
+
+
+class Items(Environment):
+    """Items of which everybody gets one."""
+
+    kind = "items"
+    match_names = later("vicinal.mechanisms.apex._named_scores:match_items")
+    shared = later("vicinal.mechanisms.apex._named_scores:name_capacities")
+    capacity_use = later("vicinal.mechanisms.apex._partitions:capacity_use")
+    why_indivisible = later("vicinal.mechanisms.apex._partitions:INDIVISIBLE")
+    agent_table = "environment.scores"
+    section: ClassVar[type[Section]] = sections.ItemsEnvironment
+    mechanism = "apex-allocation"
+
+    def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
+        """Scores, drawn or given.
+
+        Raises:
+            Invalid: as ``rows_of``, and if there are fewer places than agents.
+        """
+        environment, agents = spec.environment, tuple(graph)
+        if environment.file is not None:
+            items, rows = _read_scores(spec, graph, folder)
+        else:
+            scores = environment.scores
+            if isinstance(scores, dict) and scores:
+                count = mode(map(len, scores.values()))
+            else:
+                count = len(environment.capacities if isinstance(environment.capacities, list) else agents)
+            items = environment.items or tuple(f"{k + 1}" for k in range(max(count, 2)))
+            rows = rows_of(scores, agents, len(items), spec.seed, environment.common)
+        capacities = _capacities(environment.capacities, items, len(agents))
+        public = {"names": list(items), **({"capacities": capacities} if max(capacities) > 1 else {})}
+        return {i: {"family": "scores", "scores": row, **public} for i, row in rows.items()}
+
+    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
+        """Agent by agent."""
+        first = next(iter(own.values()))
+        named = {"capacities": first["capacities"]} if "capacities" in first else {}
+        if spec.environment.items is not None or (spec.environment.file is not None and spec.defaults > 1):
+            named["items"] = first["names"]
+        return {
+            "environment": {"kind": self.kind, **named, "scores": {i: o["scores"] for i, o in own.items()}}
+        }
+
+    def optimum(self, game: Game) -> Amounts:
+        """The assignment with the largest sum of utilities."""
+        return _assigned(game)
+
+    def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
+        """What a lottery is worth: 1 for the favourite."""
+        row = normalised(own["scores"])
+        return float(np.dot(row, amounts[: len(row)])) / UNIT
+
+    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
+        """The scores."""
+        return "[environment.scores]  told to all before the first bid", {"scores": own["scores"]}
+
+    def legend(self, game: Game) -> Legend:
+        """The items' names."""
+        return _named("item", game)
+
+
+class Partners(Environment):
+    """Two sides that are to be matched."""
+
+    kind = "partners"
+    match_names = later("vicinal.mechanisms.apex._named_scores:match_partners")
+    agent_table = "environment.scores"
+    section: ClassVar[type[Section]] = sections.PartnersEnvironment
+    mechanism = "apex-matching"
+
+    def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
+        """Scores of the other side, drawn or given.
+
+        Raises:
+            Invalid: as ``rows_of``, and for sides without anybody.
+        """
+        environment, agents = spec.environment, tuple(graph)
+        scores, one = environment.scores, environment.side or agents[: len(agents) // 2]
+        given = () if isinstance(scores, Uniform) else tuple(scores)
+        for key, named in (("side", one), ("alone", environment.alone), ("scores", given)):
+            if unknown := sorted(set(named) - set(agents)):
+                near = f"one of {listed(agents)}{did_you_mean(unknown[0], agents)}"
+                raise Invalid(Problem(f"environment.{key}", f"no agent {unknown[0]} in the topology", near))
+        sides = [sorted(set(one)), [i for i in agents if i not in one]]
+        if not sides[1]:
+            raise Invalid(Problem("environment.side", "names all agents", "some on the other side, too"))
+        rows: dict[str, list[float]] = {}
+        for k, side in enumerate(sides):
+            theirs = scores if not given else {i: scores[i] for i in given if i in side}
+            rows |= rows_of(theirs, side, len(sides[1 - k]), spec.seed + k, environment.common)
+        alone = {i: {"alone": score} for i, score in environment.alone.items()}
+        return {
+            i: {"family": "scores", "scores": rows[i], "sides": sides, **alone.get(i, {})} for i in agents
+        }
+
+    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
+        """Agent by agent."""
+        return {
+            "environment": {
+                "kind": self.kind,
+                "side": next(iter(own.values()))["sides"][0],
+                "scores": {i: o["scores"] for i, o in own.items()},
+                "alone": {i: o["alone"] for i, o in own.items() if "alone" in o},
+            }
+        }
+
+    def optimum(self, game: Game) -> Amounts:
+        """The matching with the largest sum of utilities."""
+        return _assigned(game)
+
+    def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
+        """What a lottery is worth: 1 for the favourite. Chances beyond the other side's agents are to be
+        alone."""
+        *row, alone = normalised([*own["scores"], own.get("alone", min(own["scores"]))])
+        known = float(np.dot(row, amounts[: len(row)]))
+        return (known + alone * float(sum(amounts[len(row) :]))) / UNIT
+
+    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
+        """The scores."""
+        shown: dict[str, Any] = {key: own[key] for key in ("scores", "alone") if key in own}
+        return (
+            "[environment.scores]  of the other side, ids ascending; told to all before the first bid",
+            shown,
+        )
+
+
+def _named(each: str, game: Game) -> Legend:
+    from vicinal.interface.legend import Legend
+
+    return Legend(names={each: next(iter(game.private.values()))["names"]})
+
+
+def _assigned(game: Game) -> Amounts:
+    from vicinal.mechanisms.apex.assignment import assign
+    from vicinal.mechanisms.apex.places import _market_for, wish_of
+
+    agents = sorted(game.private)
+    market = _market_for(
+        game.rules, game.private[agents[0]], tuple(wish_of(i, game.private[i]) for i in agents)
+    )
+    column, ones = assign(market.own + market.theirs).column, np.eye(market.size)
+    row = np.argsort(column)
+    seats = {i: market.seats[i] for i in agents}
+    return {
+        i: market.by_outcome(i, ones[(column if side == 0 else row)[k]]).tolist()
+        for i, (side, k) in seats.items()
+    }

@@ -1,0 +1,235 @@
+"""Decisions without money: one for all, one place for everybody, who works with whom."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, ClassVar
+
+from vicinal.interface.errors import Invalid, Problem, listed, shown
+from vicinal.interface.game import Precheck
+from vicinal.interface.legend import Quantity
+from vicinal.interface.mechanism import Mechanism, later
+from vicinal.mechanisms.apex import sections
+from vicinal.mechanisms.apex.bidding import bidder
+from vicinal.mechanisms.apex.deviations import ApexDeviations
+from vicinal.mechanisms.apex.units import UNIT, normalised
+from vicinal.node.protocol.imports import resolve
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Mapping
+
+    import networkx as nx
+
+    from vicinal.interface.checks import Check
+    from vicinal.interface.game import FinishedRun, Game, Rules, Workload
+    from vicinal.interface.section import Section
+    from vicinal.mechanisms.apex.judge import Play
+    from vicinal.runner.judge.recorded_run import RecordedRun
+    from vicinal.runner.judge.result import Result
+    from vicinal.topologies.model import Scenario
+
+# Wishes of all agents travel in one message of at most 1 MiB.
+MOST_PLACES = 400
+# Sums of bids up to this many budgets per round are exact in float64 for the largest market.
+_HIGHEST_BID = 4000
+
+
+class ApexMechanism(Mechanism):
+    """What all three have in common.
+
+    Class attributes:
+        again: ``module:Class`` that plays a run again for the judge.
+        stop_text: replaces "converged" in the table, since the number of rounds is fixed.
+    """
+
+    again: ClassVar[str]
+    stop_text: ClassVar[str] = "played every round"
+    outcome_keys = Mechanism.outcome_keys | {
+        "drawn_names",
+        "regrets",
+        "bounds",
+        "regret",
+        "bound",
+        "utility",
+        "least_utility",
+    }
+    agreed = ("play_rounds", "beta")
+    says = "sums of bids, in tokens, on their way up or down a spanning tree"
+    measures: ClassVar[Mapping[str, str]] = {
+        "regret": "largest, a round, by other bids on the same preferences",
+        "bound": "largest certificate: by anything, while the others bid as they did",
+        "least_utility": "of the agent that has least; 1 is its favourite",
+    }
+
+    def classes(self, spec: Scenario) -> Mapping[str, str]:
+        """A rule of the user's own."""
+        return {"mechanism.rule": spec.mechanism.rule} if ":" in spec.mechanism.rule else {}
+
+    def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
+        """Whether sums can travel on it."""
+        if directed:
+            expected = "an undirected graph; sums travel both ways on a spanning tree"
+            raise Invalid(Problem("topology", "has edges of one direction", expected))
+        try:
+            bidder(spec.mechanism.rule)
+        except ValueError as error:
+            got, _, expected = str(error).rpartition("; expected ")
+            raise Invalid(Problem("mechanism.rule", got, expected)) from None
+
+    def rules(self, spec: Scenario) -> Rules:
+        """The section, and what is drawn by."""
+        rules = {**super().rules(spec), "draw": spec.seed}
+        if spec.defaults > 1:
+            rules["revision"] = 2
+            rules.setdefault("cap", max(self._default_cap(rules) * rules["budget"], rules.get("start", 0.0)))
+        return rules
+
+    def _default_cap(self, rules: Rules) -> float:
+        """Return the highest bid in budgets per round: the budget of the whole run, so that it never binds.
+
+        With a regulariser bids stay lower, because the solver loses accuracy as bid / beta grows.
+        """
+        return 50.0 if "regulariser" in rules else float(min(rules["rounds"], _HIGHEST_BID))
+
+    def check(self, spec: Scenario) -> None:
+        """Refuse amounts that overflow the integers of version 0.1, which does not rescale tokens."""
+        for key in ("budget", "cap", "beta") if spec.defaults == 1 else ():
+            if (value := getattr(spec.mechanism, key) or 0.0) > 1e6:
+                raise Invalid(
+                    Problem(f"mechanism.{key}", f"got {shown(value)}", "at most 1e6, or defaults = 2")
+                )
+
+    def forecast(self, game: Game, *, thorough: bool = False) -> Precheck | None:
+        """Who has no influence."""
+        inert = [i for i, own in game.private.items() if not any(normalised(own["scores"]))]
+        if not inert:
+            return None
+        return Precheck(
+            facts={"indifferent": listed(inert)},
+            remark=f"{listed(inert)}: equal scores for everything, so no influence, and nothing to pay",
+        )
+
+    def judge(self, run: FinishedRun) -> dict[str, Any]:
+        """As ``mechanisms.apex.judge``."""
+        from vicinal.mechanisms.apex.judge import judge
+
+        again: Play = resolve(self.again)
+        return judge(run, again)
+
+    checks = later("vicinal.mechanisms.apex.judge:laws")
+
+    def verify(self, evidence: RecordedRun) -> Iterable[Check]:
+        """With what such a run has no laws about."""
+        from vicinal.mechanisms.apex._reports import wrong_diameter
+        from vicinal.mechanisms.apex.judge import REPORTS, checked
+
+        for law in checked(self.checks(evidence.judged())):
+            flaw = wrong_diameter(evidence) if law.name == REPORTS and law.verdict == "pass" else None
+            yield law if flaw is None else replace(law, verdict="fail", flaw=flaw)
+
+    def quantities(self, found: Result) -> Iterator[Quantity]:
+        """How certificates came down; outcomes, bids and charges."""
+        from vicinal.mechanisms.apex import progress
+
+        yield Quantity(
+            "certificate",
+            "certificates",
+            "Certificates: what an agent could have gained at most",
+            "a round; 1 is a favourite",
+            {i: [bound] for i, bound in found.bounds.items()},
+            log=True,
+            relative=False,
+            distance="largest certificate: a possible gain a round",
+            read=progress.of_votes if "alternatives" in self.environments else progress.of_places,
+        )
+        yield from self.outcomes(found)
+        yield Quantity("bid", "bids", "Bids", "tokens for a favourite")
+        yield Quantity("charge", "charges", "Charges", "tokens a round")
+
+    def outcomes(self, found: Result) -> Iterator[Quantity]:
+        """What agents had round by round."""
+        utilities = {i: [utility] for i, utility in found.utilities.items()}
+        yield Quantity("utility", "utilities", "Utilities", "1 is a favourite", utilities)
+
+
+class Voting(ApexMechanism):
+    """A lottery over alternatives for all."""
+
+    name = "apex-voting"
+    environments = ("alternatives",)
+    section: ClassVar[type[Section]] = sections.VotingMechanism
+    protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.mechanisms.apex.voting:voting"}
+    again = "vicinal.mechanisms.apex.votes:VotingReplay"
+    deviations = ApexDeviations("vicinal.mechanisms.apex.voting:voting", again)
+
+    def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
+        """Whether sums can travel on it, and fit."""
+        super().check_graph(spec, graph, directed)
+        cap, n = spec.mechanism.cap, len(graph)
+        most = (2**63 - 1) / UNIT / UNIT / n
+        if spec.defaults > 1:
+            # A cap that was accepted in tokens stays valid with a small budget; the agents lower it to fit.
+            most = max(most, most * spec.mechanism.budget)
+        if cap is not None and cap > most:
+            expected = f"at most {most:.6g}: sums have 63 bits"
+            raise Invalid(Problem("mechanism.cap", f"got {shown(cap)} for {n} agents", expected))
+
+    def _default_cap(self, rules: Rules) -> float:
+        """Return 200 budgets per round, or ten times the default first bid if that is more."""
+        return max(200.0, 40.0 * math.sqrt(rules.get("beta", 0.0) / rules["budget"]))
+
+    def outcomes(self, found: Result) -> Iterator[Quantity]:
+        """The chances of all alternatives."""
+        yield Quantity(
+            "chance", "chances", "Chances", "probability", found.allocation, each="alternative", together=True
+        )
+
+    def workloads(self) -> Mapping[str, Workload]:
+        """As ``mechanisms.apex.simulated``."""
+        from vicinal.mechanisms.apex.simulated import VOTES
+
+        return {"rounds": VOTES}
+
+
+class ItemAllocation(ApexMechanism):
+    """An item for everybody."""
+
+    name = "apex-allocation"
+    environments = ("items",)
+    section: ClassVar[type[Section]] = sections.AllocationMechanism
+    protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.mechanisms.apex.places:placing"}
+    again = "vicinal.mechanisms.apex.placed:placed"
+    deviations = ApexDeviations("vicinal.mechanisms.apex.places:placing", again)
+    measures: ClassVar[Mapping[str, str]] = {
+        **ApexMechanism.measures,
+        "delta": "distance from a competitive equilibrium with equal incomes",
+    }
+
+    def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
+        """Whether sums can travel on it, and everybody's wishes."""
+        super().check_graph(spec, graph, directed)
+        if len(graph) > MOST_PLACES:
+            expected = f"at most {MOST_PLACES}: everybody's wishes travel in one message"
+            raise Invalid(Problem("topology", f"got {len(graph)} agents", expected))
+
+    def workloads(self) -> Mapping[str, Workload]:
+        """As ``mechanisms.apex.simulated``."""
+        from vicinal.mechanisms.apex.simulated import ITEMS
+
+        return {"rounds": ITEMS}
+
+
+class Matching(ItemAllocation):
+    """A partner for everybody."""
+
+    name = "apex-matching"
+    environments = ("partners",)
+    section: ClassVar[type[Section]] = sections.MatchingMechanism
+    measures = ApexMechanism.measures
+
+    def workloads(self) -> Mapping[str, Workload]:
+        """As ``mechanisms.apex.simulated``."""
+        from vicinal.mechanisms.apex.simulated import PARTNERS
+
+        return {"rounds": PARTNERS}

@@ -1,0 +1,127 @@
+"""Places with a regulariser: every round has a lottery in the place of an assignment."""
+
+from __future__ import annotations
+
+import functools
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, ClassVar
+
+import numpy as np
+
+from vicinal.mechanisms.apex.ballot import ROUNDING, SmoothVotingMenu
+from vicinal.mechanisms.apex.market import WEIGHT
+from vicinal.mechanisms.apex.transport import decompose, solve
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from vicinal.mechanisms.apex.market import AssignmentMarket
+    from vicinal.node.protocol.numbers import Matrix, Vector
+
+# A certificate takes a few dozen solves a round: it is of so many rounds, drawn at random.
+SAMPLE = 60
+
+
+@dataclass(frozen=True, slots=True)
+class RegularisedRound:
+    """One round.
+
+    Attributes:
+        chances: (n, n) of each row for each column. charges: agent -> tokens.
+    """
+
+    chances: Matrix
+    charges: Mapping[str, float]
+
+    def lottery(self, market: AssignmentMarket, agent: str) -> Vector:
+        """(n,) an agent's chances of each place."""
+        side, k = market.seats[agent]
+        found: Vector = self.chances[k] if side == 0 else self.chances[:, k]
+        return found
+
+
+@functools.lru_cache(maxsize=128)
+def share(market: AssignmentMarket, bids: tuple[int, ...], kind: str, beta: float) -> RegularisedRound:
+    """The lottery with everybody's wishes, and what it would be without those of each: one batch for all
+    agents of a process.
+
+    Raises:
+        ArithmeticError: if a charge is below 0 by more than rounding.
+    """
+    own, theirs = (part / WEIGHT for part in market.weights(bids))
+    problems = np.repeat((own + theirs)[None], len(bids) + 1, axis=0)
+    for number, agent in enumerate(market.agents, 1):
+        side, k = market.seats[agent]
+        if side == 0:
+            problems[number, k] = theirs[k]
+        else:
+            problems[number, :, k] = own[:, k]
+    chances, values = solve(problems, kind, beta)
+    charges = {}
+    for number, agent in enumerate(market.agents, 1):
+        side, k = market.seats[agent]
+        worth = float(
+            (own[k] * chances[0, k]).sum() if side == 0 else (theirs[:, k] * chances[0, :, k]).sum()
+        )
+        cost = float(values[number]) - (float(values[0]) - worth)
+        if cost < -ROUNDING * len(bids):
+            raise ArithmeticError(f"agent {agent}: a charge of {cost}; expected none below 0")
+        charges[agent] = max(0.0, cost)
+    if (pools := market.pools(bids)) is not None:
+        # Charges within a pool differ only by rounding, which would let the bids drift apart.
+        first: dict[tuple[int, int], float] = {}
+        for agent, (side, k) in market.seats.items():
+            charges[agent] = first.setdefault((side, int(pools[side, k])), charges[agent])
+    return RegularisedRound(chances[0], charges)
+
+
+def _draw(
+    market: AssignmentMarket,
+    bids: Sequence[Sequence[int]],
+    number: float,
+    agent: str,
+    regulariser: tuple[str, float],
+) -> int:
+    """Draw a round and an assignment from its lottery, and return the agent's item or partner."""
+    whole = number * len(bids)
+    column = decompose(share(market, tuple(bids[int(whole)]), *regulariser).chances, whole - int(whole))
+    side, k = market.seats[agent]
+    return market.outcome(agent, column[k] if side == 0 else column.index(k))
+
+
+class RegularisedMenu(SmoothVotingMenu):
+    """What an agent could have had in some rounds.
+
+    Args:
+        bids: of everybody, ids ascending, one tuple a round.
+    """
+
+    highest: ClassVar[float] = 1e3
+    halvings: ClassVar[int] = 14
+
+    def __init__(
+        self, market: AssignmentMarket, agent: str, bids: Sequence[Sequence[int]], kind: str, beta: float
+    ) -> None:
+        self._place, self._kind, self._beta = market.seats[agent], kind, beta
+        side, k = self._place
+        others = []
+        for said in bids:
+            own, theirs = (part / WEIGHT for part in market.weights(said))
+            (own if side == 0 else theirs.T)[k] = 0.0
+            others.append(own + theirs)
+        self._others = np.array(others)
+        self._rest = solve(self._others, kind, beta)[1]
+
+    def __len__(self) -> int:
+        """How many rounds."""
+        return len(self._others)
+
+    def reporting(self, row: Vector, bid: float) -> tuple[Matrix, Vector]:
+        """As ``SmoothVotingMenu``."""
+        side, k = self._place
+        weights = self._others.copy()
+        at = (slice(None), k) if side == 0 else (slice(None), slice(None), k)
+        weights[at] += bid * row
+        chances, values = solve(weights, self._kind, self._beta)
+        lottery: Matrix = chances[at]
+        return lottery, self._rest - values + bid * (lottery @ row)

@@ -1,0 +1,59 @@
+"""How distances from an equilibrium shrink with the rounds."""
+
+from __future__ import annotations
+
+import statistics
+from typing import TYPE_CHECKING, Any
+
+from vicinal.mechanisms.apex.reproduction.cases import DELTAS
+from vicinal.runner.show.figures.canvas import DASHES, FAINT, MARKERS, PALETTE, WIDTH, page
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+_HEIGHT = 4.2  # inches
+
+
+def draw(rows: list[dict[str, Any]], path: Path) -> None:
+    """Ours as lines with full marks, those of the prototype as empty ones.
+
+    Raises:
+        PlotUnavailable: without matplotlib.
+        OSError: if the file cannot be written.
+    """
+    found: dict[int, dict[int, list[float]]] = {}
+    for row in rows:
+        if row["what"] == "delta":
+            found.setdefault(row["agents"], {}).setdefault(row["rounds"], []).append(row["found"]["delta"])
+    with page(path, (WIDTH, _HEIGHT)) as figure:
+        axes = figure.subplots()
+        for k, (agents, runs) in enumerate(sorted(found.items())):
+            look = {"color": PALETTE[k % len(PALETTE)], "marker": MARKERS[k % len(MARKERS)], "markersize": 6}
+            x = sorted(runs)
+            y = [statistics.median(runs[rounds]) for rounds in x]
+            axes.plot(
+                x, y, linestyle=DASHES[k % len(DASHES)], linewidth=1.4, label=f"{agents} agents", **look
+            )
+            theirs = [(rounds, delta) for (n, rounds), delta in DELTAS.items() if n == agents]
+            # Beside the line, or marks of one round hide each other.
+            shift = 1.0 + 0.02 * (k - 2)
+            axes.plot(
+                [r * shift for r, _ in theirs],
+                [d for _, d in theirs],
+                linestyle="",
+                fillstyle="none",
+                **look,
+            )
+        axes.plot([], [], "o", color="black", fillstyle="none", markersize=6, label="prototype")
+        axes.set_xscale("log")
+        axes.set_yscale("log")
+        axes.set_xticks([300, 1000, 3000], ["300", "1,000", "3,000"])
+        axes.set_xticks([], minor=True)
+        axes.set_yticks([0.001, 0.002, 0.005, 0.01, 0.02], ["0.001", "0.002", "0.005", "0.01", "0.02"])
+        axes.set_yticks([], minor=True)
+        axes.grid(axis="y", color=FAINT, linewidth=0.6)
+        axes.set_axisbelow(True)
+        axes.set_xlabel("rounds")
+        axes.set_ylabel("utility that somebody misses (1 is a favourite)")
+        axes.set_title("Items: distance from a competitive equilibrium with equal incomes")
+        axes.legend(frameon=False, loc="upper right")

@@ -1,0 +1,185 @@
+"""The APEX paper as a reproduction: its examples and its Theorem 5, and how distances shrink with the
+rounds."""
+
+from __future__ import annotations
+
+import json
+import multiprocessing
+import statistics
+from concurrent.futures import ProcessPoolExecutor
+from concurrent.futures.process import BrokenProcessPool
+from dataclasses import asdict
+from typing import TYPE_CHECKING, Any
+
+from vicinal.interface.reproduction import Claim
+from vicinal.mechanisms.apex.reproduction.cases import DELTAS, REGRETS, cases, measure
+from vicinal.runner import workers
+from vicinal.runner.errors import RunFailed, UserError
+from vicinal.runner.given import seeds_of
+from vicinal.runner.record import directory
+from vicinal.runner.record.parquet import RecordError
+from vicinal.runner.show.figures.canvas import PlotUnavailable
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+    from pathlib import Path
+
+    from vicinal.interface.reproduction import ReproduceOptions, Verdict
+    from vicinal.mechanisms.apex.reproduction.cases import ApexCase
+
+MEASURED, FIGURE = "measured.json", "distances.png"
+# A table of one instance each says how large a number is, and no more.
+SLACK = 1.1
+
+Rows = list[dict[str, Any]]
+
+
+class Apex:
+    """Braverman's examples and theorem, and tables of a prototype."""
+
+    def play(self, wish: ReproduceOptions) -> None:
+        """Every run; what it comes to is kept in one file."""
+        if wish.over is not None:
+            raise UserError("--over: this reproduction is stepped; expected no --over")
+        every = cases(list(seeds_of(wish.seeds or "0")), quick=wish.quick)
+        # The longest first, so that none of them is left alone at the end.
+        every.sort(key=lambda case: -case.agents * case.rounds)
+        rows: Rows = []
+        for case, found in zip(every, _measured(every, wish.jobs), strict=True):
+            rows.append({**asdict(case), "found": found})
+            if not wish.quiet:
+                wish.told(f"{len(rows)} of {len(every)}: {case.what} {case.agents or ''}".rstrip())
+        directory.write_json(wish.out / MEASURED, rows)
+
+    def report(self, where: Path, warn: Callable[[str], None]) -> tuple[list[Claim], list[Path]]:
+        """From what was kept."""
+        try:
+            rows: Rows = json.loads((where / MEASURED).read_text(encoding="utf-8"))
+            claims = [*_examples(rows), *_theorem(rows), *_deltas(rows), *_regrets(rows)]
+        except (ValueError, TypeError, KeyError) as error:
+            raise RecordError(f"{where / MEASURED}: {error!r}; expected what a run leaves") from error
+        try:
+            from vicinal.mechanisms.apex.reproduction.figure import draw
+
+            draw(rows, where / FIGURE)
+        except PlotUnavailable as error:
+            warn(str(error))
+            return claims, []
+        return claims, [where / FIGURE]
+
+
+def _measured(every: list[ApexCase], jobs: int) -> Iterator[dict[str, float]]:
+    if jobs == 1:
+        yield from map(measure, every)
+        return
+    context = multiprocessing.get_context("spawn")
+    with ProcessPoolExecutor(min(jobs, len(every)), context, workers.begin) as pool:
+        try:
+            yield from pool.map(measure, every)
+        except BrokenProcessPool:
+            raise RunFailed("a process that played was killed; expected all to end by themselves") from None
+
+
+def _judged(good: bool) -> Verdict:
+    return "same" if good else "differs"
+
+
+def _found(rows: Rows, what: str, **more: Any) -> list[dict[str, float]]:
+    wanted = {"what": what, **more}
+    return [row["found"] for row in rows if all(row[key] == value for key, value in wanted.items())]
+
+
+def _examples(rows: Rows) -> Iterator[Claim]:
+    where = "Examples"
+    for found in _found(rows, "compromise"):
+        x = found["chance"]
+        yield Claim(
+            where,
+            "what all like nearly best wins over two camps",
+            "above 0.99",
+            f"{x:.4f}",
+            _judged(x > 0.99),
+        )
+    for found in _found(rows, "not-by-vcg"):
+        missed, third = found["missed"], found["third"]
+        yield Claim(
+            where,
+            "an equilibrium that VCG prices do not carry",
+            "there is one",
+            f"{missed:.1g} missed",
+            _judged(missed < 1e-9),
+            "Prices (1.1, 0.9, 2, 0) for utilities (11, 9, 14, 0) and (0, 0, 10, 0)",
+        )
+        yield Claim(
+            where,
+            "agents find the one that they do carry",
+            "0.15 of the third item",
+            f"{third:.3f}",
+            _judged(abs(third - 0.15) < 0.01),
+        )
+    for found in _found(rows, "equal-rows"):
+        spread = found["spread"]
+        yield Claim(
+            where,
+            "equal wishes end with equal utilities",
+            "0",
+            f"{spread:.4f} apart",
+            _judged(spread <= 0.005),
+        )
+    for found in _found(rows, "two-pairs"):
+        x, bid = found["chance"], found["bid"]
+        good = abs(x - 0.5) < 0.01 and abs(bid - 2.0) < 0.1
+        yield Claim(
+            where,
+            "two pairs that want the same take turns, at bids of twice the budget",
+            "1/2 and 2",
+            f"{x:.3f} and {bid:.2f}",
+            _judged(good),
+            "The paper has bids of 1 and charges of 1/2: so it is for a budget of 1/2 a round",
+        )
+    for found in _found(rows, "assortative"):
+        low, high = found["low"], found["high"]
+        yield Claim(
+            where,
+            "common ranks on both sides: everybody has 1/2",
+            "1/2",
+            f"{low:.3f} to {high:.3f}",
+            _judged(low > 0.48 and high < 0.52),
+            "Not each pair with equal chance: that is one of many equilibria",
+        )
+
+
+def _theorem(rows: Rows) -> Iterator[Claim]:
+    found = _found(rows, "theorem5")
+    if found:
+        good = [one for one in found if one["found"]]
+        worst = max((one["residual"] for one in good), default=float("nan"))
+        yield Claim(
+            "Theorem 5",
+            "random utilities have such an equilibrium",
+            "all",
+            f"{len(good)} of {len(found)}, exact to {worst:.0e}",
+            _judged(len(good) == len(found)),
+            "Found by Newton's method from where the agents ended; one that is not found refutes nothing",
+        )
+
+
+def _deltas(rows: Rows) -> Iterator[Claim]:
+    for (agents, rounds), most in DELTAS.items():
+        found = [one["delta"] for one in _found(rows, "delta", agents=agents, rounds=rounds)]
+        yield _against("Items: distance from equal incomes", f"{agents} agents, {rounds} rounds", most, found)
+
+
+def _regrets(rows: Rows) -> Iterator[Claim]:
+    for (agents, alternatives, beta, rounds), most in REGRETS.items():
+        found = [one["regret"] for one in _found(rows, "regret", agents=agents, rounds=rounds, beta=beta)]
+        text = f"{agents} agents, {alternatives} alternatives, {rounds} rounds"
+        yield _against("Votes: largest regret a round", text, most, found)
+
+
+def _against(where: str, text: str, most: float, found: list[float]) -> Claim:
+    if not found:
+        return Claim(where, text, f"{most:g}", "", "open", "Not played: leave out --quick")
+    middle = statistics.median(found)
+    note = "Of a central prototype, one instance each; as small or smaller is the same"
+    return Claim(where, text, f"{most:g}", f"{middle:.4f}", _judged(middle <= SLACK * most), note)

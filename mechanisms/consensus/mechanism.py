@@ -1,0 +1,150 @@
+"""Private values as an environment, and one primitive of gossip on them as a family."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, ClassVar
+
+from vicinal.interface.checks import CONTRACTION, DEVIATION, FEASIBILITY, NASH, RATIONALITY, TAXES
+from vicinal.interface.game import Precheck
+from vicinal.interface.legend import Quantity
+from vicinal.interface.mechanism import Mechanism, later
+from vicinal.mechanisms._result_fields import compare_fields
+from vicinal.mechanisms.consensus import environment
+from vicinal.mechanisms.consensus.sections import ConsensusMechanism
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from vicinal.interface.checks import Check
+    from vicinal.interface.game import Amounts, Game, Rules
+    from vicinal.interface.section import Section
+    from vicinal.runner.judge.recorded_run import RecordedRun
+    from vicinal.runner.judge.result import Result
+
+# Those that count agents, and have no estimate on the way.
+COUNTED = ("set", "tree")
+EXTREMA = ("minimum", "maximum", "diameter")
+
+
+class Consensus(Mechanism):
+    """Minimum, maximum, sums and means by messages to neighbours."""
+
+    name = "consensus"
+    environments = ("consensus",)
+    says = "what its sender has worked out so far: an estimate, or the values that it has gathered"
+    section: ClassVar[type[Section]] = ConsensusMechanism
+    protocols: ClassVar[Mapping[str, str]] = {
+        "rounds": "",
+        "free": "",
+    }  # ``mechanisms.registry`` has them by name
+    agreed = ("primitive", "rounds")
+    not_applicable: ClassVar[Mapping[str, str]] = {
+        NASH: "a protocol of averages or extrema, no game: there is no Nash message",
+        DEVIATION: "no game: nobody is paid, so nothing makes a deviation pay or not",
+        FEASIBILITY: "nothing is allocated, and estimates may leave the range of the inputs",
+        **dict.fromkeys((TAXES, RATIONALITY), "nothing is allocated, priced or paid"),
+        CONTRACTION: "no bound a round is claimed for consensus primitives",
+    }
+
+    check = staticmethod(environment.check_rules)
+    check_graph = staticmethod(environment.check_graph)
+    rules = staticmethod(environment.contract)
+
+    def forecast(self, game: Game, *, thorough: bool = False) -> Precheck | None:
+        """Of trimmed averaging whether the graph bears the liars. One that does not is no scenario at all; of
+        some nobody can tell."""
+        rules = game.rules
+        if rules["primitive"] != "trimmed" or not rules["f"]:
+            return None
+        need, (_, proven) = environment.robustness(rules["f"], game.graph)
+        if proven:
+            return None
+        text = (
+            f"no guarantee: f = {rules['f']} liars need a {need}-robust graph, and whether this one of "
+            f"{len(game.private)} agents is {need}-robust is neither proven nor refuted: there is no cut among "
+            "balls around agents and the orders by eigenvectors, and the search over all of them was given "
+            "up. If there is one, agents on its two sides may keep different values; within the range of the "
+            "honest inputs they stay in any case"
+        )
+        return Precheck(facts={"": text}, doubt=text)
+
+    judge = later("vicinal.mechanisms.consensus.judge:judge")
+    checks = later("vicinal.mechanisms.consensus.judge:laws")
+
+    def verify(self, evidence: RecordedRun) -> Iterator[Check]:
+        """Recompute the agents' results, and judge again."""
+        from vicinal.mechanisms.consensus._recompute import recompute
+
+        yield compare_fields(evidence.results, recompute(evidence))
+        yield from self.checks(evidence.judged())
+
+    def silent(self, rules: Rules) -> bool:
+        """Exact primitives measure nothing."""
+        return True
+
+    def upgraded(self, found: Mapping[str, Any]) -> dict[str, Any]:
+        """Rounds of play had a name of their own."""
+        return {"play_rounds": found["primitive_rounds"], **found}
+
+    def quantities(self, found: Result) -> Iterator[Quantity]:
+        """Estimates on the way, or how many agents somebody has counted; and how far agents are from rest."""
+        from vicinal.mechanisms.consensus.judge import targets
+
+        several = len(found.components) > 1
+        if found.primitive in COUNTED:
+            sizes = {agent: [float(size)] for agent, size in found.component_size.items()}
+            yield _counts(sizes, "all of its part" if several else "all agents")
+            yield Quantity(
+                "found", "values", "Values found", "unit of the values", found.values, targets(found)
+            )
+        else:
+            wanted = {} if found.primitive == "trimmed" else targets(found)
+            yield _estimates(found.primitive, found.values, wanted, several)
+        yield Quantity("residual", "residuals", "Residuals", "unit of the values", log=True)
+
+    def target(self, game: Game) -> Quantity | None:
+        """The truth; of the diameter, which nobody has measured, and of trimmed averaging there is none."""
+        from vicinal.node.consensus.expected import ConsensusProblem
+
+        primitive = game.rules["primitive"]
+        if primitive in COUNTED:
+            return _counts({i: [float(len(game.private))] for i in game.private}, "all agents")
+        if primitive in ("diameter", "trimmed"):
+            return None
+        expected = list(
+            ConsensusProblem({i: own["value"] for i, own in game.private.items()}).expected(primitive)
+        )
+        return _estimates(primitive, {}, dict.fromkeys(game.private, expected), False)
+
+    workloads = later("vicinal.mechanisms.consensus.simulated:WORKLOADS")
+
+
+def _counts(targets: Amounts, whom: str) -> Quantity:
+    return Quantity(
+        "known",
+        "counts",
+        "Agents counted",
+        "agents",
+        targets=targets,
+        target=whom,
+        relative=False,
+        distance="agents not counted yet",
+    )
+
+
+def _estimates(primitive: str, values: Amounts, targets: Amounts, several: bool) -> Quantity:
+    what = primitive if primitive in EXTREMA else "mean"
+    loose = primitive == "trimmed"
+    return Quantity(
+        "estimate",
+        "estimates",
+        "Estimates",
+        "unit of the values",
+        values,
+        targets,
+        target=f"the {what}" + (" of its part" if several else ""),
+        each="number",
+        relative=False,
+        together=loose,
+        distance="largest difference between estimates" if loose else "largest error of an estimate",
+    )

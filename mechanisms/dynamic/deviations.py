@@ -1,0 +1,58 @@
+"""What an agent may do instead of what the equilibrium prescribes, and what that is worth in expectation."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, ClassVar
+
+from vicinal.interface.deviations import DeviationModel
+from vicinal.mechanisms.dynamic.strategies import STRATEGIES
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from vicinal.interface.deviations import Payoff
+    from vicinal.interface.game import Game, Results, Rules
+    from vicinal.interface.strategies import Strategy
+
+
+class DynamicGameDeviations(DeviationModel):
+    """The others keep to their equilibrium, and their types are drawn by the prior: what a type of this agent
+    expects is found exactly, over all that play can come to."""
+
+    protocol: ClassVar[str] = "vicinal.mechanisms.dynamic.strategies:acting"
+    strategies: Mapping[str, type[Any]] = STRATEGIES
+
+    def stopping(self, rules: Rules) -> Rules:
+        """A game ends after its stages, whoever lies."""
+        return dict(rules["stopping"])
+
+    def unilateral_payoffs(self, game: Game, results: Results, agents: Sequence[str]) -> Mapping[str, Payoff]:
+        """What every agent expects, of the type that it has."""
+        from vicinal.mechanisms.dynamic import reach
+        from vicinal.mechanisms.dynamic.payoffs import setting
+        from vicinal.mechanisms.dynamic.solver import solver
+        from vicinal.runner.errors import UserError
+
+        _, players = setting(game)
+        everything = reach.reach(solver(game.rules, players).book())
+        if everything is None:
+            raise UserError(
+                f"play can come to more than {reach.MOST} beliefs; expected fewer environment.stages"
+            )
+        if strangers := [i for i in agents if i not in players]:
+            raise UserError(f"--agent {strangers[0]}: only passes on what players say; expected a player")
+        whole = everything
+
+        def held(agent: str) -> Payoff:
+            kind = int(game.private[agent]["type"])
+
+            def payoff(strategy: Strategy, round_: int) -> float:
+                def choose(q: Any, gamma: Any, x: int, stage: int) -> float:
+                    pmf = strategy.act(gamma, x, stage) if hasattr(strategy, "act") else gamma[x]
+                    return float(q @ pmf)
+
+                return float(whole.worth(players.index(agent), choose)[kind])
+
+            return payoff
+
+        return {agent: held(agent) for agent in agents}

@@ -1,0 +1,149 @@
+"""Structured perfect Bayesian equilibria as a family: solved, told, verified and played."""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING, Any, ClassVar
+
+from vicinal.interface.errors import Invalid, Problem, shown
+from vicinal.interface.game import Precheck
+from vicinal.interface.legend import Quantity
+from vicinal.interface.mechanism import Mechanism, later
+from vicinal.mechanisms.dynamic.book import MOST_BYTES
+from vicinal.mechanisms.dynamic.deviations import DynamicGameDeviations
+from vicinal.mechanisms.dynamic.sections import DynamicMechanism, _unexpected
+from vicinal.mechanisms.dynamic.terms import doubtful, playing
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    import networkx as nx
+
+    from vicinal.interface.game import Game, Rules
+    from vicinal.interface.section import Section
+    from vicinal.runner.judge.result import Result
+    from vicinal.topologies.model import Scenario
+
+# How often the grid of a game that ends is refined, if nobody says.
+REFINED = 10
+# Sets of actions that types may mix, in all combinations: memory, and seconds.
+MOST_PATTERNS = 100_000
+# Pure patterns at all beliefs of the grid: seconds for every sweep.
+MOST_TRIED = 1_000_000
+
+
+class DynamicGame(Mechanism):
+    """Agents that learn from what others do, and know that others learn from what they do."""
+
+    name = "dynamic-game"
+    environments = ("contribution", "typed-game")
+    section: ClassVar[type[Section]] = DynamicMechanism
+    protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.mechanisms.dynamic.agent:play"}
+    agreed = ("play_rounds", "players", "actions", "beliefs", "table", "sweeps", "residual", "reached")
+    # Whoever is silent may come back, and two games under one seal would give the first action away.
+    leaving = frozenset({"leave"})
+    deviations = DynamicGameDeviations()
+    says = "what players have done, under seal at first and then opened, and passed on by everybody"
+    measures: ClassVar[Mapping[str, str]] = {
+        "gain": "what the best of all strategies would gain, in expectation",
+        "learned": "the largest distance of a last belief from the truth",
+    }
+
+    def rules(self, spec: Scenario) -> Rules:
+        """The game, and what makes its equilibrium one and the same at all agents."""
+        mechanism, environment = spec.mechanism, spec.environment
+        return {
+            **super().rules(spec),
+            "game": spec_rules(spec),
+            "unexpected": _unexpected(spec),
+            **({"relative": True} if spec.defaults > 1 else {}),
+            "stages": environment.stages,
+            "endless": environment.endless,
+            "grid": mechanism.grid - 1,
+            "refine": (0 if environment.endless else REFINED)
+            if mechanism.refine is None
+            else mechanism.refine,
+        }
+
+    def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
+        """Whether the game can be solved in a time that somebody would wait for."""
+        rules = self.rules(spec)
+        game = rules["game"]
+        if "agents" in game:
+            types = [len(own["types"]) for own in game["agents"].values()]
+            actions = [len(own["actions"]) for own in game["agents"].values()]
+        else:
+            many = len(game.get("players", list(graph)))
+            types, actions = [len(game["costs"])] * many, [2] * many
+        if spec.mechanism.unexpected == "intuitive2" and ({*types, *actions} - {2} or _moving(rules)):
+            expected = '"keep": the other rule is one for two types that last and two actions'
+            raise Invalid(Problem("mechanism.unexpected", 'got "intuitive2"', expected))
+        patterns = math.prod((2**a - 1) ** k for k, a in zip(types, actions, strict=True))
+        if patterns > MOST_PATTERNS:
+            got = (
+                f"{len(types)} players with their types and actions have {patterns:,} patterns of what to mix"
+            )
+            expected = f"at most {MOST_PATTERNS:,}: fewer players, types or actions"
+            raise Invalid(Problem("environment", got, expected))
+        points = math.prod(math.comb(rules["grid"] + k - 1, k - 1) for k in types)
+        bytes_ = 8 * points * (sum(types) + sum(k * a for k, a in zip(types, actions, strict=True)))
+        tried = points * math.prod(a**k for k, a in zip(types, actions, strict=True))
+        if bytes_ > MOST_BYTES or tried > MOST_TRIED:
+            got = (
+                f"got {shown(spec.mechanism.grid)}, which makes {points:,} beliefs about {len(types)} players"
+            )
+            expected = "a smaller number, or fewer players: all patterns are tried at all beliefs"
+            raise Invalid(Problem("mechanism.grid", got, expected))
+
+    def forecast(self, game: Game, *, thorough: bool = False) -> Precheck:
+        """Whether there is an equilibrium at every point of the grid; the judge needs the tables as well."""
+        from vicinal.mechanisms.dynamic.solver import solver
+
+        players = playing(game.rules, sorted(game.private))
+        solved = solver(game.rules, players)
+        book = solved.book()
+        found = book.verify()
+        return Precheck(
+            facts={
+                "players": ", ".join(players),
+                "sweeps": len(solved.swept),
+                "residual": f"{found.residual:.1e}",
+            },
+            doubt=doubtful(book, found),
+        )
+
+    judge = later("vicinal.mechanisms.dynamic.judge:judge")
+    checks = later("vicinal.mechanisms.dynamic.judge:laws")
+
+    def quantities(self, found: Result) -> Iterator[Quantity]:
+        """What everybody did, stage by stage, and what all have learnt of its type."""
+        yield Quantity(
+            "belief",
+            "beliefs",
+            "Public beliefs",
+            "probability",
+            found.believed,
+            found.truth,
+            target="the truth",
+            each="type",
+            relative=False,
+            distance="distance of public beliefs from the truth",
+        )
+        yield Quantity(
+            "allocation", "actions", "Actions", "number of the action", found.actions_of, each="stage"
+        )
+
+    workloads = later("vicinal.mechanisms.dynamic.simulated:WORKLOADS")
+
+
+def spec_rules(spec: Scenario) -> Rules:
+    """The public part of the environment."""
+    from vicinal.interface import plugins
+
+    environment: Any = plugins.environment(spec.environment.kind)
+    rules: Rules = environment.rules(spec.environment)
+    return rules
+
+
+def _moving(rules: Rules) -> bool:
+    return any("moves" in own for own in rules["game"].get("agents", {}).values())

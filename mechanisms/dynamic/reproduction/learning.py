@@ -1,0 +1,65 @@
+"""What agents learn of each other in an endless game: exactly, from the Markov chain of public beliefs."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.mechanisms.dynamic import beliefs as public
+from vicinal.mechanisms.dynamic.recursion import split
+
+if TYPE_CHECKING:
+    from vicinal.mechanisms.dynamic.arrays import Array
+    from vicinal.mechanisms.dynamic.book import Beliefs, PolicyBook
+
+# Beliefs that play may come to from one start; none of chapter 6 comes to more.
+MOST = 2000
+SAME = 10  # digits
+
+
+def learned(book: PolicyBook, prior: Beliefs, types: tuple[int, ...], rounds: int, within: float) -> Array:
+    """How likely all believe what is true of each agent, up to ``within``, after so many rounds.
+
+    Args:
+        book: of an endless game whose types last. prior: where beliefs start. types: what agents are.
+    """
+    game = replace(book.game, prior=prior)
+    order: list[Beliefs] = [prior]
+    place = {_key(prior): 0}
+    moves: list[list[tuple[int, float]]] = []
+    while len(moves) < len(order):
+        if len(order) > MOST:
+            raise ValueError(f"play comes to more than {MOST} beliefs from {prior}")
+        pi = order[len(moves)]
+        flat, _ = book.prescribed(0, pi)
+        gamma = tuple(g[:, :, 0] for g in split(game, flat[None]))
+        here = []
+        for profile in game.profiles():
+            chance = float(np.prod([g[x, a] for g, x, a in zip(gamma, types, profile, strict=True)]))
+            if chance <= 0.0:
+                continue
+            now = tuple(map(np.array, pi))
+            after = public.after(game, now, gamma, profile, book.terms.unexpected)
+            then = tuple(tuple(map(float, belief)) for belief in after)
+            if _key(then) not in place:
+                place[_key(then)] = len(order)
+                order.append(then)
+            here.append((place[_key(then)], chance))
+        moves.append(here)
+    chances = np.zeros(len(order))
+    chances[0] = 1.0
+    for _ in range(rounds):
+        following = np.zeros(len(order))
+        for k in np.flatnonzero(chances):
+            for there, chance in moves[k]:
+                following[there] += chances[k] * chance
+        chances = following
+    known = np.array([[1.0 - pi[j][x] <= within for pi in order] for j, x in enumerate(types)])
+    result: Array = known @ chances
+    return result
+
+
+def _key(pi: Beliefs) -> Beliefs:
+    return tuple(tuple(round(p, SAME) for p in belief) for belief in pi)

@@ -1,0 +1,136 @@
+"""The public-goods game of chapter 6, solved, verified and played by agents; what they come to is kept."""
+
+from __future__ import annotations
+
+import json
+import time
+from dataclasses import asdict, dataclass
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.mechanisms.dynamic.agent import play
+from vicinal.mechanisms.dynamic.beliefs import INTUITIVE, KEEP
+from vicinal.mechanisms.dynamic.reproduction.learning import learned
+from vicinal.mechanisms.dynamic.solver import solver
+from vicinal.node.consensus.sealed import drawn_secret
+from vicinal.node.protocol import lockstep
+from vicinal.node.protocol.part import AgentConfig
+from vicinal.runner.record.parquet import RecordError
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+# Discount and what an unexpected action says; the thesis has 0, 0.5 and 0.95, and the first rule.
+GAMES = ((0.0, INTUITIVE), (0.5, INTUITIVE), (0.95, INTUITIVE), (0.5, KEEP))
+POINTS = 11
+STAGES = 20
+# Where beliefs start for what is said of learning, how many rounds it may take, and how close is learnt.
+STARTS = tuple(k / 10 for k in range(1, 10))
+ROUNDS, WITHIN = 100, 0.05
+# Two players and somebody between them.
+LINKS = {"a": ("b",), "b": ("a", "c"), "c": ("b",)}
+PLAYERS = ("a", "c")
+
+
+@dataclass(frozen=True, slots=True)
+class SolvedGame:
+    """One game.
+
+    Attributes:
+        delta, unexpected: which. sweeps, seconds: what the recursion took.
+        residual, bellman: T1 and T2, as every agent finds them; at: the beliefs of the largest residual.
+        high, low: (POINTS, POINTS) the probability that the first player contributes whose cost is high or
+        low,
+            over the beliefs that it and the other one are of high cost. value_high, value_low: its values.
+        learned: least likely of all types and starts: how likely all know both agents after ``ROUNDS``; None
+            where nobody is to say. starts: the part of the starts from which that is near 1 for all types.
+    """
+
+    delta: float
+    unexpected: str
+    sweeps: int
+    seconds: float
+    residual: float
+    bellman: float
+    at: list[list[float]]
+    high: list[list[float]]
+    low: list[list[float]]
+    value_high: list[list[float]]
+    value_low: list[list[float]]
+    learned: float | None = None
+    starts: float | None = None
+
+
+def solve(delta: float, unexpected: str) -> SolvedGame:
+    """Let agents solve, verify and play a game."""
+    rules = {
+        "game": {
+            "kind": "contribution",
+            "delta": delta,
+            "costs": [1.2, 0.2],
+            "prior": [0.5, 0.5],
+            "players": list(PLAYERS),
+        },
+        "endless": True,
+        "stages": STAGES,
+        "grid": POINTS - 1,
+        "unexpected": unexpected,
+        "tolerance": 1e-6,
+        "sweeps": 1000,
+        "refine": 0,
+        "unguaranteed": unexpected == KEEP,
+    }
+    parts = {
+        i: AgentConfig(i, "chapter6", near, near, {"type": 1, "secret": drawn_secret(0, i)}, rules)
+        for i, near in LINKS.items()
+    }
+    began = time.process_time()
+    book = solver(rules, PLAYERS).book()
+    seconds = time.process_time() - began
+    ended = lockstep.run({i: play(part) for i, part in parts.items()}, LINKS)
+    if {result.table for result in ended.results.values()} != {book.mark}:
+        raise RecordError(f"delta = {delta:g}: agents do not play by the tables that were solved")
+    found = book.verify()
+    theta = book.tables[0].theta.reshape(POINTS, POINTS, 8)
+    values = book.tables[0].values.reshape(POINTS, POINTS, 4)
+    known: dict[str, Any] = {}
+    if delta and unexpected != KEEP:
+        sure = []
+        for mine in STARTS:
+            for theirs in STARTS:
+                prior = ((mine, 1.0 - mine), (theirs, 1.0 - theirs))
+                every = [(x, y) for x in (0, 1) for y in (0, 1)]
+                sure.append(min(float(learned(book, prior, t, ROUNDS, WITHIN).min()) for t in every))
+        known = {"learned": min(sure), "starts": float(np.mean(np.array(sure) >= 0.95))}
+    return SolvedGame(
+        delta=delta,
+        unexpected=unexpected,
+        sweeps=ended.results["a"].sweeps,
+        seconds=seconds,
+        residual=found.residual,
+        bellman=found.bellman,
+        at=[list(belief) for belief in found.at],
+        high=theta[..., 1].tolist(),
+        low=theta[..., 3].tolist(),
+        value_high=values[..., 0].tolist(),
+        value_low=values[..., 1].tolist(),
+        **known,
+    )
+
+
+def save(games: list[SolvedGame], path: Path) -> None:
+    """Keep them."""
+    path.write_text(json.dumps([asdict(game) for game in games], allow_nan=False), "utf-8")
+
+
+def load(path: Path) -> list[SolvedGame]:
+    """What ``save`` has left.
+
+    Raises:
+        RecordError: if it is something else.
+    """
+    try:
+        return [SolvedGame(**row) for row in json.loads(path.read_text("utf-8"))]
+    except (OSError, ValueError, TypeError) as error:
+        raise RecordError(f"{path}: {error}") from error

@@ -1,0 +1,168 @@
+"""Figures 20 to 24 of the thesis, and what its text says of them, held against what agents solve."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.interface.reproduction import Claim
+from vicinal.mechanisms.dynamic.beliefs import KEEP
+from vicinal.mechanisms.dynamic.reproduction import figures
+from vicinal.mechanisms.dynamic.reproduction.play import GAMES, POINTS, SolvedGame, load, save, solve
+from vicinal.runner.errors import UserError
+from vicinal.runner.show.figures.canvas import PlotUnavailable
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+    from pathlib import Path
+
+    from vicinal.interface.reproduction import ReproduceOptions, Verdict
+
+TABLES = "games.json"
+OTHER = (
+    "another equilibrium than the thesis shows: an agent of high cost never contributes, whichever action is "
+    "tried first"
+)
+BOUNDS = (
+    "cannot hold: at the beliefs (1, 1) nobody is believed to contribute, so a high cost is worth 0, and at "
+    "(1, 0) the other one contributes for ever, so any cost is worth 1"
+)
+POOLING = (
+    "both types of an agent wait there, and a contribution would tell nothing: so the low cost contributes, "
+    "and is then revealed by it. All else here has the rule intuitive2"
+)
+ONCE = "once one agent is known to have the low cost the other one waits, whatever its own, and tells nothing"
+
+
+class Chapter6:
+    """Section 5 of chapter 6."""
+
+    def play(self, wish: ReproduceOptions) -> None:
+        """Solve and play every game; the one without a solution takes longest."""
+        if wish.over or wish.seeds:
+            raise UserError("chapter6 has neither seeds nor a broker; expected no --seeds and no --over")
+        games = []
+        for delta, unexpected in GAMES:
+            if wish.quick and unexpected == KEEP:
+                continue
+            games.append(solve(delta, unexpected))
+            if not wish.quiet:
+                wish.told(f"delta = {delta:g}, {unexpected}: {games[-1].sweeps} sweeps")
+        save(games, wish.out / TABLES)
+
+    def report(self, where: Path, warn: Callable[[str], None]) -> tuple[list[Claim], list[Path]]:
+        """From the tables that were kept."""
+        games = load(where / TABLES)
+        found = {game.delta: game for game in games if game.unexpected != KEEP}
+        claims = [*_figures(found), *_numbers(found), *_existence(games)]
+        try:
+            return claims, figures.draw_all(found, where)
+        except PlotUnavailable as error:
+            warn(str(error))
+            return claims, []
+
+
+def waits_up_to(game: SolvedGame) -> float:
+    """The largest belief that the other one has a high cost at which an agent of low cost waits that is
+    itself believed, by 0.9, to have a high one."""
+    row = np.array(game.low)[POINTS - 2]
+    return float(np.flatnonzero(row == 0.0).max(initial=0)) / (POINTS - 1)
+
+
+def _figures(found: dict[float, SolvedGame]) -> Iterator[Claim]:
+    worst = max(game.residual for game in found.values())
+    ours = f"residual ≤ {worst:.0e}"
+    yield Claim("Fig. 20-24", "a solution at every belief", "yes", ours, _same(worst <= 1e-6))
+    once = found[0.0]
+    none = not np.array(once.high).any()
+    ours = "never" if none else "at times"
+    yield Claim("Fig. 20", "high cost, delta = 0: contributes", "never", ours, _same(none))
+    closed = _closed_form()
+    off = float(np.abs(np.array(once.low) - closed).max())
+    yield Claim("Fig. 20", "low cost, delta = 0", "closed form", f"off by {off:.0e}", _same(off <= 1e-6))
+    up_to = [waits_up_to(found[delta]) for delta in (0.0, 0.5, 0.95)]
+    yield Claim(
+        "Fig. 21, 23",
+        "pi_1 = 0.9, low cost: waits up to a pi_2",
+        "that grows with delta",
+        " < ".join(f"{x:g}" for x in up_to),
+        _same(up_to[0] < up_to[1] < up_to[2]),
+    )
+    for figure, delta in ((22, 0.5), (24, 0.95)):
+        most = float(np.max(found[delta].high))
+        yield Claim(
+            f"Fig. {figure}",
+            f"high cost, delta = {delta:g}: contributes",
+            "at low pi_1, high pi_2",
+            "never" if not most else f"up to {most:.2g}",
+            _same(most > 0.0),
+            OTHER if not most else "",
+            known=True,
+        )
+
+
+def _numbers(found: dict[float, SolvedGame]) -> Iterator[Claim]:
+    patient = found[0.95]
+    for name, values, low, high in (
+        ("low", patient.value_low, 0.865, 0.894),
+        ("high", patient.value_high, 0.3, 0.395),
+    ):
+        ours = float(np.min(values)), float(np.max(values))
+        yield Claim(
+            "5, values",
+            f"{name} cost, delta = 0.95: range",
+            f"[{low:g}, {high:g}]",
+            f"[{ours[0]:.3g}, {ours[1]:.3g}]",
+            _same(abs(ours[0] - low) < 5e-4 and abs(ours[1] - high) < 5e-4),
+            BOUNDS,
+            known=True,
+        )
+    for cost, full, alone in ((0.2, 0.9, 0.81), (1.2, 0.4, 0.16)):
+        p = np.linspace(0.0, 1.0, 100_001)
+        together, apart = (1.0 + 1.0 - cost) / 2.0, float((p * (1.0 - cost) + p * (1.0 - p)).max())
+        yield Claim(
+            "5, values",
+            f"cost {cost:g}: with and without coordination",
+            f"{full:g}, {alone:g}",
+            f"{together:.3g}, {apart:.3g}",
+            _same(abs(together - full) < 5e-4 and abs(apart - alone) < 5e-4),
+        )
+    if patient.learned is not None and patient.starts is not None:
+        yield Claim(
+            "5, learning",
+            "delta = 0.95: both types are learnt",
+            "from almost all beliefs",
+            f"from {patient.starts:.0%} of them",
+            _same(patient.starts >= 0.9),
+            ONCE,
+            known=True,
+        )
+
+
+def _existence(games: list[SolvedGame]) -> Iterator[Claim]:
+    for game in games:
+        if game.unexpected == KEEP:
+            where = ", ".join(f"{belief[0]:g}" for belief in game.at)
+            yield Claim(
+                "(6.7)",
+                f"its update has a solution, delta = {game.delta:g}",
+                "at every belief",
+                f"residual {game.residual:.2g} at ({where})",
+                _same(game.residual <= 1e-6),
+                POOLING,
+                known=True,
+            )
+
+
+def _closed_form() -> np.ndarray[tuple[int, ...], np.dtype[np.float64]]:
+    """Of the game that is played once; the first equilibrium in order where there are several."""
+    at = np.arange(POINTS) / (POINTS - 1)
+    mine, theirs = np.meshgrid(at, at, indexing="ij")
+    mixed = 0.8 / np.where(mine < 0.2, 1.0 - mine, 1.0)
+    waits = (theirs < 0.2) & (mine > theirs)
+    return np.where(waits, 0.0, np.where((mine == theirs) & (mine < 0.2), mixed, 1.0))
+
+
+def _same(true: bool) -> Verdict:
+    return "same" if true else "differs"

@@ -1,0 +1,182 @@
+"""Fair shares in dominant strategies as a family."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, ClassVar
+
+from vicinal.interface.errors import Invalid, Problem
+from vicinal.interface.legend import Quantity
+from vicinal.interface.mechanism import Mechanism, later
+from vicinal.mechanisms.fair import alone, environment, sections
+from vicinal.mechanisms.fair.deviations import FairSharingDeviations
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping, Sequence
+
+    import networkx as nx
+
+    from vicinal.interface.game import Game, Precheck, Rules, Workload
+    from vicinal.interface.section import Section
+    from vicinal.runner.judge.result import Result
+    from vicinal.topologies.model import Scenario
+
+
+SHARING = "vicinal.mechanisms.fair.agent:sharing"
+BUYING = "vicinal.mechanisms.fair.agent:buying"
+
+
+class FairSharingMechanism(Mechanism):
+    """What all mechanisms for agents of a few types have in common."""
+
+    environments = ("types",)
+    agreed = ("counts", "play_rounds")
+    protocols: ClassVar[Mapping[str, str]] = {"rounds": SHARING}
+    deviations = FairSharingDeviations(SHARING)
+    says = "reports of types, under seal at first and then opened, and passed on by everybody"
+    measures: ClassVar[Mapping[str, str]] = {
+        "gini": "Gini index of what everybody's share is worth to it",
+        "peak": "what all get together",
+    }
+
+    def rules(self, spec: Scenario) -> Rules:
+        """With what everybody knows of what is shared."""
+        rules = {**super().rules(spec), **environment.rules_of(spec.environment)}
+        return rules if spec.defaults == 1 else {**rules, "scaled": True}
+
+    judge = later("vicinal.mechanisms.fair.judge:judge")
+    checks = later("vicinal.mechanisms.fair.judge:laws")
+    verify = later("vicinal.mechanisms.fair._checking:checked")
+
+    def upgraded(self, found: Mapping[str, Any]) -> dict[str, Any]:
+        """Add the keys that results of version 0.1 lack. That version judged amounts in absolute units."""
+        benchmark = found.get("optimal_welfare") if found.get("minimum_holds") else None
+        return {"amount_scale": 1.0, "efficient": False, "benchmark_welfare": benchmark, **found}
+
+    def quantities(self, found: Result) -> Iterator[Quantity]:
+        """Reports on the way; shares and taxes in the end."""
+        yield _known({i: [float(part.size)] for part in found.components for i in part.reported})
+        yield Quantity(
+            "allocation",
+            "allocations",
+            "Shares",
+            "units of the good",
+            found.allocation,
+            found.due,
+            target="the share due",
+            share=True,
+        )
+        taxes = {i: [tax] for i, tax in found.taxes.items()}
+        yield Quantity("tax", "taxes", "Taxes", "money", taxes)
+
+    def target(self, game: Game) -> Quantity | None:
+        """Everybody's report at every agent."""
+        return _known({i: [float(len(game.private))] for i in game.private})
+
+    def workloads(self) -> Mapping[str, Workload]:
+        """As ``mechanisms.fair.simulated``."""
+        from vicinal.mechanisms.fair.simulated import workloads
+
+        return workloads(self.name)
+
+
+def _known(targets: Mapping[str, Sequence[float]]) -> Quantity:
+    return Quantity(
+        "known",
+        "reports",
+        "Reports known",
+        "agents",
+        targets=targets,
+        target="all agents",
+        relative=False,
+        distance="reports not opened yet",
+    )
+
+
+class Fair(FairSharingMechanism):
+    """Truth is best whatever others report, up to an eps_max that is found."""
+
+    name = "fair"
+    section: ClassVar[type[Section]] = sections.FairMechanism
+    measures: ClassVar[Mapping[str, str]] = {
+        **FairSharingMechanism.measures,
+        "eps_max": "the most fairness under which the truth can be best; null without a limit",
+    }
+
+    def check(self, spec: Scenario) -> None:
+        """Two types."""
+        types = spec.environment.types
+        if len(types) != 2:
+            expected = f'two, because mechanism.name = "{self.name}"'
+            raise Invalid(Problem("environment.types", f"got {len(types)} types", expected))
+
+    def forecast(self, game: Game, *, thorough: bool = False) -> Precheck:
+        """Whether any taxes make the truth best at this eps, and up to which one some do."""
+        from vicinal.mechanisms.fair.precheck import dominant
+
+        return dominant(game)
+
+
+class Bayesian(FairSharingMechanism):
+    """Truth is best on average over what the others may be; taxes can then add up to zero."""
+
+    name = "fair-bayesian"
+    section: ClassVar[type[Section]] = sections.BayesianMechanism
+
+    def check(self, spec: Scenario) -> None:
+        """Taxes that are not balanced are there for two types that are independent."""
+        environment, taxes = spec.environment, spec.mechanism.taxes
+        able = environment.weather is None and (len(environment.types) == 2 or taxes == "unique")
+        if taxes != "balanced" and not able:
+            expected = (
+                '"balanced"; others are there without environment.weather, and but "unique" for two types'
+            )
+            raise Invalid(Problem("mechanism.taxes", f'got "{taxes}"', expected))
+        if spec.mechanism.nudge and (environment.valuation == "linear" or environment.weather is not None):
+            expected = (
+                "no such key; nudges are there for independent types and valuations that are not linear"
+            )
+            raise Invalid(Problem("mechanism.nudge", f"got {spec.mechanism.nudge:g}", expected))
+
+    def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
+        """Whether agents are few enough for taxes that depend on who reports what."""
+        numbers = alone.size(len(spec.environment.types), len(graph))
+        if spec.mechanism.taxes == "unique" and numbers > alone.MOST:
+            got = f'got "unique" for {len(graph)} agents of {len(spec.environment.types)} types'
+            expected = (
+                f"fewer agents: a table of {numbers:,} taxes is too large, at most {alone.MOST:,} are not"
+            )
+            raise Invalid(Problem("mechanism.taxes", got, expected))
+
+    forecast = later("vicinal.mechanisms.fair.precheck:bayesian")
+
+
+class Clarke(FairSharingMechanism):
+    """The most efficient shares, by the taxes of Vickrey, Clarke and Groves: a baseline."""
+
+    name = "clarke"
+    section: ClassVar[type[Section]] = sections.ClarkeMechanism
+
+
+class PeakPrice(FairSharingMechanism):
+    """A price for all that the supplier sets: a baseline in which nobody reports anything."""
+
+    name = "peak-price"
+    section: ClassVar[type[Section]] = sections.PeakPriceMechanism
+    protocols: ClassVar[Mapping[str, str]] = {"rounds": BUYING}
+    deviations = FairSharingDeviations(BUYING)
+    says = ""
+
+    def check(self, spec: Scenario) -> None:
+        """Power."""
+        if spec.environment.valuation != "grid":
+            expected = f'"grid", because mechanism.name = "{self.name}"'
+            got = f'got "{spec.environment.valuation}"'
+            raise Invalid(Problem("environment.valuation", got, expected))
+
+    def quantities(self, found: Result) -> Iterator[Quantity]:
+        """Shares and taxes: there are no reports."""
+        return (quantity for quantity in super().quantities(found) if quantity.name != "known")
+
+    def target(self, game: Game) -> Quantity | None:
+        """None: everybody has its share in the round in which it knows the price."""
+        return None

@@ -1,0 +1,113 @@
+"""What is known before reports are made: how much fairness the truth bears."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from vicinal.interface.game import Precheck
+from vicinal.mechanisms.fair import alone, cycles, tables
+from vicinal.mechanisms.fair.dominant import largest_eps, witness
+from vicinal.mechanisms.fair.environment import counts_of
+from vicinal.mechanisms.fair.expected import NotTruthful
+from vicinal.mechanisms.fair.interim import externality, gains
+from vicinal.mechanisms.fair.nudges import bound
+from vicinal.mechanisms.fair.program import Unsolved, profiles
+from vicinal.mechanisms.fair.terms import (
+    beliefs_of,
+    expected_taxes,
+    setting_of,
+    shared_setting,
+    solver_of,
+)
+
+if TYPE_CHECKING:
+    from vicinal.interface.game import Game
+    from vicinal.mechanisms.fair.allocation import SharingProblem
+    from vicinal.mechanisms.fair.beliefs import Beliefs
+
+
+# What condition (B) takes grows with the square of the number of profiles of types.
+MOST_PROFILES = 1024
+
+
+def dominant(game: Game) -> Precheck:
+    """Refuses an eps at which some agent would rather lie, whatever the taxes."""
+    setting, agents = setting_of(game.rules), len(game.private)
+    limit = largest_eps(setting.at(0.0), agents)
+    high = witness(setting, agents)
+    if high is not None:
+        return Precheck(
+            refuse=f"mechanism.eps: got {setting.eps:g}: not implementable: no taxes make the truth best for "
+            f"agent {min(game.private)} where {high} of the other {agents - 1} are of the high type; expected at "
+            f"most eps_max = {limit:.6g}"
+        )
+    facts: dict[str, Any] = {"eps": setting.eps}
+    if limit is None:
+        facts["eps_max"] = "none: however fair the shares, some taxes make the truth best"
+    else:
+        facts["eps_max"] = f"{limit:.6g}  (up to it some taxes make the truth best, whatever others report)"
+    return Precheck("how fair the shares can be", facts)
+
+
+def bayesian(game: Game, *, thorough: bool = False) -> Precheck:
+    """How much room taxes can leave the truth, and the conditions that suffice for ones that add up to zero.
+
+    The conditions are sufficient only; whether there are taxes is decided by looking for some.
+    """
+    beliefs, agents = beliefs_of(game.rules), len(game.private)
+    setting = shared_setting(game.rules, agents)
+    try:
+        if (solver := solver_of(game.rules)) is None:
+            room = cycles.room(gains(setting, beliefs, agents))
+            expected_taxes(game.rules, counts_of(game))
+        else:
+            room = solver.room(setting, beliefs, agents, solver.solve(setting, beliefs, agents))
+            rounding = tables.BALANCED * tables.largest(setting, agents)
+            if solver is alone and abs(room) <= rounding:
+                return Precheck(
+                    refuse='mechanism.taxes: got "unique", but some lie pays as much as the truth under any '
+                    'such taxes, as when both reports get the same share; expected "balanced"'
+                )
+            if room < -rounding:
+                only = ", and nothing else an equilibrium" if solver is alone else " on average"
+                raise NotTruthful(f"no taxes make the truth best{only}")
+    except ImportError:
+        return Precheck(
+            refuse="mechanism.taxes: one agent has to solve a linear program for them, and SciPy is missing; "
+            "expected it: pip install 'vicinal[taxes]'"
+        )
+    except (NotTruthful, Unsolved) as error:
+        return Precheck(refuse=f"mechanism.eps: got {setting.eps:g}: not implementable: {error}")
+    facts: dict[str, Any] = {
+        "eps": setting.eps,
+        "room": f"{room:.6g}  (money by which every lie loses at least, on average, if taxes are balanced)",
+    }
+    if game.rules["taxes"] == "unique":
+        facts["room"] = f"{room:.6g}  (money by which every lie that matters loses; the truth alone is left)"
+    nudge = game.rules["nudge"]
+    if (nudge or thorough) and game.rules["taxes"] == "balanced" and beliefs.independent:
+        limit = bound(setting_of(game.rules), beliefs, agents)
+        if nudge and not nudge < limit:
+            return Precheck(
+                refuse=f"mechanism.nudge: got {nudge:g}; expected less than {limit:.6g}: from there on a lie "
+                "may pay with the nudge that suits it, or be an equilibrium"
+            )
+        facts["nudge"] = (
+            f"{nudge:g}  (below {limit:.6g} the truth alone is an equilibrium, if nudges are continuous)"
+        )
+    if thorough:
+        with_supplier, without = (
+            externality(setting, beliefs, agents, supplier=supplier) for supplier in (True, False)
+        )
+        holds = "holds" if max(with_supplier, without) > 0.0 else "fails"
+        facts["(A2)"] = f"{holds}: H = {without:.6g}, {with_supplier:.6g} with the supplier"
+        facts["(B)"] = _identified(setting, beliefs, agents)
+    return Precheck("whether the truth can be best on average", facts, {"room": room})
+
+
+def _identified(setting: SharingProblem, beliefs: Beliefs, agents: int) -> str:
+    if beliefs.independent:
+        return "holds: types are independent"
+    if len(setting.types) ** agents > MOST_PROFILES:
+        return f"not checked: more than {MOST_PROFILES} profiles of types"
+    return "holds" if profiles(setting, beliefs, agents).identified() else "fails"

@@ -1,0 +1,91 @@
+"""Figures 16 to 18 of the thesis, drawn from what was recorded."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from vicinal.mechanisms.fair.disparity import deviation, gini
+from vicinal.mechanisms.fair.reproduction.points import HIGHS
+from vicinal.runner.show.figures.canvas import BLUE, DASHES, GREEN, GREY, ORANGE, halo, page
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+    from pathlib import Path
+
+    from vicinal.mechanisms.fair.reproduction.points import FairnessPoint, Room
+
+_INCHES = (6.8, 3.9)
+_COLOURS = (BLUE, ORANGE, GREEN)
+
+
+def draw_all(points: Sequence[FairnessPoint], rooms: Sequence[Room], directory: Path) -> list[Path]:
+    """All three.
+
+    Raises:
+        PlotUnavailable: if matplotlib is not installed.
+        OSError: if a file cannot be written.
+    """
+    paths = [directory / f"figure-{number}.png" for number in (16, 17, 18)]
+    with page(paths[0], _INCHES) as sheet:
+        _figure_16(sheet.subplots(), points)
+    with page(paths[1], _INCHES) as sheet:
+        _figure_17(sheet.subplots(), rooms)
+    with page(paths[2], _INCHES) as sheet:
+        _figure_18(sheet.subplots(), points)
+    return paths
+
+
+def _figure_16(axes: Any, points: Sequence[FairnessPoint]) -> None:
+    for high, colour, dashes in zip(HIGHS, _COLOURS, DASHES, strict=False):
+        curve = sorted((p.eps, gini(p.worth())) for p in points if (p.valuation, p.high) == ("linear", high))
+        x, y = zip(*curve, strict=True)
+        axes.plot(x, y, color=colour, linestyle=dashes, marker="o", markersize=3)
+        _name(axes, x[0], y[0], f"{high} of 50 of the high type", colour, (8, -13 if high == 39 else 5))
+    _frame(axes, "Gini index of what shares are worth, 50 agents, linear valuations", "Gini index")
+
+
+def _figure_17(axes: Any, rooms: Sequence[Room]) -> None:
+    x = [r.eps for r in rooms]
+    curves = (
+        ([r.room for r in rooms], "A: what incentives leave free", BLUE, "solid", 6, 6),
+        ([r.with_supplier for r in rooms], "H, with the supplier", GREEN, DASHES[2], 12, -42),
+        ([r.alone for r in rooms], "H, without the supplier", ORANGE, DASHES[1], 12, 6),
+    )
+    axes.set_yscale("symlog", linthresh=0.1)
+    axes.axhline(0.0, color=GREY, linewidth=0.8)
+    for y, text, colour, dashes, at, up in curves:
+        axes.plot(x, y, color=colour, linestyle=dashes)
+        at = min(at, len(x) - 1)
+        _name(axes, x[at], y[at], text, colour, (6, up))
+    _frame(axes, "Incentives on average, and the condition that suffices for them; 100 households", "money")
+
+
+def _figure_18(axes: Any, points: Sequence[FairnessPoint]) -> None:
+    grid = sorted((p.eps, p) for p in points if (p.mechanism, p.valuation) == ("fair", "grid"))
+    x = [eps for eps, _ in grid]
+    index = [100.0 * gini(p.worth()) for _, p in grid]
+    axes.plot(x, index, color=BLUE, marker="o", markersize=3)
+    axes.set_ylim(0, 80)
+    other = axes.twinx()
+    other.spines["right"].set_visible(True)
+    spread = [deviation(p.worth()) for _, p in grid]
+    other.plot(x, spread, color=ORANGE, linestyle=DASHES[1], marker="s", markersize=3)
+    other.set_ylim(0, 8)
+    other.set_ylabel("sigma, money", color=ORANGE)
+    at = len(x) // 3
+    _name(axes, x[at], index[at], "Gini index", BLUE, (6, 6))
+    _name(other, x[at], spread[at], "sigma", ORANGE, (6, 6))
+    _frame(axes, "Disparity of what power is worth to 100 households, ten of the high type", "Gini index, %")
+
+
+def _frame(axes: Any, title: str, what: str) -> None:
+    axes.set_title(title)
+    axes.set_xlabel("eps")
+    axes.set_ylabel(what)
+    axes.set_xlim(left=0)
+    axes.grid(axis="y", color="#ebebeb", linewidth=0.6)
+    axes.set_axisbelow(True)
+
+
+def _name(axes: Any, x: float, y: float, text: str, colour: Any, shift: tuple[int, int]) -> None:
+    axes.annotate(text, (x, y), xytext=shift, textcoords="offset points", color=colour, path_effects=[halo()])

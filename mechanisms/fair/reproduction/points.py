@@ -1,0 +1,145 @@
+"""What is played for the figures: agents report their types, and what they get and pay is kept."""
+
+from __future__ import annotations
+
+from dataclasses import asdict, dataclass
+from typing import TYPE_CHECKING, Any
+
+import networkx as nx
+
+from vicinal.interface.game import Game
+from vicinal.mechanisms.fair.agent import sharing
+from vicinal.mechanisms.fair.allocation import SharingProblem
+from vicinal.mechanisms.fair.beliefs import Beliefs
+from vicinal.mechanisms.fair.interim import externality, gains
+from vicinal.mechanisms.fair.simulated import own_of
+from vicinal.node.protocol import lockstep
+from vicinal.runner.errors import RunFailed
+from vicinal.topologies.generators import agent_ids
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from vicinal.interface.game import Rules
+
+# The households of sections 2.1 and 7, and the example of section 6.
+GRID: Rules = {
+    "valuation": "grid",
+    "types": [5.0, 15.0],
+    "cost": 0.3,
+    "minimum": 0.1,
+    "capacity": 1.0,
+    "weather": [1.0],
+    "priors": [[0.9, 0.1]],
+}
+LINEAR: Rules = {**GRID, "valuation": "linear", "types": [0.75, 1.0], "cost": 0.0, "minimum": 0.0}
+HOUSEHOLDS, LIKELY = 100, 10
+SHARERS, HIGHS = 50, (9, 24, 39)
+LARGEST = {"linear": 14.25, "grid": 0.2}  # eps of the figures
+BELIEFS = Beliefs((1.0,), ((0.9, 0.1),))
+
+
+@dataclass(frozen=True, slots=True)
+class FairnessPoint:
+    """One run.
+
+    Attributes:
+        mechanism, valuation, agents: what was played, by how many.
+        high: how many are of the high type.
+        eps: how fair.
+        shares, taxes: of a low and of a high type.
+    """
+
+    mechanism: str
+    valuation: str
+    agents: int
+    high: int
+    eps: float
+    shares: tuple[float, float]
+    taxes: tuple[float, float]
+
+    def worth(self) -> list[float]:
+        """Everybody's, of its share."""
+        setting = SharingProblem(
+            self.valuation, tuple((GRID if self.valuation == "grid" else LINEAR)["types"])
+        )
+        return self.every(tuple(setting.value(x, k) for k, x in enumerate(self.shares)))
+
+    def every(self, pair: tuple[float, ...]) -> list[float]:
+        """Agent by agent."""
+        return [pair[1]] * self.high + [pair[0]] * (self.agents - self.high)
+
+
+@dataclass(frozen=True, slots=True)
+class Room:
+    """What Figure 17 shows at one eps: H, without and with the supplier, and A."""
+
+    eps: float
+    alone: float
+    with_supplier: float
+    room: float
+
+
+def wanted(*, quick: bool) -> list[tuple[str, Rules, int, int, float]]:
+    """(mechanism, rules, agents, how many of the high type, eps) of every run."""
+    steps = 8 if quick else 19
+    found: list[tuple[str, Rules, int, int, float]] = [("clarke", GRID, HOUSEHOLDS, LIKELY, 0.0)]
+    for high in HIGHS:
+        found += [("fair", LINEAR, SHARERS, high, eps) for eps in spaced(LARGEST["linear"], steps)]
+    every = sorted({*spaced(LARGEST["grid"], steps), 0.025})
+    return found + [("fair", GRID, HOUSEHOLDS, LIKELY, eps) for eps in every]
+
+
+def spaced(largest: float, steps: int) -> list[float]:
+    """From 0 to the largest."""
+    return [largest * k / steps for k in range(steps + 1)]
+
+
+def play(mechanism: str, rules: Rules, agents: int, high: int, eps: float) -> FairnessPoint:
+    """Let the agents play on a star, in lockstep.
+
+    Raises:
+        RunFailed: if agents of one type come to different shares or taxes.
+    """
+    fair = {"eps": eps, "taxes": "highest"} if mechanism == "fair" else {}
+    ids = agent_ids(agents)
+    graph = nx.relabel_nodes(nx.star_graph(agents - 1), dict(enumerate(ids))).to_directed()
+    own = {i: own_of(rules["valuation"], rules["types"], int(k < high), i) for k, i in enumerate(ids)}
+    parts = Game({"mechanism": mechanism, **rules, **fair}, own, graph).parts("chapter5")
+    found = lockstep.run(
+        {i: sharing(part) for i, part in parts.items()}, {i: p.hears for i, p in parts.items()}
+    )
+    came_to: dict[int, set[Any]] = {0: set(), 1: set()}
+    for i, result in found.results.items():
+        came_to[own[i]["kind"]].add((result.allocation[0], result.tax))
+    if any(len(every) != 1 for every in came_to.values()):
+        raise RunFailed(f"{mechanism}, eps = {eps:g}: agents of one type came to different shares: {came_to}")
+    (low,), (top,) = came_to[0], came_to[1]
+    return FairnessPoint(mechanism, rules["valuation"], agents, high, eps, (low[0], top[0]), (low[1], top[1]))
+
+
+def rooms(*, quick: bool) -> Iterator[Room]:
+    """The curves of Figure 17, which nobody plays: they are about what agents expect."""
+    grid = SharingProblem("grid", (5.0, 15.0), cost=0.3, minimum=0.1)
+    for eps in sorted({*spaced(0.21, 14 if quick else 84), 0.025, 0.026, 0.1998}):
+        at, bounds = grid.at(eps), gains(grid.at(eps), BELIEFS, HOUSEHOLDS)
+        yield Room(
+            eps,
+            externality(at, BELIEFS, HOUSEHOLDS, supplier=False),
+            externality(at, BELIEFS, HOUSEHOLDS, supplier=True),
+            bounds[0][1] + bounds[1][0],
+        )
+
+
+def plain(points: list[FairnessPoint], rooms: list[Room]) -> dict[str, Any]:
+    """JSON-able."""
+    return {"points": [asdict(p) for p in points], "rooms": [asdict(r) for r in rooms]}
+
+
+def read(data: dict[str, Any]) -> tuple[list[FairnessPoint], list[Room]]:
+    """Inverse of ``plain``; raises KeyError, TypeError."""
+    points = [
+        FairnessPoint(**{**p, "shares": tuple(p["shares"]), "taxes": tuple(p["taxes"])})
+        for p in data["points"]
+    ]
+    return points, [Room(**r) for r in data["rooms"]]

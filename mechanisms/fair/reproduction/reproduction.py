@@ -1,0 +1,54 @@
+"""The chapter on fair allocation as a reproduction."""
+
+from __future__ import annotations
+
+import json
+from typing import TYPE_CHECKING
+
+from vicinal.mechanisms.fair.reproduction import figures, points
+from vicinal.mechanisms.fair.reproduction.verdicts import judge
+from vicinal.runner.errors import UserError
+from vicinal.runner.record import directory
+from vicinal.runner.record.parquet import RecordError
+from vicinal.runner.show.figures.canvas import PlotUnavailable
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from pathlib import Path
+
+    from vicinal.interface.reproduction import Claim, ReproduceOptions
+
+FILE = "points.json"
+
+
+class Chapter5:
+    """Table 2 and figures 16 to 18."""
+
+    def play(self, wish: ReproduceOptions) -> None:
+        """Every point of the figures, and the curves that need no play."""
+        if wish.seeds is not None:
+            raise UserError(f"--seeds {wish.seeds}: nothing is drawn in chapter 5; expected no such option")
+        if wish.over is not None:
+            raise UserError(f"--over {wish.over}: chapter 5 is played in lockstep; expected no such option")
+        found, cases = [], points.wanted(quick=wish.quick)
+        for k, case in enumerate(cases, 1):
+            found.append(points.play(*case))
+            if not wish.quiet and (k % 10 == 0 or k == len(cases)):
+                wish.told(f"played {k} of {len(cases)}")
+        rooms = list(points.rooms(quick=wish.quick))
+        directory.write_json(wish.out / FILE, points.plain(found, rooms))
+
+    def report(self, where: Path, warn: Callable[[str], None]) -> tuple[list[Claim], list[Path]]:
+        """From the recorded points."""
+        try:
+            found, rooms = points.read(json.loads((where / FILE).read_text(encoding="utf-8")))
+            claims = judge(found, rooms)
+        except (ValueError, TypeError, KeyError) as error:
+            raise RecordError(
+                f"{where / FILE}: {error!r}; expected what vicinal reproduce has left"
+            ) from error
+        try:
+            return claims, figures.draw_all(found, rooms, where)
+        except PlotUnavailable as error:
+            warn(str(error))
+            return claims, []

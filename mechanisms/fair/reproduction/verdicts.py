@@ -1,0 +1,129 @@
+"""What is printed in sections 2, 6 and 7 of the thesis' chapter 5, beside what came out."""
+
+from __future__ import annotations
+
+import itertools
+import math
+from typing import TYPE_CHECKING
+
+from vicinal.interface.reproduction import Claim
+from vicinal.mechanisms.fair.allocation import SharingProblem
+from vicinal.mechanisms.fair.beliefs import drawn
+from vicinal.mechanisms.fair.disparity import deviation, gini, variation
+from vicinal.mechanisms.fair.dominant import largest_eps, witness
+from vicinal.mechanisms.fair.expected import least
+from vicinal.mechanisms.fair.reproduction.points import BELIEFS, GRID, HIGHS, HOUSEHOLDS, LIKELY, SHARERS
+from vicinal.mechanisms.fair.terms import clarke, posted
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from vicinal.mechanisms.fair.reproduction.points import FairnessPoint, Room
+
+CUT = "some printed digits are cut and not rounded: equal if within one unit of the last"
+PAGE = "docs/errata.md"
+
+
+def judge(points: Sequence[FairnessPoint], rooms: Sequence[Room]) -> list[Claim]:
+    """All claims, in order."""
+    return [*_table_two(points), *_figure_16(points), *_figure_17(rooms), *_figure_18(points), *_taxes()]
+
+
+def printed(where: str, claim: str, published: str, ours: float, note: str = "") -> Claim:
+    """A number that is printed: the same if it agrees to the digits that there are."""
+    digits = len(published.rstrip(" %").partition(".")[2])
+    unit = 10.0**-digits
+    same = abs(ours - float(published.rstrip(" %"))) < unit
+    text = f"{ours:.{digits + 2}f}" + (" %" if published.endswith("%") else "")
+    return Claim(where, claim, published, text, "same" if same else "differs", note or CUT)
+
+
+def _table_two(points: Sequence[FairnessPoint]) -> Iterator[Claim]:
+    (point,) = (p for p in points if p.mechanism == "clarke")
+    worth = point.worth()
+    rows = (
+        ("share", point.every(point.shares), ("1.477", "0.100", "0.4152", "175 %", "53 %")),
+        ("valuation", worth, ("21.608", "0.498", "6.36", "244 %", "74 %")),
+        ("VCG tax", point.every(point.taxes), ("21.01", "1.43", "5.90", "174 %", "53 %")),
+    )
+    for name, values, (high, low, spread, relative, index) in rows:
+        yield printed("Table 2", f"{name}: high type", high, values[0])
+        yield printed("Table 2", f"{name}: low type", low, values[-1])
+        yield printed("Table 2", f"{name}: sigma", spread, deviation(values))
+        yield printed("Table 2", f"{name}: sigma/mu", relative, 100.0 * variation(values))
+        yield printed("Table 2", f"{name}: Gini", index, 100.0 * gini(values, corrected=True))
+
+
+def _figure_16(points: Sequence[FairnessPoint]) -> Iterator[Claim]:
+    linear = SharingProblem("linear", (0.75, 1.0))
+    limit = largest_eps(linear, SHARERS) or math.nan
+    yield printed("Fig. 16", "eps_max, in the text", "14", limit)
+    formula = 0.5 * (51 / 1.75 + 0.75**2 / (1.75 * 49))
+    fails = witness(linear.at(formula), SHARERS) is not None
+    yield Claim(
+        "Fig. 16",
+        "eps_max, by (5.20)",
+        f"{formula:.4f}",
+        f"{limit:.4f}",
+        "differs" if fails else "same",
+        f"at the printed one some agent would lie, whatever the taxes: {PAGE}",
+        known=True,
+    )
+    for high in HIGHS:
+        curve = sorted((p.eps, gini(p.worth())) for p in points if (p.valuation, p.high) == ("linear", high))
+        first, last = curve[0][1], curve[-1][1]
+        down = all(b <= a + 1e-12 for (_, a), (_, b) in itertools.pairwise(curve))
+        text = f"{first:.2f} to {last:.3f}"
+        yield Claim(
+            "Fig. 16", f"Gini falls with eps, m = {high}", "falls", text, "same" if down else "differs"
+        )
+
+
+def _figure_17(rooms: Sequence[Room]) -> Iterator[Claim]:
+    alone = max(r.eps for r in rooms if all(s.alone > 0.0 for s in rooms if s.eps <= r.eps))
+    yield printed("Fig. 17", "H > 0 up to", "0.025", alone, f"without the supplier in the sum: {PAGE}")
+    together = max((r.eps for r in rooms if r.with_supplier > 0.0), default=0.0)
+    yield Claim(
+        "Fig. 17",
+        "H is stricter than A by nearly ten",
+        "0.025, 0.2",
+        f"{together:.4f}, 0.2",
+        "differs" if together > 0.1 else "same",
+        f"the supplier's cost belongs into the sum, and closes the gap: {PAGE}",
+        known=True,
+    )
+    room = max(r.eps for r in rooms if r.room > 0.0)
+    yield printed("Fig. 17", "A > 0 up to", "0.2", room, f"from there on types do not matter: {PAGE}")
+
+
+def _figure_18(points: Sequence[FairnessPoint]) -> Iterator[Claim]:
+    grid = {p.eps: p for p in points if (p.mechanism, p.valuation) == ("fair", "grid")}
+    for eps, published in ((0.0, "73 %"), (0.025, "55 %"), (0.2, "15 %")):
+        yield printed("Fig. 18", f"Gini at eps = {eps:g}", published, 100.0 * gini(grid[eps].worth()))
+    spread = [deviation(grid[eps].worth()) for eps in sorted(grid)]
+    falls = all(b <= a + 1e-12 for a, b in itertools.pairwise(spread))
+    text = f"{spread[0]:.2f} to {spread[-1]:.2f}"
+    yield Claim("Fig. 18", "sigma falls with eps", "falls", text, "same" if falls else "differs")
+
+
+def _taxes() -> Iterator[Claim]:
+    """Figures 19 and 20 in words: of these only the baseline can be had."""
+    grid = SharingProblem("grid", (5.0, 15.0), cost=0.3, minimum=0.1)
+    spread = math.fsum(
+        p * deviation([t[1]] * n[1] + [t[0]] * n[0])
+        for n, p in drawn((0.9, 0.1), HOUSEHOLDS).items()
+        for t in (clarke(GRID, n).taxes,)
+    )
+    yield printed("section 7", "sigma of VCG taxes, mean", "6", spread)
+    many = f"the printed program has many solutions, and sigma hangs on which one is taken: {PAGE}"
+    for eps, published in ((0.0, "0.51"), (0.025, "0.26"), (0.2, "0.026")):
+        low, high = least(grid.at(eps), BELIEFS, HOUSEHOLDS, 0.0)
+        ours = deviation([high] * LIKELY + [low] * (HOUSEHOLDS - LIKELY))
+        text = f"{ours:.3f}"
+        yield Claim(
+            "section 7", f"sigma of taxes, eps = {eps:g}", published, text, "differs", many, known=True
+        )
+    taxes = posted(GRID, (HOUSEHOLDS - LIKELY, LIKELY)).taxes
+    ours = deviation([taxes[1]] * LIKELY + [taxes[0]] * (HOUSEHOLDS - LIKELY))
+    note = f"0.597 is the spread of what households get at that price: {PAGE}"
+    yield Claim("section 7", "sigma of peak-price taxes", "0.59", f"{ours:.2f}", "differs", note, known=True)

@@ -1,0 +1,218 @@
+"""The whole life of an agent in an allocation run: survey, agree on parameters, play, stop together."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import astuple, dataclass
+from typing import TYPE_CHECKING, Any
+
+from vicinal.interface import learning
+from vicinal.mechanisms.game._supervision import supervise
+from vicinal.mechanisms.game.outcome import AllocationResult, goods_of, rows_of, scale_of
+from vicinal.mechanisms.game.play import ConvergenceTest, LocalGame, PlayResult, repeated_play, threshold
+from vicinal.mechanisms.goods._scales import Scales, contribute, derive, with_maxima
+from vicinal.mechanisms.goods._search import seats
+from vicinal.mechanisms.goods._search.protocol import search_price
+from vicinal.mechanisms.goods.parameters import ContractionCertificate, agree, condition_of
+from vicinal.mechanisms.goods.private_contraction import MAXIMUM_NORM, bounded_amplification
+from vicinal.mechanisms.goods.private_goods import PrivateGoods
+from vicinal.mechanisms.goods.public_goods import PublicGoods
+from vicinal.node import utilities
+from vicinal.node.consensus.counters import counters
+from vicinal.node.consensus.survey import survey
+from vicinal.node.protocol import AgentConfig, Heard, Routes, Say
+from vicinal.node.protocol.errors import TooFew
+
+if TYPE_CHECKING:
+    from collections.abc import Generator, Mapping
+
+    from vicinal.mechanisms.game.play import Answering
+    from vicinal.node.utilities import Utility
+
+Snapshot = tuple[Any, ...]
+
+# Play without a guarantee: the factor a round that the threshold supposes in place of the bound.
+SUPPOSED = 0.99
+# The price search needs no contraction and chooses its own parameters.
+_NO_CERTIFICATE = ContractionCertificate(0.0, 0.0, 1.0, 0.0, seats.NORM, guaranteed=False)
+
+
+@dataclass(frozen=True, slots=True)
+class GoodsSetup:
+    """What all agents find out and agree on before play. ``maxima`` are empty unless scales are derived."""
+
+    routes: Routes
+    certificate: ContractionCertificate
+    maxima: tuple[float, ...] = ()
+
+    def _scales(self, rules: Mapping[str, Any]) -> Scales | None:
+        return derive(self.maxima, rules, len(self.routes.agents)) if self.maxima else None
+
+    def _seat(self, part: AgentConfig, utility: Utility) -> seats.Seat | None:
+        """Return this agent's seat in the price search, or None if the agents play best responses."""
+        scales = self._scales(part.rules)
+        return seats.at_table(part, utility, self.routes, scales) if scales and scales.search else None
+
+    def pack(self) -> tuple[Any, ...]:
+        """As plain values; ``unpack`` is the inverse."""
+        return (self.routes.pack(), astuple(self.certificate), *self.maxima)
+
+    @classmethod
+    def unpack(cls, values: tuple[Any, ...]) -> GoodsSetup:
+        """Inverse of ``pack``."""
+        return cls(Routes.unpack(values[0]), ContractionCertificate(*values[1]), tuple(values[2:]))
+
+    def result(self, played: PlayResult, stopped: int | None = None) -> AllocationResult:
+        """What an agent knows at the end."""
+        return AllocationResult(
+            allocation=tuple(played.outcome.allocation.tolist()),
+            price=tuple(played.outcome.price.tolist()),
+            tax=played.outcome.tax,
+            agents=len(self.routes.agents),
+            diameter=self.routes.diameter,
+            parameters={"xi": self.certificate.xi, "delta": self.certificate.delta},
+            bound=self.certificate.bound,
+            norm=self.certificate.norm,
+            guaranteed=self.certificate.guaranteed,
+            play_rounds=played.rounds,
+            residual=played.residual,
+            satisfied=played.satisfied,
+            stopped=stopped,
+            message=rows_of(played.message),
+            stalled=played.stalled,
+        )
+
+
+def allocate(
+    part: AgentConfig, resume: Snapshot | None = None, answering: Answering | None = None
+) -> Generator[Say, Heard, AllocationResult]:
+    """Find this agent's allocation, its price and its tax, of private goods or of a public good.
+
+    Everything that concerns others is learnt from messages: who there is, how far, the parameters.
+
+    Args:
+        part: what this agent knows.
+        resume: a snapshot taken during play, or None.
+        answering: how the agent answers under its contract; None: by best responses, as the rule says.
+    Raises:
+        ValueError, NoGuarantee: as ``prepare``.
+    """
+    rules = part.rules
+    utility = utility_of(part)
+    if resume is None:
+        table = yield from prepare(part, utility)
+        inner = None
+    else:
+        table, inner = GoodsSetup.unpack(resume[:-1]), resume[-1]
+    if seat := table._seat(part, utility):
+        return (yield from search_price(seat, answering))
+    game = game_of(part, utility, table)
+    play = supervise(
+        lambda max_rounds, resume: repeated_play(
+            game.contract,
+            learning.build(rules["learning"]),
+            game.rest,
+            max_rounds,
+            game.facts,
+            resume,
+            answer=None if answering is None else answering(game.contract),
+        ),
+        lambda resume: counters(table.routes.diameter, resume),
+        rules,
+        (len(table.routes.agents), table.routes.diameter),
+        table.pack(),
+        inner,
+    )
+    # Not `yield from`: a snapshot counts only if the outermost generator yields it, its own variables in it.
+    say = next(play)
+    while True:
+        heard = yield say
+        try:
+            say = play.send(heard)
+        except StopIteration as stop:
+            return table.result(stop.value)
+
+
+def utility_of(part: AgentConfig) -> Utility:
+    """This agent's utility, of as many goods as there are.
+
+    Raises:
+        ValueError: if it is of another number, or of an unknown family.
+    """
+    utility = utilities.build(part.private)
+    if utility.goods != goods_of(part.rules):
+        raise ValueError(
+            f"agent {part.agent}: utility of {utility.goods} goods, expected {goods_of(part.rules)}"
+        )
+    return utility
+
+
+def prepare(part: AgentConfig, utility: Utility) -> Generator[Say, Heard, GoodsSetup]:
+    """Survey the network and agree on the parameters; all agents leave in the same round.
+
+    Raises:
+        ValueError: if the part names an unknown mechanism or stopping rule.
+        NoGuarantee: if the parameters do not make the dynamics a contraction, and the rules do not say
+            ``unguaranteed``.
+    """
+    rules = part.rules
+    condition_of(rules["mechanism"])
+    if rules["stopping"]["rule"] != "counters":
+        raise ValueError(f"unknown stopping rule {rules['stopping']['rule']!r}; expected 'counters'")
+    if "solver" in rules:
+        routes, maxima = yield from with_maxima(survey(part.agent), contribute(utility))
+    else:
+        routes, maxima = (yield from survey(part.agent)), ()
+    n = len(routes.agents)
+    if maxima and n > 1 and derive(maxima, rules, n).search:
+        return GoodsSetup(routes, _NO_CERTIFICATE, maxima)
+    if n < 3:
+        raise TooFew(f"{n} left in its part of the network; the contract needs at least 3 agents")
+    certificate = yield from agree(routes, rules, utility)
+    return GoodsSetup(routes, certificate, maxima)
+
+
+def game_of(part: AgentConfig, utility: Utility, table: GoodsSetup) -> LocalGame:
+    """What this agent plays, once all have agreed."""
+    rules, routes, certificate = part.rules, table.routes, table.certificate
+    stopping, n = rules["stopping"], len(routes.agents)
+    contract = _contract(rules, routes, part, utility, certificate)
+    if scales := table._scales(rules):
+        rules, contract.penalty = scales.complete(rules), scales.penalty
+    # How far from the equilibrium messages may be for the allocation to be as accurate as it should.
+    amplification = condition_of(rules["mechanism"]).amplification(n, certificate.weight_sum)
+    factor = certificate.bound if certificate.guaranteed else SUPPOSED
+    # In the block norm a row of K numbers counts with its Euclidean length; agents look at single numbers.
+    lengths = 1.0 if certificate.norm == MAXIMUM_NORM else math.sqrt(utility.goods)
+    accuracy = (stopping["tolerance"], scale_of(rules, n))
+    rest = ConvergenceTest(
+        threshold(*accuracy, factor, amplification) / lengths,
+        threshold(*accuracy, 0.0, amplification) / lengths,
+    )
+    if rules.get("bounded"):
+        rest = ConvergenceTest(
+            threshold(*accuracy, 0.0, bounded_amplification(n, routes.diameter, certificate.xi))
+        )
+    facts = {
+        "N": float(n),
+        "diameter": float(routes.diameter),
+        "xi": certificate.xi,
+        "delta": certificate.delta,
+        "contraction_bound": certificate.bound,
+        "threshold": rest.threshold,
+    }
+    return LocalGame(contract, rest, facts)
+
+
+def _contract(
+    rules: Mapping[str, Any],
+    routes: Routes,
+    part: AgentConfig,
+    utility: Utility,
+    certificate: ContractionCertificate,
+) -> PrivateGoods | PublicGoods:
+    """This agent's side of the contract that the rules name."""
+    parameters = (certificate.xi, certificate.delta)
+    if rules["mechanism"] == "private-goods":
+        return PrivateGoods(routes, part.in_neighbours, utility, rules["capacities"], *parameters)
+    return PublicGoods(routes, part.in_neighbours, utility, rules["features"], *parameters)

@@ -1,0 +1,54 @@
+"""Lies in games over goods: what one pays while all others keep their last messages."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from vicinal.interface.deviations import DeviationModel
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from vicinal.interface.deviations import Payoff
+    from vicinal.interface.game import Game, Results
+    from vicinal.interface.strategies import Strategy
+
+__all__ = ["GoodsDeviations"]
+
+
+class GoodsDeviations(DeviationModel):
+    """A liar answers the others' messages in another way than by its best response.
+
+    Args:
+        life: what it plays, as ``module:function`` of (part, resume, strategy).
+    """
+
+    def __init__(self, life: str) -> None:
+        self.protocol = life  # type: ignore[misc]  # of this mechanism
+
+    def unilateral_payoffs(self, game: Game, results: Results, agents: Sequence[str]) -> Mapping[str, Payoff]:
+        """Every agent against the messages with which the others ended."""
+        from vicinal.mechanisms.goods._scales import search_reason
+        from vicinal.mechanisms.goods.checking._searched import rebuild_seats, responding_contracts
+        from vicinal.mechanisms.goods.checking.contracts_again import rebuild
+        from vicinal.mechanisms.goods.checking.deviations import messages_of
+        from vicinal.mechanisms.goods.strategies import claiming, message
+
+        messages = messages_of(results)
+        if search_reason(game.rules, game.private.values()):
+            contracts = responding_contracts(rebuild_seats(game), results)
+        else:
+            contracts = rebuild(game).contracts
+
+        def held(agent: str) -> Payoff:
+            contract: Any = contracts[agent]
+            view = contract.view({j: messages[j] for j in game.graph.successors(agent)})
+
+            def payoff(strategy: Strategy, round_: int) -> float:
+                said = message(agent, strategy, contract, claiming(contract, strategy), view, round_)
+                outcome = contract.outcome(said, view)
+                return float(contract.utility.value(outcome.allocation)) - float(outcome.tax)
+
+            return payoff
+
+        return {agent: held(agent) for agent in agents}

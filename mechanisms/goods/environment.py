@@ -1,0 +1,87 @@
+"""The environments of private and public goods."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, ClassVar
+
+from vicinal.interface.environment import Environment
+from vicinal.interface.mechanism import later
+from vicinal.mechanisms.goods import _settings, bounds, sections
+from vicinal.topologies.valuations import draw_utilities, spelt
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+    from pathlib import Path
+
+    import networkx as nx
+
+    from vicinal.interface.game import Amounts, Game, PrivateInput
+    from vicinal.interface.section import Section
+    from vicinal.topologies.model import Scenario
+
+
+_PRIVATE = {
+    "quadratic": "[utilities]  private; v(x) = sum over goods of theta x^2 + sigma x",
+    "quadratic-form": "[utilities]  private; v(x) = x'Hx/2 + sigma'x, H the Hessian, row by row",
+    "log-cosh": "[utilities]  private; v(x) = sum over goods of sigma x - low x^2/2"
+    " - (high - low) width^2 log cosh((x - centre)/width)",
+    "custom": "[utilities]  private; arguments of {}",
+}
+
+
+class PrivateGoodsEnvironment(Environment):
+    """Capacities that are shared out."""
+
+    kind = "private-goods"
+    section: ClassVar[type[Section]] = sections.PrivateGoodsSection
+    mechanism = "private-goods"
+    takes_utilities = True
+    agent_table = "utilities.agents"
+    capacity_rule = "capacities"
+    capacity_use = later("vicinal.mechanisms.goods._partitions:capacity_use")
+    why_indivisible = later("vicinal.mechanisms.goods._partitions:why_indivisible")
+
+    def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
+        """Everybody's utility."""
+        environment = spec.environment.model_copy(update={"eta": _settings.eta_of(spec)})
+        own = draw_utilities(spec.utilities, environment, tuple(graph), spec.seed, folder)
+        if getattr(environment, "bounded", False):
+            own = bounds.bounded(environment, own)
+        _settings.check_problem(spec, own)
+        return own
+
+    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
+        """Return the utilities agent by agent, and the environment with the eta that applies."""
+        environment = spec.environment.model_copy(update={"eta": _settings.eta_of(spec)})
+        return {
+            "environment": environment.model_dump(mode="json", exclude_none=True),
+            "utilities": spelt(spec.utilities, bounds.without(own)),
+        }
+
+    def optimum(self, game: Game) -> Amounts:
+        """The planner's; raises UtilityError if there is none."""
+        from vicinal.mechanisms.goods.judge import environment_of
+
+        best = environment_of(game.rules, game.private).optimum()
+        return {i: x.tolist() for i, x in best.allocation.items()}
+
+    def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
+        """v_i(x_i)."""
+        import numpy as np
+
+        from vicinal.node.utilities import build
+
+        return build(own).value(np.asarray(amounts, float))
+
+    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
+        """The utility, and its parameters."""
+        given = {key: value for key, value in own.items() if key != "family"}
+        return _PRIVATE[own["family"]].format(own.get("class")), own.get("parameters", given)
+
+
+class PublicGoodsEnvironment(PrivateGoodsEnvironment):
+    """One good that all have alike, with several features."""
+
+    kind = "public-goods"
+    section = sections.PublicGoodsSection
+    mechanism = "public-goods"

@@ -1,0 +1,188 @@
+"""Private and public goods, and the mechanism with full tables, as environments and families."""
+
+from __future__ import annotations
+
+import sys
+from typing import TYPE_CHECKING, ClassVar
+
+from vicinal.interface.errors import Invalid, Problem, shown
+from vicinal.interface.legend import Quantity
+from vicinal.interface.mechanism import Mechanism, later
+from vicinal.mechanisms.goods import _settings, sections
+from vicinal.mechanisms.goods.deviations import GoodsDeviations
+from vicinal.mechanisms.goods.environment import PrivateGoodsEnvironment, PublicGoodsEnvironment
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from vicinal.interface.game import Amounts, Game, Rules, Workload
+    from vicinal.interface.section import Section
+    from vicinal.runner.judge.result import Result
+    from vicinal.topologies.model import Scenario
+
+
+# ``vicinal.mechanisms.game.play.ROUNDING``, without its imports.
+FINEST = 16 * sys.float_info.epsilon
+
+
+def shared_rules(spec: Scenario) -> Rules:
+    """The public rules that all games over goods have: what there is, how agents learn, when they stop.
+
+    What is shared are the ``capacities`` of private goods, or the ``features`` of public ones. ``max_rounds``
+    is there only if set, ``bounded`` only if shares have a floor or ceiling; ``learning`` is a name or, if it
+    has a window, a table. With ``solver`` the agents derive their scales from the problem.
+    """
+    environment, learning, stopping = spec.environment, spec.learning, spec.stopping
+    public = isinstance(environment, sections.PublicGoodsSection)
+    limit = {"max_rounds": stopping.max_rounds} if stopping.max_rounds is not None else {}
+    window = {"dynamics": learning.dynamics, "k": learning.k}
+    solver = _settings.solver_of(spec)
+    scale = 1.0 if public and stopping.scale is None and solver is None else stopping.scale
+    unproved = getattr(spec.mechanism, "unguaranteed", False) or getattr(environment, "bounded", False)
+    return {
+        **({"features": environment.features} if public else {"capacities": list(environment.capacities)}),
+        **({"bounded": True} if getattr(environment, "bounded", False) else {}),
+        **({"at_most": True} if getattr(environment, "at_most", None) else {}),
+        **({"solver": solver} if solver else {}),
+        **({"detect_stall": True} if unproved and spec.defaults > 1 else {}),
+        "eta": _settings.eta_of(spec),
+        "learning": window if learning.k is not None else learning.dynamics,
+        "stopping": {"rule": stopping.rule, "tolerance": stopping.tolerance, "scale": scale, **limit},
+    }
+
+
+class GoodsMechanism(Mechanism):
+    """What all mechanisms over goods have in common, with tables or on a tree."""
+
+    agreed = ("parameters", "bound", "norm", "guaranteed", "play_rounds")
+    diagnostics = frozenset({"residual", "play_rounds", "stopped"})
+    takes_learning = True
+    protocols: ClassVar[Mapping[str, str]] = {
+        "rounds": "",
+        "free": "",
+    }  # ``mechanisms.registry`` has them by name
+
+    def check(self, spec: Scenario) -> None:
+        """Learning, stopping and scale."""
+        _settings.check_solver(spec)
+        problem = None
+        if spec.synchrony.mode == "free" and spec.learning.dynamics != "cournot":
+            expected = (
+                '"cournot", because synchrony.mode = "free": averages over ticks hang on who ticks how fast'
+            )
+            problem = Problem("learning.dynamics", f"got {shown(spec.learning.dynamics)}", expected)
+        elif spec.stopping.rule != "counters":
+            expected = (
+                '"counters"; windows measure the spread of estimates of one thing, which allocations are not'
+            )
+            problem = Problem("stopping.rule", f"got {shown(spec.stopping.rule)}", expected)
+        elif spec.stopping.tolerance < FINEST:
+            expected = f"at least {FINEST:.2g}: in double precision agents compute nothing more exactly"
+            problem = Problem("stopping.tolerance", f"got {spec.stopping.tolerance}", expected)
+        elif (
+            _settings.solver_of(spec) is None
+            and spec.stopping.scale is None
+            and not any(getattr(spec.environment, "capacities", (1.0,)))
+        ):
+            problem = Problem(
+                "stopping.scale",
+                "missing, and all of environment.capacities are 0",
+                "a number > 0: the size of allocation that stopping.tolerance is relative to",
+            )
+        if problem is not None:
+            raise Invalid(problem)
+        if not getattr(spec.environment, "bounded", False):
+            return
+        for key, got, wanted in (
+            ("learning.dynamics", spec.learning.dynamics, "cournot"),
+            ("synchrony.mode", spec.synchrony.mode, "rounds"),
+        ):
+            if got != wanted:
+                why = "shares have a floor or ceiling: only the last messages, all of one round, prove them"
+                raise Invalid(Problem(key, f"got {shown(got)}", f"{shown(wanted)}, because {why}"))
+
+    judge = later("vicinal.mechanisms.goods.judge:judge")
+    checks = later("vicinal.mechanisms.goods.judge:laws")
+    verify = later("vicinal.mechanisms.goods.checking.checks:_lines")
+
+    def quantities(self, found: Result) -> Iterator[Quantity]:
+        """Shares, prices, taxes, and how far agents are from rest."""
+        private = bool(found.multiplier)
+        yield _allocation(private, found.allocation, found.optimal_allocation)
+        yield Quantity(
+            "price",
+            "prices",
+            "Prices",
+            "money a unit",
+            found.prices,
+            found.optimal_prices,
+            each="good" if private else "feature",
+            distance="price error",
+        )
+        taxes = {i: [tax] for i, tax in found.taxes.items()}
+        yield Quantity("tax", "taxes", "Taxes", "money; negative: received", taxes, money=True)
+        yield Quantity("residual", "residuals", "Residuals", "units of demand", log=True)
+
+    def target(self, game: Game) -> Quantity | None:
+        """The optimum, unless it is that of a class of the user's and there is none: the run itself says
+        so."""
+        from vicinal.node.utilities import UtilityError
+
+        private = "features" not in game.rules
+        kind = PrivateGoodsEnvironment if private else PublicGoodsEnvironment
+        try:
+            return _allocation(private, {}, kind().optimum(game))
+        except UtilityError:
+            return None
+
+
+def _allocation(private: bool, values: Amounts, targets: Amounts) -> Quantity:
+    each = "good" if private else "feature"
+    return Quantity(
+        "allocation",
+        "allocations",
+        "Allocations",
+        f"units of the {each}",
+        values,
+        targets,
+        each=each,
+        distance="allocation error (relative)",
+        share=private,
+    )
+
+
+class PrivateGoodsMechanism(GoodsMechanism):
+    """Every agent hears what every other would have."""
+
+    name = "private-goods"
+    environments = ("private-goods",)
+    section: ClassVar[type[Section]] = sections.GoodsMechanismSection
+    deviations = GoodsDeviations("vicinal.mechanisms.goods.strategies:allocating")
+    says = "its sender's demand, and damped copies of all other demands that have reached it"
+
+    def rules(self, spec: Scenario) -> Rules:
+        """``xi`` and ``delta`` are there only if given, ``unguaranteed`` only if true."""
+        mechanism = spec.mechanism
+        explicit = {"xi": mechanism.xi, "delta": mechanism.delta}
+        return {
+            "mechanism": self.name,
+            **shared_rules(spec),
+            "parameters": mechanism.parameters,
+            **({"unguaranteed": True} if mechanism.unguaranteed else {}),
+            **(explicit if mechanism.parameters == "explicit" else {}),
+        }
+
+    forecast = later("vicinal.mechanisms.goods.precheck:forecast")
+
+    def workloads(self) -> Mapping[str, Workload]:
+        """As ``mechanisms.goods.simulated``."""
+        from vicinal.mechanisms.goods import simulated
+
+        return simulated.workloads(self.name)
+
+
+class PublicGoodsMechanism(PrivateGoodsMechanism):
+    """The same about a public good."""
+
+    name = "public-goods"
+    environments = ("public-goods",)

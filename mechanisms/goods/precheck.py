@@ -1,0 +1,180 @@
+"""What agents that share goods with full tables will agree on, and whether that guarantees anything."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.interface.game import Precheck
+from vicinal.mechanisms.goods._scales import search_reason
+from vicinal.mechanisms.goods.judge import undetermined
+from vicinal.mechanisms.goods.parameters import foreseen
+from vicinal.mechanisms.goods.private_contraction import BLOCK_NORM, NoGuarantee
+from vicinal.node.consensus.survey import survey
+from vicinal.node.protocol import AgentId, Routes, lockstep
+from vicinal.node.utilities import Quadratic, QuadraticForm, build
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.interface.game import Game
+    from vicinal.mechanisms.goods.parameters import ContractionCertificate
+    from vicinal.node.protocol.numbers import Matrix
+    from vicinal.node.utilities import Utility
+
+
+# What larger networks will agree on takes seconds to compute.
+CERTIFIED = 200
+
+
+@dataclass(frozen=True, slots=True)
+class ContractionEstimate:
+    """What is known of a run before it starts.
+
+    Attributes:
+        certificate: what the agents will agree on, bit for bit.
+        spectral_radius: of the whole Jacobian, if there is no guarantee and it can be computed.
+    """
+
+    certificate: ContractionCertificate
+    spectral_radius: float | None
+
+    def warning(self) -> str | None:
+        """What the user has to know, in one line; None if the run is guaranteed to converge."""
+        certificate = self.certificate
+        if certificate.guaranteed:
+            return None
+        text = (
+            f"no guarantee: at xi = {certificate.xi!r}, delta = {certificate.delta!r} the contraction bound "
+            f"is {certificate.bound:.9g} in the {certificate.norm}; expected below 1"
+        )
+        radius = self.spectral_radius
+        if radius is not None:
+            text += f". The spectral radius of the whole Jacobian is {radius:.9g}, which is no norm bound: "
+            text += (
+                "best response to the last round converges in the end, at about that factor a round"
+                if radius < 1
+                else "play diverges"
+            )
+        elif certificate.norm == BLOCK_NORM:
+            text += ". The spectral radius is known for quadratic utilities and moderate sizes only"
+        return text
+
+
+def outlook(game: Game) -> ContractionEstimate:
+    """What the agents will agree on.
+
+    Raises:
+        NoGuarantee: if the agents would refuse to play.
+        ValueError: if some parameter cannot be.
+    """
+    rules = game.rules
+    hears = {i: tuple(sorted(game.graph.successors(i))) for i in game.private}
+    routes = lockstep.run({i: survey(i) for i in game.private}, hears).results
+    utilities = {i: build(own) for i, own in game.private.items()}
+    certificate = foreseen([(routes[i], utilities[i]) for i in game.private], {**rules, "unguaranteed": True})
+    radius = None
+    if not certificate.guaranteed:
+        radius = spectral_radius(rules["mechanism"], routes, utilities, certificate.xi, certificate.delta)
+    return ContractionEstimate(certificate, radius)
+
+
+def forecast(game: Game, *, thorough: bool = False) -> Precheck | None:
+    """Whether the contract contracts; computed only where it can be otherwise, or somebody reads it."""
+    if reason := search_reason(game.rules, game.private.values()):
+        return Precheck(facts={"solver": f"price-search, because {reason}"})
+    always = game.rules["parameters"] in ("tuned", "eta") and all(
+        build(u).separable for u in game.private.values()
+    )
+    if always and not game.rules.get("bounded") and (not thorough or len(game.private) > CERTIFIED):
+        return None
+    try:
+        seen = outlook(game)
+    except (ValueError, NoGuarantee) as error:
+        return Precheck(refuse=f"mechanism: {error}")
+    agreed, radius = seen.certificate, seen.spectral_radius
+    doubt = seen.warning() or (undetermined(game) if game.rules.get("bounded") else None)
+    facts = {
+        "xi": agreed.xi,
+        "delta": agreed.delta,
+        "contraction_bound": agreed.bound,
+        "norm": agreed.norm,
+        "guaranteed": agreed.guaranteed,
+    }
+    if radius is not None:
+        facts["spectral_radius"] = f"{radius}  (of the Jacobian; no norm bound)"
+    return Precheck(facts=facts, kept={"spectral_radius": radius}, doubt=doubt)
+
+
+# Eigenvalues of a matrix of this size take some seconds.
+LARGEST = 1500
+
+
+def spectral_radius(
+    mechanism: str,
+    routes: Mapping[AgentId, Routes],
+    utilities: Mapping[AgentId, Utility],
+    xi: float,
+    delta: float,
+) -> float | None:
+    """The largest absolute eigenvalue of the Jacobian of joint best response, where there is no norm bound.
+
+    For quadratic utilities the joint best response is affine. Proxies only hand demands on: what agent i
+    decodes of agent r is r's demand d(i,r) - 1 rounds ago, and of itself its own demand g_i rounds ago. So
+    every eigenvalue other than 0 is one of a recursion over as many rounds as the largest delay,
+
+        y_i(t+1) = C_i sum over r != i of y_r(t - d(i,r) + 1) + E_i y_i(t - g_i)
+        private goods   C_i = I/(N-1) - A_i/delta,              E_i = -A_i/delta,  A_i = (-Hess v_i)^{-1}
+        public goods    C_i = M_i^{-1} (delta I/N - H_i/N^2),   E_i = M_i^{-1} (delta xi^2 - delta (N-1)/N),
+                        M_i = delta xi^2 I + H_i/N^2,           H_i = -Hess v_i
+
+    Below 1 repeated best response converges in the end, at about that factor a round. It is no norm bound: on
+    the way there the distance to the equilibrium may grow, and nothing follows for dynamics that average.
+
+    Args:
+        mechanism: ``private-goods`` or ``public-goods``.
+        routes: of every agent.
+        utilities: of every agent.
+        xi, delta: the contract's parameters.
+    Returns:
+        None if some utility is not quadratic, or if the matrix would have more than ``LARGEST`` rows.
+    """
+    agents = sorted(routes)
+    if not all(isinstance(u, Quadratic | QuadraticForm) for u in utilities.values()):
+        return None
+    goods = utilities[agents[0]].goods
+    delays = max(max(max(r.distance.values()) - 1, r.echo) for r in routes.values()) + 1
+    width = len(agents) * goods
+    if width * delays > LARGEST:
+        return None
+    companion = np.zeros((width * delays, width * delays))
+    companion[width:, :-width] = np.eye(width * (delays - 1))
+    for i, me in enumerate(agents):
+        others, own = _coefficients(mechanism, -_hessian(utilities[me]), len(agents), xi, delta)
+        rows = slice(i * goods, (i + 1) * goods)
+        for r, other in enumerate(agents):
+            delay = routes[me].echo if r == i else routes[me].distance[other] - 1
+            start = delay * width + r * goods
+            companion[rows, start : start + goods] = own if r == i else others
+    return float(np.abs(np.linalg.eigvals(companion)).max())
+
+
+def _hessian(utility: Utility) -> Matrix:
+    """Hess v of a quadratic v: its gradient is affine."""
+    origin = utility.gradient(np.zeros(utility.goods))
+    return np.array([utility.gradient(column) - origin for column in np.eye(utility.goods)]).T
+
+
+def _coefficients(
+    mechanism: str, curvature: Matrix, n: int, xi: float, delta: float
+) -> tuple[Matrix, Matrix]:
+    """(C_i, E_i) for H_i = ``curvature``."""
+    one = np.eye(len(curvature))
+    if mechanism == "private-goods":
+        slope = np.asarray(np.linalg.inv(curvature) / delta)
+        return np.asarray(one / (n - 1) - slope), -slope
+    stiff = delta * xi**2 * one + curvature / n**2
+    inverse = np.asarray(np.linalg.inv(stiff))
+    return inverse @ (delta / n * one - curvature / n**2), inverse * (delta * xi**2 - delta * (n - 1) / n)

@@ -1,0 +1,143 @@
+"""Strategies in the contracts that are played by best responses: private goods, public goods, summary."""
+
+from __future__ import annotations
+
+import copy
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.interface.strategies.claims import ReportedUtility
+from vicinal.interface.strategies.strategy import StrategyContext, checked
+from vicinal.mechanisms.goods._scales import bounds_of
+from vicinal.mechanisms.goods._search.protocol import Conduct
+from vicinal.mechanisms.goods.proxies import Proxies
+from vicinal.mechanisms.goods.public_goods import PublicGoods
+from vicinal.mechanisms.summary.contracts import AnchoredPublicContract
+
+if TYPE_CHECKING:
+    from vicinal.interface.contract import Outcome
+    from vicinal.interface.strategies.strategy import Strategy
+    from vicinal.mechanisms.game.play import Answer, Answering
+    from vicinal.mechanisms.goods._search.seats import Seat
+    from vicinal.mechanisms.goods.private_goods import PrivateGoods
+    from vicinal.mechanisms.summary.contracts import SummaryContract
+    from vicinal.node.protocol import AgentConfig, AgentId, Protocol
+    from vicinal.node.protocol.numbers import Matrix, Vector
+
+    Side = PrivateGoods | PublicGoods | SummaryContract
+
+
+def answering(agent: AgentId, strategy: Strategy) -> Answering:
+    """How an agent answers by a strategy, for ``allocate`` and ``scalable``.
+
+    Args:
+        agent: its id.
+        strategy: what it does.
+    """
+    return _Deviation(agent, strategy)
+
+
+class _Deviation(Conduct):
+    """A strategy in best-response play and in the price search."""
+
+    def __init__(self, agent: AgentId, strategy: Strategy) -> None:
+        self.agent, self.strategy = agent, strategy
+
+    def __call__(self, contract: Any) -> Answer:
+        side = claiming(contract, self.strategy)
+        return lambda round_, view: message(self.agent, self.strategy, contract, side, view, round_)
+
+    def respond(self, seat: Seat, round_: int, candidate: Vector) -> Vector:
+        true, claimed = seat.contract.utility, claiming(seat.contract, self.strategy).utility
+        price = claimed.gradient(candidate) if seat.public else candidate
+        wanted = candidate if seat.public else claimed.demand(candidate)
+        finite = np.where(np.isfinite(wanted), wanted, 0.0)
+        seen = StrategyContext(self.agent, round_, price, true, seat.public)
+        extra = checked(self.strategy.ask(finite.copy(), seen), finite, "ask") - finite
+        # An agent that asks for more of a public good reports the marginal value of a lower level.
+        return np.asarray(
+            claimed.gradient(candidate - extra) if seat.public else np.clip(wanted + extra, *bounds_of(true))
+        )
+
+    def announce(self, seat: Seat, round_: int, found: Outcome, message: Matrix) -> Matrix:
+        seen = StrategyContext(self.agent, round_, found.price, seat.contract.utility, seat.public)
+        owed = message[seat.contract.repeated]
+        message[seat.contract.repeated] = checked(self.strategy.repeat(owed.copy(), seen), owed, "repeat")
+        return message
+
+
+def allocating(part: AgentConfig, resume: Any, strategy: Strategy) -> Protocol:
+    """The life of a liar among agents that share goods by full tables."""
+    from vicinal.mechanisms.goods.agent import allocate
+
+    return allocate(part, resume, answering(part.agent, strategy))
+
+
+def scaling(part: AgentConfig, resume: Any, strategy: Strategy) -> Protocol:
+    """The same on a spanning tree."""
+    from vicinal.mechanisms.summary.agent import scalable
+
+    return scalable(part, resume, answering(part.agent, strategy))
+
+
+def is_public(contract: Side) -> bool:
+    """Whether the contract is about a public good."""
+    return isinstance(contract, PublicGoods | AnchoredPublicContract)
+
+
+def claiming(contract: Any, strategy: Strategy) -> Any:
+    """The agent's side of the same contract with the utility that the strategy claims.
+
+    Raises:
+        ValueError: if the contract has no best response to such a utility.
+    """
+    public = is_public(contract)
+    lie = strategy.lie(public)
+    if lie.truth:
+        return contract
+    if not (lie.scale > 0.0 or public):
+        raise ValueError("a utility of scale 0 demands a private good without bound; expected a scale > 0")
+    side = copy.copy(contract)
+    side.utility = ReportedUtility(contract.utility, lie)
+    return side
+
+
+def message(
+    agent: AgentId,
+    strategy: Strategy,
+    contract: Side,
+    side: Side,
+    view: Any,
+    round_: int,
+) -> Matrix:
+    """What the agent says by its strategy.
+
+    Allocations are affine in the own demand, good by good, so the slope tells which demand asks for other
+    amounts. What is repeated of the own demand stays true to it.
+
+    Args:
+        contract: its side, with its true utility.
+        side: the same with the utility that it claims.
+        view: of the others' messages.
+        round_: of play, from 1.
+    """
+    reply = side.best_response(view)
+    outcome = side.outcome(reply, view)
+    seen = StrategyContext(agent, round_, outcome.price, contract.utility, is_public(contract))
+    asked = checked(strategy.ask(outcome.allocation.copy(), seen), outcome.allocation, "ask")
+    if not np.array_equal(asked, outcome.allocation):
+        asked = np.clip(asked, *bounds_of(contract.utility))  # a share beyond its bounds has no value
+        demand = reply[0] + (asked - outcome.allocation) / side.slope
+        reply = _with_demand(side, reply, demand, view)
+    owed = reply[side.repeated]
+    reply[side.repeated] = checked(strategy.repeat(owed.copy(), seen), owed, "repeat")
+    return reply
+
+
+def _with_demand(side: Side, reply: Matrix, demand: Matrix, view: Any) -> Matrix:
+    if isinstance(side, Proxies):
+        return side.repeating(demand, view)
+    changed = reply.copy()
+    changed[0] = demand
+    return changed

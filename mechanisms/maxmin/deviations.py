@@ -1,0 +1,61 @@
+"""Lies about needs: what one pays while all others keep their reports."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, ClassVar
+
+from vicinal.interface.deviations import DeviationModel
+from vicinal.mechanisms.maxmin._dominant import allocate
+from vicinal.mechanisms.maxmin.shares import by_dominance, by_witnesses
+from vicinal.mechanisms.trading.optimum import links_of
+from vicinal.mechanisms.trading.strategies import Need, claimed
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from vicinal.interface.deviations import Payoff
+    from vicinal.interface.game import Game, Results
+    from vicinal.interface.strategies import Strategy
+
+Reports = dict[str, dict[str, frozenset[str]]]
+
+
+def amounts(game: Game, reports: Reports) -> dict[str, float]:
+    """What everybody gets of each link that it reports."""
+    links = links_of(game.private)
+    if "coefficients" in game.rules:
+        given = {i: game.private[i].get("coefficients", {}) for i in reports}
+        return allocate(links, {i: {j: given[i].get(j, 1.0) for j in said[i]} for i, said in reports.items()})
+    if game.rules["truth"] == "dominant":
+        return by_dominance(links, {i: said[i] for i, said in reports.items()})
+    return by_witnesses(links, reports)
+
+
+def reports_of(results: Results) -> Reports:
+    """Agent -> what it said of whom; of those that have a utility."""
+    return {
+        i: {k: frozenset(links) for k, links in result["reports"].items()}
+        for i, result in results.items()
+        if result["allocation"] and result["reports"]
+    }
+
+
+class MaxminDeviations(DeviationModel):
+    """Another report about oneself."""
+
+    protocol = "vicinal.mechanisms.maxmin.agent:maxmin"
+    strategies: ClassVar[Mapping[str, type[Any]]] = {"need": Need}
+
+    def unilateral_payoffs(self, game: Game, results: Results, agents: Sequence[str]) -> Mapping[str, Payoff]:
+        """Every agent against the others' reports; a link has nothing to gain."""
+        reports = reports_of(results)
+
+        def held(agent: str) -> Payoff:
+            def payoff(strategy: Strategy, round_: int) -> float:
+                said = frozenset(claimed(game.private[agent], strategy))
+                got = amounts(game, {**reports, agent: {**reports[agent], agent: said}})[agent]
+                return got if said >= game.private[agent]["needs"].keys() else 0.0
+
+            return payoff
+
+        return {agent: held(agent) if agent in reports else lambda strategy, round_: 0.0 for agent in agents}

@@ -1,0 +1,94 @@
+"""Maxmin as a family: the environment of the trading post, and no money at all."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, ClassVar, Literal
+
+from pydantic import Field
+
+from vicinal.interface.errors import Invalid, Problem
+from vicinal.interface.mechanism import Mechanism, later
+from vicinal.interface.section import Section
+from vicinal.mechanisms._result_fields import compare_fields
+from vicinal.mechanisms.maxmin.deviations import MaxminDeviations
+from vicinal.mechanisms.trading.environment import Bandwidth
+from vicinal.mechanisms.trading.mechanism import amounts_of, check_stopping
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from vicinal.interface.checks import Check
+    from vicinal.interface.game import Game, Rules, Workload
+    from vicinal.interface.legend import Quantity
+    from vicinal.runner.judge.recorded_run import RecordedRun
+    from vicinal.runner.judge.result import Result
+    from vicinal.topologies.model import Scenario
+
+
+class MaxminMechanism(Section):
+    """Who says what."""
+
+    name: Literal["maxmin"] = Field(description="the name of a mechanism")
+    truth: Literal["dominant", "nash"] = Field(
+        default="dominant",
+        description='"dominant" (everybody reports its own links) or "nash" (everybody reports everybody\'s)',
+    )
+
+
+class Maxmin(Mechanism):
+    """Everybody gets the least supply a user of any link."""
+
+    name = "maxmin"
+    environments = ("bandwidth",)
+    section: ClassVar[type[Section]] = MaxminMechanism
+    protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.mechanisms.maxmin.agent:maxmin"}
+    deviations = MaxminDeviations()
+    says = "which links its sender reports to need, or the least share of all that it knows"
+
+    def check(self, spec: Scenario) -> None:
+        """Whoever is to report what others need must know it."""
+        check_stopping(spec)
+        if spec.mechanism.truth == "nash" and (tables := spec.environment._coefficients()):
+            expected = f'"dominant", because environment.needs.{min(tables)} has coefficients'
+            raise Invalid(Problem("mechanism.truth", 'got "nash"', expected))
+        if spec.mechanism.truth == "nash" and not spec.environment.informed:
+            expected = 'true, because mechanism.truth = "nash": agents report what all others need'
+            raise Invalid(Problem("environment.informed", "got false", expected))
+
+    def rules(self, spec: Scenario) -> Rules:
+        """Return the public rules. Needs with coefficients select dominant resource fairness."""
+        return super().rules(spec) | ({"coefficients": True} if spec.environment._coefficients() else {})
+
+    judge = later("vicinal.mechanisms.maxmin.judge:judge")
+    checks = later("vicinal.mechanisms.maxmin.judge:laws")
+
+    def verify(self, evidence: RecordedRun) -> Iterator[Check]:
+        """Recompute the agents' results, judge again, and list the laws that do not apply."""
+        from vicinal.mechanisms.maxmin._recompute import recompute
+        from vicinal.mechanisms.maxmin.judge import absent
+
+        yield compare_fields(evidence.results, recompute(evidence))
+        yield from self.checks(evidence.judged())
+        yield from absent()
+
+    def silent(self, rules: Mapping[str, Any]) -> bool:
+        """Nothing is approached step by step."""
+        return True
+
+    def quantities(self, found: Result) -> Iterator[Quantity]:
+        """Amounts."""
+        yield amounts_of(found.allocation, found.optimal_allocation)
+
+    def target(self, game: Game) -> Quantity:
+        """The optimum."""
+        return amounts_of({}, Bandwidth().optimum(game))
+
+    def workloads(self) -> Mapping[str, Workload]:
+        """As ``mechanisms.trading.simulated``."""
+        from vicinal.mechanisms.trading.simulated import workload
+
+        return {
+            "rounds": workload(
+                {"mechanism": self.name, "truth": "dominant", "life": self.protocols["rounds"]}
+            )
+        }

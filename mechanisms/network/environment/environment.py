@@ -1,0 +1,92 @@
+"""The environment of links with capacities."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, ClassVar
+
+from vicinal.interface.environment import Environment
+from vicinal.interface.errors import invalid
+from vicinal.mechanisms.network.environment import rules as scenario
+from vicinal.mechanisms.network.environment.sections import NetworkEnvironment
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+    from pathlib import Path
+
+    import networkx as nx
+
+    from vicinal.interface.game import Amounts, Game, PrivateInput
+    from vicinal.interface.legend import Legend
+    from vicinal.interface.section import Section
+    from vicinal.topologies.model import Scenario
+
+
+class SharedLinks(Environment):
+    """Links, rows or pools with capacities, and who uses them."""
+
+    kind = "network"
+    agent_table = "environment.valuations.agents"
+    section: ClassVar[type[Section]] = NetworkEnvironment
+
+    def why_indivisible(self, game: Game) -> str:
+        """Refuse: a link is never in two components."""
+        return "a link is allocated only if all its remaining users are connected"
+
+    def shared(self, capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, Any]:
+        """A link for each good, which all use."""
+        return {"links": {name: {"capacity": c, "agents": list(agents)} for name, c in capacities.items()}}
+
+    def graph(self, spec: Scenario, folder: Path) -> tuple[nx.DiGraph, bool]:
+        """That of [topology], or made from the links."""
+        graph, directed = scenario.graph_of(spec, folder)
+        if directed:
+            expected = "an undirected graph; tables go both ways"
+            raise invalid("topology", "has edges of one direction", expected)
+        return graph, directed
+
+    def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
+        """Everybody's utility, and the links that it uses."""
+        return scenario.told(spec, graph, folder)
+
+    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
+        """Links by hand, utilities agent by agent."""
+        stopping = spec.stopping.model_dump(mode="json", exclude_none=True)
+        mechanism = spec.mechanism.model_dump(mode="json", exclude_none=True)
+        if spec.defaults == 1:
+            mechanism = scenario._ABSOLUTE | mechanism
+        return {
+            "mechanism": mechanism,
+            "environment": scenario.resolved_environment(dict(own)),
+            "stopping": {**stopping, "rule": scenario.rule(spec)},
+        }
+
+    def optimum(self, game: Game) -> Amounts:
+        """The planner's."""
+        from vicinal.mechanisms.network.judging.judge import contracts_of
+        from vicinal.mechanisms.network.judging.optimum import program, solve
+
+        contracts = contracts_of(game)
+        best = solve(program(contracts), {i: c.valuation for i, c in contracts.items()})
+        return {i: [x] for i, x in best.allocation.items()}
+
+    def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
+        """v_i(x_i)."""
+        from vicinal.mechanisms.network.contracts.valuations import build
+
+        return float(build(own["valuation"]).value(float(amounts[0])))
+
+    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
+        """The utility, and the links."""
+        title = "[environment.valuations]  private, and the links that each agent is told of"
+        return title, {**own["valuation"], "on": ", ".join(own["rows"] if "rows" in own else own["links"])}
+
+    def legend(self, game: Game) -> Legend:
+        """Links, or rows, and who uses them."""
+        from vicinal.interface.legend import Legend, Link, ends_of
+
+        told: dict[str, Any] = {}
+        for own in game.private.values():
+            told.update(own["rows"] if "rows" in own else own["links"])
+        return Legend(
+            links=[Link(j, told[j]["capacity"], told[j]["coefficients"], ends_of(j)) for j in sorted(told)]
+        )

@@ -1,0 +1,177 @@
+"""From a backbone and flows to links: who uses which capacity."""
+
+from __future__ import annotations
+
+import itertools
+import math
+from typing import TYPE_CHECKING, Any
+
+import networkx as nx
+
+from vicinal.broker.topics import LEVEL
+from vicinal.interface.errors import did_you_mean, invalid, listed, shown
+from vicinal.mechanisms.network.environment.sections import Flow
+from vicinal.topologies.files.amounts import amount, decimal_point
+from vicinal.topologies.files.naming import agent_ids, joined, names_of
+from vicinal.topologies.files.reading import read
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from vicinal.mechanisms.network.environment.sections import Backbone
+    from vicinal.topologies.files.sheet import Demand, FileEdge
+
+    Edges = list[tuple[str, str, float | None]]
+
+
+def backbone(section: Backbone, folder: Path) -> nx.Graph:
+    """The physical network; every edge has a ``capacity``. If it comes from a file, its attribute ``notes``
+    says what was merged or dropped, and ``demands`` has the traffic that the file asks for.
+
+    Raises:
+        Invalid: for a file that cannot be read, an edge without a capacity, twice, or to itself.
+    """
+    if (section.file is None) == (not section.edges):
+        raise invalid("environment.backbone", "has both or none of edges and file", "one of them")
+    key = "environment.backbone.edges" if section.file is None else "environment.backbone.file"
+    edges, more = (section.edges, {}) if section.file is None else _read(section, folder)
+    graph: nx.Graph = nx.DiGraph(**more) if section.directed else nx.Graph(**more)
+    for k, (a, b, own) in enumerate(edges):
+        where = f"{key}[{k}]" if section.file is None else key
+        capacity = section.capacity if own is None else own
+        if a == b:
+            raise invalid(where, f"the edge {shown([a, b])} is a self-loop", "two different nodes")
+        if graph.has_edge(a, b):
+            raise invalid(where, f"the edge {shown([a, b])} is given twice", "each edge once")
+        if capacity is None:
+            raise invalid(
+                where, f"the edge {shown([a, b])} has no capacity", "one, or environment.backbone.capacity"
+            )
+        if not capacity > 0.0:
+            raise invalid(where, f"the edge {shown([a, b])} has capacity {capacity}", "a number > 0")
+        graph.add_edge(a, b, capacity=capacity)
+    return graph
+
+
+def _read(section: Backbone, folder: Path) -> tuple[Edges, dict[str, Any]]:
+    """Two nodes and what the edge between them carries, None where the file does not say; and the graph's
+    attributes, see ``backbone``. Parallel links carry together what each does."""
+    assert section.file is not None
+    sheet = read("environment.backbone", section.file, folder, section.format, section.encoding)
+    if section.directed and not sheet.directed:
+        sheet.directed = None  # an edge then carries one direction, the one that it is written in
+    pairs, _, notes = joined(sheet, section.directed)
+    called = names_of(sheet, section.names)
+    try:
+        point = decimal_point(link.capacity for link in sheet.links if link.capacity is not None)
+    except ValueError as error:
+        got = f"got {shown(section.file)}; the capacity {error} can be two numbers"
+        raise invalid("environment.backbone.file", got, "numbers without commas") from None
+    edges: Edges = []
+    for (a, b), links in pairs.items():
+        ends = called[a], called[b]
+        if all(link.capacity is None for link in links):
+            edges.append((*ends, None))
+            continue
+        there = math.fsum(_carried(section, link, ends, point) for link in links if link.a == a)
+        back = math.fsum(_carried(section, link, ends, point) for link in links if link.a != a)
+        if (
+            section.directed or sheet.directed is False
+        ):  # they lie side by side, whichever way each is written
+            there, back = there + back, 0.0
+        if there and back and there != back:
+            got = f"the edge {shown(list(ends))} carries {there:g} one way and {back:g} the other"
+            raise invalid("environment.backbone.file", got, "environment.backbone.directed = true")
+        edges.append((*ends, there or back))
+    demands = {
+        name: demand._replace(source=called[demand.source], target=called[demand.target])
+        for name, demand in sheet.demands.items()
+    }
+    said = tuple(f"{section.file}: {note}" for note in (*sheet.notes, *sheet.capacity_notes, *notes))
+    return edges, {"notes": said, "demands": demands}
+
+
+def demanded(section: Backbone, graph: nx.Graph) -> tuple[dict[str, Flow], dict[str, float]]:
+    """The largest demands of the file as flows, and how much each wants, as a multiple of their mean.
+
+    Raises:
+        Invalid: if the file has fewer.
+    """
+    every: dict[str, Demand] = graph.graph.get("demands", {})
+    if len(every) < section.demands:
+        expected = f"{len(every)} at most, as the file has" if every else "no such key: the file has none"
+        raise invalid("environment.backbone.demands", f"got {section.demands}", expected)
+    largest = sorted(every, key=lambda name: (-every[name].value * every[name].unit, name))[: section.demands]
+    ids = agent_ids(largest)
+    flows = {
+        ids[name]: Flow.model_validate(
+            {"from": every[name].source, "to": every[name].target, "coefficient": every[name].unit}
+        )
+        for name in largest
+    }
+    mean = math.fsum(every[name].value for name in largest) / max(1, len(largest))
+    return flows, {ids[name]: every[name].value / mean for name in largest}
+
+
+def _carried(section: Backbone, link: FileEdge, ends: tuple[str, str], point: str) -> float:
+    """What one link of a file carries.
+
+    Raises:
+        Invalid: naming line, edge and what stands there.
+    """
+    if link.capacity is None and section.capacity is not None:
+        return section.capacity
+    try:
+        value = amount(link.capacity or "", point)
+        if value > 0.0:
+            return value
+    except ValueError:
+        pass
+    line = f"line {link.line}: " if link.line else ""
+    got = f"the edge {shown(list(ends))} has capacity {shown(link.capacity or 'none')}"
+    raise invalid("environment.backbone.file", f"got {shown(section.file)}; {line}{got}", "a number > 0")
+
+
+def route(graph: nx.Graph, name: str, flow: Flow) -> list[tuple[str, str]]:
+    """The edges of a flow's path; of paths of equal length, the one whose nodes come first as text.
+
+    Raises:
+        Invalid: for unknown nodes, ends that are not connected, or fewer paths than asked for.
+    """
+    key = f"environment.flows.{name}"
+    for end, node in (("from", flow.source), ("to", flow.target)):
+        if node not in graph:
+            raise invalid(
+                f"{key}.{end}",
+                f"got {shown(node)}",
+                f"a node of the backbone: {listed(sorted(graph))}{did_you_mean(node, graph)}",
+            )
+    if flow.source == flow.target:
+        raise invalid(f"{key}.to", f"got {shown(flow.target)}", "another node than from")
+    try:
+        paths = nx.shortest_simple_paths(graph, flow.source, flow.target)
+        found: list[list[str]] = []
+        for path in paths:
+            # All paths as short as the k-th, so that the choice does not depend on networkx's order.
+            if len(found) >= flow.path and len(path) > len(found[-1]):
+                break
+            found.append(path)
+            if len(found) > 1000:
+                break
+    except nx.NetworkXNoPath:
+        raise invalid(
+            key,
+            f"agent {name}: no path from {flow.source} to {flow.target}",
+            "end points that the backbone connects",
+        ) from None
+    if len(found) < flow.path:
+        raise invalid(f"{key}.path", f"got {flow.path}, but there are {len(found)} paths", "as many at most")
+    chosen = sorted(found, key=lambda path: (len(path), path))[flow.path - 1]
+    return list(itertools.pairwise(chosen))
+
+
+def link_name(a: str, b: str, directed: bool) -> str:
+    """Of an edge, from its nodes: characters that ids may not have become "_"."""
+    ends = (a, b) if directed else tuple(sorted((a, b)))
+    name = "--".join("".join(c if LEVEL.match(c) else "_" for c in end) for end in ends)
+    return name[:64]

@@ -1,0 +1,264 @@
+"""What a network scenario's sections mean together: checks, the public rules, and the resolved form."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from vicinal.interface.errors import invalid, shown
+from vicinal.mechanisms.network.agent.facts import contract_of
+from vicinal.mechanisms.network.environment import building
+from vicinal.mechanisms.network.environment.valuations import draw_valuations
+from vicinal.topologies.families import QuadraticFamily
+from vicinal.topologies.graphs import build_graph
+from vicinal.topologies.model import FromLinks
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    import networkx as nx
+
+    from vicinal.mechanisms.network.environment.sections import NetworkMechanism
+    from vicinal.topologies.model import Scenario
+
+BALANCES = {
+    "unicast": ("strong", "weak"),
+    "multicast": ("strong", "weak"),
+    "linear": ("equilibrium", "weak", "everywhere"),
+}
+RULES = ("proof", "observed")
+# Price rules that move once in a step, by what the whole network agrees on in it; and their largest kappa.
+STEPWISE = {"strategic": 1.0, "newton": 1.0}
+# Prices up to which those of Newton are played: every agent solves a system of that size, in plain floats.
+MOST_PRICES = 100
+# What has one.
+PRICES = {
+    "unicast": "one a link",
+    "multicast": "one a receiver on a link",
+    "linear": "one a row and a pair of neighbours in a group",
+}
+# Whether they are small enough in the file's unit of money only a search can tell:
+# ``vicinal.mechanisms.network.judging.largest_weights``.
+ETA = {"unicast": 0.02, "multicast": 0.02, "linear": 0.05}
+# The other absolute defaults, which go with the published form of the tax.
+_ABSOLUTE = {"xi": 0.02, "zeta": 1.0, "start": 1.0}
+# eta and xi relative to the scales that the agents agree on (``contracts._scales``).
+_RELATIVE_ETA = 1e-3
+
+
+def _derives_defaults(spec: Scenario) -> bool:
+    """Return whether defaults come from the problem. Best responses demonstrate the game as published."""
+    return spec.defaults > 1 and spec.mechanism.prices != "strategic"
+
+
+def _settings(spec: Scenario) -> dict[str, Any]:
+    """Return eta, xi, zeta and start, and the keys of the rules that say how to read them."""
+    defaults: dict[str, Any] = {"eta": ETA[spec.mechanism.name], **_ABSOLUTE}
+    given = {key: value for key in defaults if (value := getattr(spec.mechanism, key)) is not None}
+    if not _derives_defaults(spec):
+        return defaults | given
+    relative = [] if "zeta" in given else ["zeta"]
+    if not given.keys() & {"eta", "xi"}:
+        relative += ["eta", "xi"]
+        defaults |= {"eta": _RELATIVE_ETA, "xi": _RELATIVE_ETA}
+    return {**defaults, "start": 0.0, **given, "corners": True, "relative": relative}
+
+
+def graph_of(spec: Scenario, folder: Path) -> tuple[nx.DiGraph, bool]:
+    """The communication graph.
+
+    Raises:
+        Invalid: naming the key.
+    """
+    network = building.resolve(spec.environment, spec.mechanism, folder, _derives_defaults(spec))
+    if isinstance(spec.topology, FromLinks):
+        graph, directed = building.communication(network, spec.mechanism.name, spec.topology.links), False
+        if len(graph) < 2:
+            raise invalid("environment", f"has {len(graph)} agents", "at least 2")
+    else:
+        graph, directed = build_graph(spec.topology, spec.seed, folder)
+    if network.labels:
+        graph.graph["labels"] = {**network.labels, **graph.graph.get("labels", {})}
+    if network.notes:
+        graph.graph["notes"] = (*network.notes, *graph.graph.get("notes", ()))
+    return graph, directed
+
+
+def told(spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, dict[str, Any]]:
+    """What each agent is told.
+
+    Raises:
+        Invalid: naming the key, and where it concerns one the agent and the link.
+    """
+    environment, mechanism = spec.environment, spec.mechanism
+    network = building.resolve(environment, mechanism, folder, _derives_defaults(spec))
+    building.check_graph(network, mechanism.name, graph)
+    if mechanism.prices == "newton" and (prices := _prices(mechanism.name, network)) > MOST_PRICES:
+        got = f'got "newton" with {prices} prices: {PRICES[mechanism.name]}'
+        expected = f"at most {MOST_PRICES}: every agent solves a system of all prices"
+        raise invalid("mechanism.prices", got, expected)
+    valuations = draw_valuations(environment, network.agents, spec.seed, network.demands)
+    if environment.floor is None and _derives_defaults(spec):
+        environment = environment.model_copy(update={"floor": 0.0})
+    found = building.told(network, environment, mechanism, valuations)
+    public = rules(spec)
+    for agent, own in found.items():
+        try:
+            contract_of(agent, public, own)
+        except ValueError as error:
+            got, _, expected = str(error).partition("; expected ")
+            key = "mechanism.balance" if "balance off the equilibrium" in got else "environment"
+            raise invalid(key, got, expected or "what the mechanism is proved for") from None
+    return found
+
+
+def _prices(mechanism: str, network: building.LinkNetwork) -> int:
+    """How many prices there are."""
+    if mechanism == "multicast":
+        return sum(len(link["coefficients"]) for link in network.links.values())
+    pairs = sum(len(members) - 1 for members in network.groups.values()) if mechanism == "linear" else 0
+    return len(network.links) + pairs
+
+
+def check(spec: Scenario) -> None:
+    """Whether the sections belong together.
+
+    Raises:
+        Invalid: naming the key that does not.
+    """
+    environment, mechanism = spec.environment, spec.mechanism
+    allowed = BALANCES[mechanism.name]
+    if mechanism.balance not in (None, *allowed):
+        raise invalid("mechanism.balance", f"got {shown(mechanism.balance)}", f"one of {', '.join(allowed)}")
+    _check_unused(mechanism)
+    if (mechanism.prices == "constant") != (mechanism.gamma is not None):
+        raise invalid(
+            "mechanism.gamma",
+            "missing" if mechanism.gamma is None else f"got {mechanism.gamma}",
+            'a number > 0 with prices = "constant", and no such key otherwise',
+        )
+    if mechanism.exchange == "convergecast" and (
+        mechanism.name == "multicast" or mechanism.prices in STEPWISE
+    ):
+        raise invalid(
+            "mechanism.exchange",
+            'got "convergecast"',
+            '"flood": multicast, best responses and Newton\'s prices need whole tables, not only sums',
+        )
+    if mechanism.prices in STEPWISE:
+        _check_stepwise(mechanism)
+    if spec.stopping.rule not in RULES and "rule" in spec.stopping.model_fields_set:
+        raise invalid(
+            "stopping.rule",
+            f"got {shown(spec.stopping.rule)}",
+            '"proof" (the accuracy is proved), or "observed" (it seems to be there)',
+        )
+    if spec.synchrony.mode != "rounds":
+        raise invalid(
+            "synchrony.mode",
+            f"got {shown(spec.synchrony.mode)}",
+            '"rounds": with stale sums momentum does not converge, and capacities may be exceeded',
+        )
+    if spec.learning.dynamics != "cournot":
+        raise invalid(
+            "learning.dynamics",
+            f"got {shown(spec.learning.dynamics)}",
+            f'no such section, because mechanism.name = "{mechanism.name}": mechanism.prices says how',
+        )
+    if spec.utilities != QuadraticFamily():
+        raise invalid("utilities", "given", "no such section; environment.valuations takes its place")
+    if environment.groups and mechanism.name == "unicast":
+        raise invalid("environment.groups", "given", "no such table with unicast")
+    if mechanism.name == "unicast" and (grouped := [i for i, f in environment.flows.items() if f.group]):
+        got = shown(environment.flows[grouped[0]].group)
+        raise invalid(f"environment.flows.{grouped[0]}.group", f"got {got}", "no such key with unicast")
+    for key in ("floor", "ceilings"):
+        if getattr(environment, key) and mechanism.name != "linear":
+            raise invalid(f"environment.{key}", "given", "no such key but with linear")
+
+
+def _check_unused(mechanism: NetworkMechanism) -> None:
+    """Weights of terms that no tax here has. Resolved scenarios spell out the defaults, which may stand."""
+    strong = mechanism.name != "linear" and mechanism.balance != "weak"
+    for key, used, where in (
+        ("zeta", strong, 'unicast and multicast with balance "strong"'),
+        ("xi", mechanism.name == "multicast", "multicast"),
+    ):
+        got = getattr(mechanism, key)
+        if got not in (None, _ABSOLUTE[key]) and not used:
+            raise invalid(f"mechanism.{key}", f"got {got}", f"no such key: it is a weight of {where}")
+
+
+def _check_stepwise(mechanism: NetworkMechanism) -> None:
+    """Rules with one move a step."""
+    rule, most = mechanism.prices, STEPWISE[mechanism.prices]
+    if mechanism.kappa > most or (rule == "newton" and mechanism.kappa < most):
+        raise invalid(
+            "mechanism.kappa",
+            f"got {mechanism.kappa}",
+            "at most 1, the whole way to the response" if rule == "strategic" else "no such key",
+        )
+    if mechanism.moves not in (None, 1):
+        raise invalid(
+            "mechanism.moves",
+            f"got {mechanism.moves}",
+            "1: a move needs what the whole network agrees on in its step",
+        )
+
+
+def rules(spec: Scenario) -> dict[str, Any]:
+    """The public rules of a network run."""
+    mechanism, stopping = spec.mechanism, spec.stopping
+    limit = {"max_rounds": stopping.max_rounds} if stopping.max_rounds is not None else {}
+    settings = _settings(spec)
+    start = settings.pop("start")
+    return {
+        "mechanism": mechanism.name,
+        "balance": mechanism.balance or BALANCES[mechanism.name][0],
+        **settings,
+        "exchange": mechanism.exchange,
+        "dynamics": {
+            "rule": mechanism.prices,
+            "kappa": mechanism.kappa,
+            "gamma": mechanism.gamma,
+            "start": start,
+            "moves": 1 if mechanism.prices in STEPWISE else mechanism.moves,
+        },
+        "stopping": {"rule": rule(spec), "tolerance": stopping.tolerance, "scale": stopping.scale, **limit},
+    }
+
+
+def rule(spec: Scenario) -> str:
+    """The stopping rule; that of other mechanisms is the file format's default and is not meant."""
+    return spec.stopping.rule if spec.stopping.rule in RULES else "proof"
+
+
+def resolved_environment(told: dict[str, dict[str, Any]]) -> dict[str, Any]:
+    """The environment section with everything spelt out: links by hand, utilities agent by agent."""
+    links: dict[str, dict[str, Any]] = {}
+    groups: dict[str, list[str]] = {}
+    ceilings: dict[str, float] = {}
+    plain: dict[str, Any] = {"kind": "network"}
+    for agent, own in told.items():
+        for name, facts in (own["rows"] if "rows" in own else own["links"]).items():
+            links[name] = {
+                "capacity": facts["capacity"],
+                "coefficients": facts["coefficients"],
+                "relays": own["relays"][name],
+            }
+            if "links" in own and "groups" in facts:
+                for i, group in facts["groups"].items():
+                    groups.setdefault(group, [])
+                    groups[group] = sorted({*groups[group], i})
+        if own.get("group") is not None:
+            groups[own["group"]["name"]] = own["group"]["members"]
+        if own.get("ceiling") is not None:
+            ceilings[agent] = own["ceiling"]
+        if "floor" in own:
+            plain["floor"] = own["floor"]
+    plain["links"] = {name: links[name] for name in sorted(links)}
+    if groups:
+        plain["groups"] = {name: groups[name] for name in sorted(groups)}
+    if ceilings:
+        plain["ceilings"] = ceilings
+    plain["valuations"] = {"agents": {agent: own["valuation"] for agent, own in told.items()}}
+    return plain

@@ -1,0 +1,81 @@
+"""Everybody's utility on a network, drawn or given."""
+
+from __future__ import annotations
+
+import itertools
+from types import MappingProxyType
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.interface.errors import did_you_mean, invalid, listed, shown
+from vicinal.mechanisms.network.contracts.valuations import FAMILIES, build
+from vicinal.topologies.values import Uniform
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from vicinal.mechanisms.network.environment.sections import NetworkEnvironment
+
+
+def draw_valuations(
+    environment: NetworkEnvironment,
+    agents: Sequence[str],
+    seed: int,
+    demands: Mapping[str, float] = MappingProxyType({}),
+) -> dict[str, dict[str, Any]]:
+    """Everybody's utility spec.
+
+    Families are taken in turn over the agents that are not given by hand, ids ascending. The draws come from
+    ``numpy.random.default_rng(seed)``: for w, s, alpha, theta, sigma in this order, if it is drawn, one
+    number for every agent, given by hand or not. Unless w is given, that of an agent which is a demand of the
+    backbone's file is how much it wants.
+
+    Raises:
+        Invalid: for unknown agents and families, and parameters out of range or of another family.
+    """
+    section = environment.valuations
+    if unknown := sorted(set(section.agents) - set(agents)):
+        raise invalid(
+            f"environment.valuations.agents.{unknown[0]}",
+            "no such agent on a link",
+            f"one of {listed(agents)}{did_you_mean(unknown[0], agents)}",
+        )
+    if wrong := [family for family in section.families if family not in FAMILIES]:
+        raise invalid(
+            "environment.valuations.families",
+            f"got {shown(wrong[0])}",
+            f"out of {', '.join(FAMILIES)}{did_you_mean(wrong[0], FAMILIES)}",
+        )
+    rng = np.random.default_rng(seed if section.seed is None else section.seed)
+    values: dict[str, list[float]] = {}
+    for key in ("w", "s", "alpha", "theta", "sigma"):
+        rule = getattr(section, key)
+        values[key] = (
+            rng.uniform(*rule.uniform, len(agents)).tolist()
+            if isinstance(rule, Uniform)
+            else [rule] * len(agents)
+        )
+    if "w" not in section.model_fields_set:
+        values["w"] = [demands.get(agent, value) for agent, value in zip(agents, values["w"], strict=True)]
+    found: dict[str, dict[str, Any]] = {}
+    turn = itertools.cycle(section.families)
+    for k, agent in enumerate(agents):
+        if agent in section.agents:
+            own = section.agents[agent].model_dump(exclude_none=True)
+            key = f"environment.valuations.agents.{agent}"
+            _, names = FAMILIES[own["family"]]
+            if "s" in names:
+                own.setdefault("s", 1.0)
+        else:
+            family = next(turn)
+            _, names = FAMILIES[family]
+            own, key = {"family": family, **{n: values[n][k] for n in names}}, "environment.valuations"
+        try:
+            build(own)
+        except ValueError as error:
+            got, _, expected = str(error).partition("; expected ")
+            expected = expected or "parameters in range"
+            raise invalid(key, f"agent {agent}: {got}", expected) from None
+        found[agent] = own
+    return found

@@ -1,0 +1,161 @@
+"""Links with capacities as an environment, and the three network mechanisms as families."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, ClassVar
+
+from vicinal.interface.checks import CONTRACTION, NASH
+from vicinal.interface.game import Precheck
+from vicinal.interface.legend import Quantity
+from vicinal.interface.mechanism import Mechanism, later
+from vicinal.mechanisms.network.deviations import NetworkDeviations
+from vicinal.mechanisms.network.environment import rules as scenario
+from vicinal.mechanisms.network.environment.environment import SharedLinks
+from vicinal.mechanisms.network.environment.sections import NetworkMechanism
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from vicinal.interface.checks import Check
+    from vicinal.interface.game import Amounts, Game, Workload
+    from vicinal.interface.section import Section
+    from vicinal.runner.judge.result import Result
+    from vicinal.runner.record.parquet import Record
+
+
+class Unicast(Mechanism):
+    """What the three have in common; and the first of them."""
+
+    name = "unicast"
+    environments = ("network",)
+    section: ClassVar[type[Section]] = NetworkMechanism
+    protocols: ClassVar[Mapping[str, str]] = {"rounds": ""}  # ``mechanisms.registry`` has it by name
+    agreed = ("factor", "depth", "moves", "steps", "gap", "satisfied")
+    diagnostics = frozenset({"depth", "moves", "steps", "gap", "proved"})
+    # Whoever is silent may still use its share.
+    leaving = frozenset({"leave"})
+    deviations = NetworkDeviations()
+    says = (
+        "what an agent demands and which prices it quotes on each of its links, for the others on that link"
+    )
+    not_applicable: ClassVar[Mapping[str, str]] = {
+        NASH: "equilibrium messages are not unique (demands may be scaled, prices may tie), and what is "
+        "proved at the end is the accuracy of allocations, not of messages",
+        CONTRACTION: "price-taking dynamics with momentum and restarts; no bound a round is claimed",
+    }
+
+    check = staticmethod(scenario.check)
+    rules = staticmethod(scenario.rules)
+
+    def forecast(self, game: Game, *, thorough: bool = False) -> Precheck:
+        """Whether the equilibrium that is claimed is one: somebody may gain by leaving it, or lose in it."""
+        from vicinal.mechanisms.network.judging.equilibrium import found
+
+        problem = found(game)
+        good = f"of {len(game.private)} agents none is found that gains by leaving it or loses by taking part"
+        remark = None
+        if game.rules["dynamics"]["rule"] == "strategic":
+            remark = (
+                'prices = "strategic": best responses of the game. They do not converge here; they are '
+                "played to show that. Prices stay near where they start or run off, and the allocation is "
+                "not the planner's"
+            )
+        return Precheck(
+            facts={"": good},
+            refuse=None if problem is None else str(problem),
+            remark=remark,
+        )
+
+    judge = later("vicinal.mechanisms.network.judging.judge:judge")
+
+    def checks(self, found: Result) -> Iterator[Check]:
+        """As ``mechanisms.network.judging.promises``."""
+        from vicinal.mechanisms.network.judging import promises
+
+        yield from promises.outcome(found)
+        yield from promises.promises(found)
+
+    verify = later("vicinal.mechanisms.network.judging.checking:_generate_lines")
+
+    def upgraded(self, found: Mapping[str, Any]) -> dict[str, Any]:
+        """Rounds of play were worked out by whoever wanted to know."""
+        from vicinal.mechanisms.network.judging.judge import play_rounds
+
+        return {"play_rounds": play_rounds(found, int(found["diameter"])), **found}
+
+    def counted(self, record: Record, found: Mapping[str, Any]) -> Record:
+        """Up to the step whose allocations are the outcome."""
+        from vicinal.mechanisms.network.judging.record import last_step, to_outcome
+
+        last = last_step(int(found["steps"]), int(found["stopped_unsatisfied"]))
+        return to_outcome(record, last)
+
+    def quantities(self, found: Result) -> Iterator[Quantity]:
+        """Shares, prices and loads of links, taxes, and what is proved of the way."""
+        from vicinal.mechanisms.network.judging import drawn
+
+        yield _allocation(found.allocation, found.optimal_allocation)
+        yield Quantity(
+            "link_price",
+            "prices",
+            "Prices of links",
+            "money a unit of capacity",
+            {},
+            {name: [price] for name, price in found.link_prices.items()},
+            of="link",
+            distance="error of link prices",
+            read=drawn.link_prices,
+        )
+        yield Quantity("price", "net prices", "Net prices", "money a unit", found.prices)
+        taxes = {i: [tax] for i, tax in found.taxes.items()}
+        yield Quantity("tax", "taxes", "Taxes", "money; negative: received", taxes, money=True)
+        yield Quantity("residual", "residuals", "Residuals", "part of a capacity", log=True)
+        used = {name: [part] for name, part in found.used.items()}
+        yield Quantity(
+            "load", "loads", "Loads of links", "part of the capacity", used, of="link", read=drawn.loads
+        )
+        scale = abs(found.optimal_welfare) or 1.0
+        yield Quantity(
+            "gap_part",
+            "gap",
+            "Proved gap",
+            "part of the welfare",
+            distance="proved gap,\npart of the welfare",
+            log=True,
+            read=lambda record, game, part: drawn.gap(record, scale),
+        )
+
+    def target(self, game: Game) -> Quantity:
+        """The optimum."""
+        return _allocation({}, SharedLinks().optimum(game))
+
+    def workloads(self) -> Mapping[str, Workload]:
+        """As ``mechanisms.network.simulated``."""
+        from vicinal.mechanisms.network import simulated
+
+        return simulated.workloads(self.name)
+
+
+def _allocation(values: Amounts, targets: Amounts) -> Quantity:
+    return Quantity(
+        "allocation",
+        "allocations",
+        "Allocations",
+        "units of the capacity",
+        values,
+        targets,
+        distance="allocation error (relative)",
+        share=True,
+    )
+
+
+class Multicast(Unicast):
+    """Groups pay for a link together."""
+
+    name = "multicast"
+
+
+class Linear(Unicast):
+    """Linear constraints, with public goods of groups."""
+
+    name = "linear"

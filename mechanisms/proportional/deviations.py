@@ -1,0 +1,50 @@
+"""What a bid pays that is not the best one, while all others keep theirs."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from vicinal.interface.deviations import DeviationModel
+from vicinal.interface.strategies import STRATEGIES
+from vicinal.mechanisms.proportional.agent import RESOURCE
+from vicinal.mechanisms.proportional.bidding import side_of
+from vicinal.mechanisms.proportional.equilibrium import Players
+from vicinal.mechanisms.proportional.market import payoff
+from vicinal.mechanisms.proportional.strategies import DeviatingConduct
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from vicinal.interface.deviations import Payoff
+    from vicinal.interface.game import Game, Results
+    from vicinal.interface.strategies import Strategy
+
+
+class MarketDeviations(DeviationModel):
+    """Another bid than the best one."""
+
+    protocol = "vicinal.mechanisms.proportional.strategies:bidding"
+    strategies: Mapping[str, type[Any]] = {
+        name: STRATEGIES[name]
+        for name in ("scale", "shift", "exaggerate", "constant", "price-take", "randomise")
+    }
+
+    def unilateral_payoffs(self, game: Game, results: Results, agents: Sequence[str]) -> Mapping[str, Payoff]:
+        """Every player against the others' last bids."""
+        market = Players.of(game).market
+
+        def held(agent: str) -> Payoff:
+            own, result = game.private[agent], results[agent]
+            if own["role"] == RESOURCE:
+                return lambda strategy, round_: 0.0
+            side, others = side_of(own, market), float(result["total"]) - float(result["bid"])
+
+            def payoff_of(strategy: Strategy, round_: int) -> float:
+                bent = DeviatingConduct(side, strategy, agent)
+                bent.round = round_ - 1
+                bid = bent.best(others)
+                return payoff(side, float(result["bid"]) if bid is None else bid, others)
+
+            return payoff_of
+
+        return {agent: held(agent) for agent in agents}

@@ -1,0 +1,218 @@
+"""The two-sided proportional mechanism as a family."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, ClassVar
+
+from vicinal.interface.errors import Invalid, Problem, shown
+from vicinal.interface.game import Precheck
+from vicinal.interface.legend import Quantity
+from vicinal.interface.mechanism import Mechanism, later
+from vicinal.mechanisms.proportional.deviations import MarketDeviations
+from vicinal.mechanisms.proportional.sections import GossipSection, MechanismSection
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    import networkx as nx
+
+    from vicinal.interface.game import Amounts, Game, Rules
+    from vicinal.interface.section import Section
+    from vicinal.runner.judge.result import Result
+    from vicinal.topologies.model import Scenario
+
+# Below this the rounding of shares keeps players from ever converging.
+FINEST = 1e-12
+
+
+class Proportional(Mechanism):
+    """Bids on both sides, one price, shares in proportion; the resource is an agent, too."""
+
+    name = "proportional"
+    environments = ("two-sided-market",)
+    section: ClassVar[type[Section]] = MechanismSection
+    protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.mechanisms.proportional.agent:proportional"}
+    agreed = ("play_rounds", "total", "price")
+    diagnostics = frozenset({"play_rounds"})
+    deviations = MarketDeviations()
+    says = "a player's bid of money, or the answer to all bids: their sum and the price"
+    measures: ClassVar[Mapping[str, str]] = {
+        "ratio": "welfare, as a part of the optimum's",
+        "price_error": "of the price, relative",
+    }
+
+    def check(self, spec: Scenario) -> None:
+        """Tolerance and dynamics."""
+        mechanism = spec.mechanism
+        if spec.stopping.tolerance < FINEST:
+            expected = f"at least {FINEST:g}, or rounding keeps players from ever converging"
+            raise Invalid(Problem("stopping.tolerance", f"got {spec.stopping.tolerance!r}", expected))
+        if mechanism.answers == "price-taking" and mechanism.dynamics != "posting":
+            got = f"got {shown(mechanism.dynamics)}"
+            expected = '"posting", because mechanism.answers = "price-taking": best bids are strategic'
+            raise Invalid(Problem("mechanism.dynamics", got, expected))
+
+    def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
+        """Everybody is a neighbour of the resource agent, and of nobody else."""
+        resource = spec.environment.resource
+        players = set(graph) - {resource}
+        if resource not in graph or any(set(graph[i]) != {resource} for i in players):
+            expected = f'links = "hub": all around the resource agent {shown(resource)}'
+            raise Invalid(Problem("topology", "is another graph", expected))
+
+    def rules(self, spec: Scenario) -> Rules:
+        """Also who the resource agent is."""
+        return {**super().rules(spec), **safeguards(spec), "resource": spec.environment.resource}
+
+    def forecast(self, game: Game, *, thorough: bool = False) -> Precheck | None:
+        """Whether a least part of the optimum is proved, and whether price takers know what they want."""
+        from vicinal.mechanisms.proportional.equilibrium import Players
+        from vicinal.mechanisms.proportional.guarantee import unfit, worst_ratio
+
+        if (refusal := refuse_capacities(game)) is not None:
+            return refusal
+        needs_curvature = game.rules["answers"] == "price-taking" and not game.rules.get("safeguarded")
+        if needs_curvature and (straight := _straight(game)) is not None:
+            return Precheck(
+                refuse='mechanism.answers: got "price-taking", and the curve of '
+                f'{straight} is straight: at one price it wants any amount; expected "strategic", or '
+                "curves that bend, or defaults = 2"
+            )
+        if not (thorough or game.rules["guarantee"]):
+            return None
+        players = Players.of(game)
+        why = unfit(game, players)
+        if why is not None and game.rules["guarantee"]:
+            return Precheck(
+                refuse=f"mechanism.guarantee: got true, and {why}; expected strategic answers, power = 1, "
+                "equal capacities and costs whose slope starts at 0 and is convex"
+            )
+        best = players.optimum()
+        nash = best if game.rules["answers"] == "price-taking" else players.nash()
+        least = worst_ratio(players.market.suppliers) if why is None else f"not proved: {why}"
+        facts = {
+            "suppliers": players.market.suppliers,
+            "equilibrium price": nash.price,
+            "optimal price": best.price,
+            "welfare ratio": nash.welfare / best.welfare if best.welfare > 0.0 else "nothing to gain",
+            "least ratio": least,
+        }
+        return Precheck(title="what the market will come to", facts=facts)
+
+    judge = later("vicinal.mechanisms.proportional.judge:judge")
+    checks = later("vicinal.mechanisms.proportional.judge:laws")
+    verify = later("vicinal.mechanisms.proportional._checking:checked")
+
+    def upgraded(self, found: Mapping[str, Any]) -> dict[str, Any]:
+        """Add the keys that results of version 0.1 lack, with the scales that it used."""
+        return {"unproved": "none is proved for these costs", **upgrade_result(found)}
+
+    def quantities(self, found: Result) -> Iterator[Quantity]:
+        """What is got or supplied, the price, taxes, and how far players are from rest."""
+        yield _amounts(found.allocation, found.target, price_taking=found.price_taking)
+        price, target = found.price[0], found.target_price[0]
+        there = found.components[0].reported
+        yield Quantity(
+            "price",
+            "prices",
+            "Price",
+            "money a unit",
+            {i: [price] for i in there if i in found.allocation},
+            {i: [target] for i in there if i in found.allocation},
+            target="the optimum" if found.price_taking else "the equilibrium",
+            distance="price error",
+        )
+        taxes = {i: [tax] for i, tax in found.taxes.items()}
+        yield Quantity("tax", "taxes", "Payments", "money; negative: received", taxes, money=True)
+        yield Quantity("residual", "residuals", "Residuals", "units of the good", log=True)
+
+    def target(self, game: Game) -> Quantity:
+        """The equilibrium, or the optimum."""
+        from vicinal.mechanisms.proportional.equilibrium import Players
+
+        taking, players = game.rules["answers"] == "price-taking", Players.of(game)
+        cleared = players.optimum() if taking else players.nash()
+        return _amounts({}, {i: [x] for i, x in cleared.amounts.items()}, price_taking=taking)
+
+    workloads = later("vicinal.mechanisms.proportional.simulated:WORKLOADS")
+
+
+class Gossip(Proportional):
+    """The same on the players' own graph: they add up their bids themselves."""
+
+    name = "proportional-gossip"
+    section = GossipSection
+    says = "its sender's part of the sum of all bids, which neighbours work out together"
+    protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.mechanisms.proportional.gossip:gossiping"}
+
+    def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
+        """Players only, who hear each other."""
+        if directed:
+            expected = "an undirected graph: sums go both ways"
+            raise Invalid(Problem("topology", "has edges of one direction", expected))
+        if spec.environment.resource in graph:
+            expected = (
+                f"players only; the resource agent belongs to mechanism.name = {shown(Proportional.name)}"
+            )
+            got = f"has the resource agent {shown(spec.environment.resource)}"
+            raise Invalid(Problem("topology", got, expected))
+
+    def rules(self, spec: Scenario) -> Rules:
+        """Nobody clears the market."""
+        return {**Mechanism.rules(self, spec), **safeguards(spec)}
+
+    workloads = later("vicinal.mechanisms.proportional.simulated:AMONG_PLAYERS")
+
+
+def upgrade_result(found: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a market's stored result with the judged numbers that version 0.1 did not write."""
+    return {
+        "amount_scale": 1.0,
+        "tax_scale": sum(map(abs, found.get("taxes", {}).values())),
+        "gain": max(found.get("regrets", {}).values(), default=0.0),
+        "loss": max(0.0, -min(found.get("payoffs", {}).values(), default=0.0)),
+        **found,
+    }
+
+
+def safeguards(spec: Scenario) -> Rules:
+    """Return the rule that enables capacities, stall detection and the handling of corners."""
+    return {} if spec.defaults == 1 else {"safeguarded": True}
+
+
+def refuse_capacities(game: Game) -> Precheck | None:
+    """Refuse capacities that differ so much that the smallest is lost in the rounding of the sum of bids."""
+    capacities = {i: own.get("capacity", 1.0) for i, own in game.private.items() if "cost" in own}
+    small, large = (pick(capacities, key=capacities.__getitem__) for pick in (min, max))
+    needed = FINEST * capacities[large] / capacities[small]
+    if small == large or needed <= game.rules["stopping"]["tolerance"]:
+        return None
+    return Precheck(
+        refuse=f"environment.players.{large}.capacity: got {capacities[large]:g}, and {small} has "
+        f"{capacities[small]:g}, which rounding would blur; expected a smaller capacity, or "
+        f"stopping.tolerance above {needed:.3g}"
+    )
+
+
+def _amounts(values: Amounts, targets: Amounts, *, price_taking: bool) -> Quantity:
+    return Quantity(
+        "allocation",
+        "allocations",
+        "Amounts",
+        "units: got, or supplied",
+        values,
+        targets,
+        target="the optimum" if price_taking else "the equilibrium",
+        relative=False,
+        distance="error of an amount",
+        share=True,
+    )
+
+
+def _straight(game: Game) -> str | None:
+    """Somebody whose curve is a line."""
+    for i, own in game.private.items():
+        curve = own.get("valuation") or own.get("cost") or {"form": ""}
+        if curve["form"] == "linear" or curve.get("exponent") == 1.0:
+            return i
+    return None

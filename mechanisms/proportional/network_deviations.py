@@ -1,0 +1,44 @@
+"""Players on a network that play as if their curves were others."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from vicinal.interface.deviations import DeviationModel
+from vicinal.interface.strategies import STRATEGIES
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from vicinal.interface.deviations import Payoff
+    from vicinal.interface.game import Game, Results
+    from vicinal.interface.strategies import Strategy
+
+
+class NetworkMarketDeviations(DeviationModel):
+    """A false curve."""
+
+    protocol = "vicinal.mechanisms.proportional.strategies:claiming"
+    strategies: Mapping[str, type[Any]] = {name: STRATEGIES[name] for name in ("scale", "shift")}
+
+    def unilateral_payoffs(self, game: Game, results: Results, agents: Sequence[str]) -> Mapping[str, Payoff]:
+        """Every player against the others' last bids."""
+        from vicinal.mechanisms.proportional.planner import sides_of
+
+        sides = sides_of(game)
+
+        def held(agent: str) -> Payoff:
+            if agent not in sides:
+                return lambda strategy, round_: 0.0  # an edge has no payoff
+            result = results[agent]
+            others = {e: max(0.0, result["totals"][e] - b) for e, b in result["bids"].items()}
+            return lambda strategy, round_: _paid(sides[agent], strategy, others)
+
+        return {agent: held(agent) for agent in agents}
+
+
+def _paid(side: Any, strategy: Strategy, others: Mapping[str, float]) -> float:
+    from vicinal.mechanisms.proportional.strategies import ReportedCurve
+
+    lie = strategy.lie(False)
+    return float(side.payoff_of(lambda curve: curve if lie.truth else ReportedCurve(curve, lie), others))

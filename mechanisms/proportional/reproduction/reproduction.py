@@ -1,0 +1,58 @@
+"""The numbers of Kuleshov and Vetta's paper, from recorded runs."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import asdict
+from typing import TYPE_CHECKING
+
+from vicinal.mechanisms.proportional.reproduction import figures
+from vicinal.mechanisms.proportional.reproduction.cases import cases
+from vicinal.mechanisms.proportional.reproduction.play import MarketRun, play
+from vicinal.mechanisms.proportional.reproduction.verdicts import judge
+from vicinal.runner.errors import UserError
+from vicinal.runner.record import directory
+from vicinal.runner.record.parquet import RecordError
+from vicinal.runner.show.figures.canvas import PlotUnavailable
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from pathlib import Path
+
+    from vicinal.interface.reproduction import Claim, ReproduceOptions
+
+RUNS = "runs.json"
+
+
+class Markets:
+    """Worst-case ratios, the monopsony, monomial costs, the smooth family, and rounds."""
+
+    def play(self, wish: ReproduceOptions) -> None:
+        """Every market, in lockstep, one after the other; what is there is kept after each."""
+        if wish.over is not None:
+            raise UserError(f"--over {wish.over}: no such run here; expected none")
+        if wish.seeds is not None:
+            raise UserError(
+                f"--seeds {wish.seeds}: the markets are those of the paper's proof; expected none"
+            )
+        played: list[MarketRun] = []
+        for case in cases(quick=wish.quick):
+            played.append(play(case))
+            directory.write_json(wish.out / RUNS, [asdict(one) for one in played])
+            if not wish.quiet:
+                one = played[-1]
+                size = f"{one.consumers} consumers, {one.suppliers} suppliers"
+                where = one.market or f"{one.at:g}"
+                wish.told(f"{one.family}, {where}, {one.dynamics}: {size}, ratio {one.ratio:.6f}")
+
+    def report(self, where: Path, warn: Callable[[str], None]) -> tuple[list[Claim], list[Path]]:
+        """From the recorded runs."""
+        try:
+            runs = [MarketRun(**row) for row in json.loads((where / RUNS).read_text("utf-8"))]
+        except (ValueError, TypeError) as error:
+            raise RecordError(f"{where / RUNS}: {error}") from error
+        try:
+            return judge(runs), figures.draw_all(runs, where)
+        except PlotUnavailable as error:
+            warn(str(error))
+            return judge(runs), []

@@ -1,0 +1,150 @@
+"""The summary mechanism as a family: sums on a spanning tree take the place of full tables."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, ClassVar, Literal
+
+from pydantic import Field, model_validator
+
+from vicinal.interface.errors import invalid, shown
+from vicinal.interface.game import Precheck
+from vicinal.interface.section import Section
+from vicinal.mechanisms.goods._scales import search_reason
+from vicinal.mechanisms.goods.deviations import GoodsDeviations
+from vicinal.mechanisms.goods.mechanism import GoodsMechanism, shared_rules
+from vicinal.mechanisms.goods.sections import _SOLVERS, _Solver
+from vicinal.mechanisms.summary.variants import CAP
+from vicinal.topologies.values import crossed
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    import networkx as nx
+
+    from vicinal.interface.game import Game, Rules, Workload
+    from vicinal.mechanisms.summary import SummaryParameters
+    from vicinal.topologies.model import Scenario
+
+
+class SummaryMechanism(Section):
+    """The summary contract on a spanning tree that the agents build (docs/summary.md); for private and public
+    goods, whatever ``environment.kind`` says."""
+
+    name: Literal["summary"] = Field(description="the name of a mechanism")
+    variant: Literal["anchored", "weighted", "plain"] = Field(
+        default="anchored", description='"anchored", or for private goods "weighted" or "plain"'
+    )
+    parameters: Literal["tuned", "eta", "explicit"] = Field(
+        default="tuned", description='"tuned", "eta" or "explicit"'
+    )
+    cap: float | None = Field(
+        default=None,
+        gt=0,
+        lt=0.5,
+        description='a number in (0, 0.5), at least 1/N, with variant = "weighted"; without it 0.45',
+    )
+    delta: float | None = Field(
+        default=None, gt=0, description='a finite number > 0, with parameters = "explicit"'
+    )
+    solver: _Solver | None = Field(default=None, description=_SOLVERS)
+    unguaranteed: bool = Field(
+        default=False,
+        description="true or false: whether agents play although no bound proves that play converges",
+    )
+
+    @model_validator(mode="after")
+    def _belongs(self) -> SummaryMechanism:
+        if self.cap is not None and self.variant != "weighted":
+            raise crossed("cap", self.cap, f'no such key, because mechanism.variant = "{self.variant}"')
+        if self.parameters == "explicit" and self.delta is None:
+            raise crossed("delta", None, 'a number, because mechanism.parameters = "explicit"')
+        if self.parameters != "explicit" and self.delta is not None:
+            expected = f'no such key, because mechanism.parameters = "{self.parameters}"'
+            raise crossed("delta", self.delta, expected)
+        return self
+
+
+class TreeSummary(GoodsMechanism):
+    """For private and public goods, whatever ``environment.kind`` says."""
+
+    name = "summary"
+    environments = ("private-goods", "public-goods")
+    section: ClassVar[type[Section]] = SummaryMechanism
+    deviations = GoodsDeviations("vicinal.mechanisms.goods.strategies:scaling")
+    says = "its sender's demand, and the sums of the demands behind it on the spanning tree"
+
+    def check(self, spec: Scenario) -> None:
+        """Variants, and what all games over goods need."""
+        variant, kind = spec.mechanism.variant, spec.environment.kind
+        if kind != self.environments[0] and variant != "anchored":
+            expected = f'"anchored", because environment.kind = {shown(kind)}'
+            raise invalid("mechanism.variant", f"got {shown(variant)}", expected)
+        super().check(spec)
+
+    def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
+        """Whether agents can build a tree on this graph and share weights on it."""
+        cap = spec.mechanism.cap
+        if directed:
+            expected = "an undirected graph; the spanning tree carries sums both ways on every edge"
+            raise invalid("topology", "has edges of one direction", expected)
+        if cap is not None and cap * len(graph) < 1:
+            got, least = f"got {shown(cap)} for {len(graph)} agents", 1 / len(graph)
+            expected = f"at least 1/N = {least:.6g}: the weights have to sum to 1"
+            raise invalid("mechanism.cap", got, expected)
+
+    def rules(self, spec: Scenario) -> Rules:
+        """``cap`` is there only with weights, ``delta`` if given, ``unguaranteed`` if true."""
+        mechanism = spec.mechanism
+        cap = {"cap": CAP if mechanism.cap is None else mechanism.cap}
+        return {
+            "mechanism": self.name,
+            **shared_rules(spec),
+            "variant": mechanism.variant,
+            "parameters": mechanism.parameters,
+            **(cap if mechanism.variant == "weighted" else {}),
+            **({"delta": mechanism.delta} if mechanism.delta is not None else {}),
+            **({"unguaranteed": True} if mechanism.unguaranteed else {}),
+        }
+
+    def forecast(self, game: Game, *, thorough: bool = False) -> Precheck:
+        """Price scale and certificate, which depend on the utilities and not on the graph."""
+        if reason := search_reason(game.rules, game.private.values()):
+            return Precheck(facts={"solver": f"price-search, because {reason}"})
+        try:
+            agreed = foreseen_terms(game)
+        except ValueError as error:
+            return Precheck(refuse=f"mechanism: {error}")
+        delta = " ".join(f"{x:.4f}" for x in agreed.delta.tolist())
+        doubt = None
+        if game.rules.get("bounded"):
+            from vicinal.mechanisms.goods.judge import undetermined
+
+            doubt = undetermined(game)
+        if not agreed.guaranteed:
+            doubt = (
+                f"no guarantee: variant {game.rules['variant']!r} at delta = {agreed.delta.tolist()} has the "
+                f"certificate L = {agreed.limit:.9g}; expected below 1"
+            )
+        return Precheck(
+            facts={"delta": delta, "L": agreed.limit, "guaranteed": agreed.guaranteed and doubt is None},
+            doubt=doubt,
+        )
+
+    def workloads(self) -> Mapping[str, Workload]:
+        """As ``mechanisms.summary.simulated``."""
+        from vicinal.mechanisms.summary.simulated import WORKLOADS
+
+        return WORKLOADS
+
+
+def foreseen_terms(game: Game) -> SummaryParameters:
+    """What the agents will find out; the rest of the terms is the first agent's.
+
+    Raises:
+        ValueError: if some parameter cannot be.
+    """
+    from vicinal.mechanisms.summary import weights
+    from vicinal.node.utilities import build
+
+    everybody = [weights.contribution_of(build(own), game.rules) for own in game.private.values()]
+    return weights.foreseen(everybody, game.rules, "features" in game.rules)

@@ -1,0 +1,40 @@
+"""Lies on a trading post: what one pays while all others keep the bids with which an honest run ended."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, ClassVar
+
+from vicinal.interface.deviations import DeviationModel
+from vicinal.mechanisms.trading.optimum import _demands, links_of, needs_of
+from vicinal.mechanisms.trading.post import Post
+from vicinal.mechanisms.trading.strategies import Need, claimed
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from vicinal.interface.deviations import Payoff
+    from vicinal.interface.game import Game, Results
+    from vicinal.interface.strategies import Strategy
+
+
+class TradingPostDeviations(DeviationModel):
+    """The best bids of somebody who says that it needs other links; without a lie the best bids there are."""
+
+    protocol = "vicinal.mechanisms.trading.agent:trading"
+    strategies: ClassVar[Mapping[str, type[Any]]] = {"need": Need}
+
+    def unilateral_payoffs(self, game: Game, results: Results, agents: Sequence[str]) -> Mapping[str, Payoff]:
+        """Every agent against the others' last bids; a link has nothing to gain."""
+        links, needs = links_of(game.private), {i: own for i, own in needs_of(game).items() if own}
+        bids = {i: dict(results[i]["costs"]) for i in needs}
+        truth = Post(links, needs, game.rules["rho"], _demands(game))
+
+        def held(agent: str) -> Payoff:
+            def payoff(strategy: Strategy, round_: int) -> float:
+                said = tuple(claimed(game.private[agent], strategy))
+                post = Post(links, {**needs, agent: said}, truth.rho, truth.coefficients)
+                return truth.utilities({**bids, agent: post.best(bids, agent).costs})[agent]
+
+            return payoff
+
+        return {agent: held(agent) if agent in needs else lambda strategy, round_: 0.0 for agent in agents}

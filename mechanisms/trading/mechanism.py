@@ -1,0 +1,168 @@
+"""The augmented trading post as a family."""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING, ClassVar
+
+from vicinal.interface.errors import Invalid, Problem, shown
+from vicinal.interface.legend import Quantity
+from vicinal.interface.mechanism import Mechanism, later
+from vicinal.mechanisms._result_fields import compare_fields
+from vicinal.mechanisms.trading.deviations import TradingPostDeviations
+from vicinal.mechanisms.trading.environment import Bandwidth
+from vicinal.mechanisms.trading.sections import TradingMechanism
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    import networkx as nx
+
+    from vicinal.interface.checks import Check
+    from vicinal.interface.game import Amounts, Game, Rules
+    from vicinal.interface.section import Section
+    from vicinal.runner.judge.recorded_run import RecordedRun
+    from vicinal.runner.judge.result import Result
+    from vicinal.topologies.model import Scenario
+
+# Powers of supplies up to exp(that) fit into doubles, with room for sums and their squares.
+LARGEST = 300.0
+# Nearer to rho = 1 the amounts that a first guess of prices affords do not.
+NEAREST = 0.005
+# The amounts of two agents may differ by a factor of exp(this) without underflow.
+_WIDEST = 400.0
+
+
+class TradingPost(Mechanism):
+    """Bids of worthless money on links; shares in proportion to them."""
+
+    name = "trading-post"
+    environments = ("bandwidth",)
+    section: ClassVar[type[Section]] = TradingMechanism
+    protocols: ClassVar[Mapping[str, str]] = {
+        "rounds": "vicinal.mechanisms.trading.agent:trading",
+        "free": "vicinal.mechanisms.trading.freely:trading_freely",
+    }
+    deviations = TradingPostDeviations()
+    says = "bids of money for a link, or what whoever holds the link answers: its price"
+    measures: ClassVar[Mapping[str, str]] = {
+        "allocation_error": "largest difference to the optimum, relative to the largest amount there",
+        "free_links": "links that cost nothing",
+    }
+
+    def check(self, spec: Scenario) -> None:
+        """No keys that mean nothing here; and in free mode a response that bears old prices."""
+        check_stopping(spec)
+        if spec.synchrony.mode != "free":
+            return
+        response, relaxation = spec.mechanism.response, spec.mechanism.relaxation
+        why = 'because synchrony.mode = "free": longer steps go too far where bids answer old prices'
+        if response not in ("auto", "price", "curvature"):
+            raise Invalid(
+                Problem("mechanism.response", f"got {shown(response)}", f'"price" or "curvature", {why}')
+            )
+        if relaxation != 1.0:
+            raise Invalid(Problem("mechanism.relaxation", f"got {shown(relaxation)}", f"1, {why}"))
+
+    def rules(self, spec: Scenario) -> Rules:
+        """Return the public rules, with the response in effect."""
+        rules = {**super().rules(spec), "response": spec.mechanism._response(spec.defaults)}
+        if spec.defaults > 1 or rules["response"] == "auto":
+            rules["detect_stall"] = True
+        if spec.environment._coefficients():
+            rules["coefficients"] = True
+        return rules
+
+    def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
+        """Whether prices fit into numbers of the machine."""
+        from vicinal.mechanisms.trading.environment import resolve
+
+        rho, (links, needs) = spec.mechanism.rho, resolve(spec.environment, spec.seed)
+        logs, tables = [math.log(supply) for supply in links.values()], spec.environment._coefficients()
+        sizes: dict[str, list[float]] = {}
+        for i, own in needs.items():
+            for link in own:
+                size = math.log(tables.get(i, {}).get(link, 1.0))
+                sizes.setdefault(link, []).append(size)
+                logs += [size, math.log(links[link]) - size]
+        # The users of a link get amounts in the ratio of their coefficients to the power -1 / (1 - rho).
+        spread = max(max(own) - min(own) for own in sizes.values())
+        nearest = max(NEAREST, math.ceil(1000.0 * spread / _WIDEST) / 1000.0)
+        largest = max(max(logs), math.log(len(graph)) - min(logs))  # an amount may be a supply over N
+        if (1.0 - rho) * largest > LARGEST or rho > round(1.0 - nearest, 3):
+            low = 1.0 - LARGEST / largest
+            expected = (
+                f"a number from {math.ceil(low)} to {1.0 - nearest:g}, or prices leave the range of doubles"
+                '; for a lower rho use units in which supplies are near 1, or mechanism.name = "maxmin"'
+            )
+            raise Invalid(Problem("mechanism.rho", f"got {shown(rho)}", expected))
+
+    judge = later("vicinal.mechanisms.trading.judge:judge")
+    checks = later("vicinal.mechanisms.trading.judge:laws")
+
+    def verify(self, evidence: RecordedRun) -> Iterator[Check]:
+        """Recompute the agents' results, judge again, and list the laws that do not apply."""
+        from vicinal.mechanisms.trading._recompute import recompute
+        from vicinal.mechanisms.trading.judge import absent
+
+        yield compare_fields(evidence.results, recompute(evidence))
+        yield from self.checks(evidence.judged())
+        yield from absent()
+
+    def quantities(self, found: Result) -> Iterator[Quantity]:
+        """Amounts, price curves, loads of links, and what somebody could gain."""
+        from vicinal.mechanisms.trading import drawn
+
+        yield amounts_of(found.allocation, found.optimal_allocation)
+        yield Quantity(
+            "link_price",
+            "prices",
+            "Price curves of links: q in q x^(1 - rho)",
+            "part of a budget",
+            {j: [q] for j, q in found.prices.items()},
+            of="link",
+            read=drawn.link_prices,
+        )
+        yield Quantity(
+            "load",
+            "loads",
+            "Loads of links",
+            "part of the supply",
+            {j: [part] for j, part in found.used.items()},
+            of="link",
+            read=drawn.loads,
+        )
+        yield Quantity("residual", "residuals", "What an agent could gain", "part of its amount", log=True)
+
+    def target(self, game: Game) -> Quantity:
+        """The optimum."""
+        return amounts_of({}, Bandwidth().optimum(game))
+
+    workloads = later("vicinal.mechanisms.trading.simulated:WORKLOADS")
+
+
+def check_stopping(spec: Scenario) -> None:
+    """The rule is always the same, and tolerances are relative.
+
+    Raises:
+        Invalid: for keys that say otherwise.
+    """
+    if spec.stopping.rule != "counters":
+        raise Invalid(Problem("stopping.rule", f"got {shown(spec.stopping.rule)}", '"counters"'))
+    if spec.stopping.scale is not None:
+        expected = "no such key; the tolerance is relative"
+        raise Invalid(Problem("stopping.scale", f"got {spec.stopping.scale}", expected))
+
+
+def amounts_of(values: Amounts, targets: Amounts) -> Quantity:
+    """What agents get, and what they should."""
+    return Quantity(
+        "allocation",
+        "allocations",
+        "Amounts that agents get of each of their links",
+        "units of a supply",
+        values,
+        targets,
+        distance="error of amounts (relative)",
+        share=True,
+    )

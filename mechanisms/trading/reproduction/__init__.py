@@ -1,0 +1,1 @@
+"""Reproduction of the published results for the trading post."""

@@ -1,0 +1,69 @@
+"""The figures of ``vicinal reproduce trading-post``: what a lie pays, and price curves."""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.runner.show.figures.canvas import BLUE, GREEN, GREY, ORANGE, page
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+    from pathlib import Path
+
+    from vicinal.mechanisms.trading.reproduction.reproduction import Pair
+
+_CURVES = (-1.0, 0.0, 0.5)
+_CROWDED = (-0.5, 0.4)  # their ticks would run into others
+
+
+def lies(pairs: Sequence[Pair], path: Path) -> Path:
+    """What agent 4 gets over rho, honest and lying."""
+    played = sorted((pair for pair in pairs if pair.rho > -math.inf), key=lambda pair: pair.rho)
+    rhos = [pair.rho for pair in played]
+    # Equal steps of the elasticity 1 / (1 - rho) are equal steps of what changes.
+    at = [_place(rho) for rho in rhos]
+    truth, lie = np.array([pair.amounts() for pair in played]).T
+    with page(path, (6.4, 3.6)) as figure:
+        axes = figure.subplots()
+        axes.fill_between(at, truth, lie, color=ORANGE, alpha=0.15, linewidth=0)
+        axes.plot(at, lie, "s--", color=ORANGE, label="it claims the common link, too")
+        axes.plot(at, truth, "o-", color=BLUE, label="it says what it needs")
+        for pair in pairs:
+            if pair.rho == -math.inf:
+                axes.plot([0.0], [pair.amounts()[0]], "D", color=GREEN, label="maxmin, either way")
+        named = {x: f"{rho:g}" for x, rho in zip(at, rhos, strict=True) if rho not in _CROWDED}
+        axes.set_xticks([0.0, *named], ["−∞", *named.values()])
+        axes.set_xlabel("ρ, the exponent of the welfare that is maximised")
+        axes.set_ylabel("what agent 4 can use")
+        axes.set_ylim(0.3, 0.55)
+        axes.legend(frameon=False, loc="center right")
+    return path
+
+
+def _place(rho: float) -> float:
+    return math.log1p(8.0 / (1.0 - rho))
+
+
+def curves(pairs: Sequence[Pair], path: Path) -> Path:
+    """What an amount of a link costs at the equilibrium, and where agents buy."""
+    shown = [pair for pair in pairs if pair.rho in _CURVES] or [p for p in pairs if p.rho > -math.inf][:1]
+    x = np.linspace(0.0, 0.8, 200)
+    with page(path, (2.9 * len(shown) + 0.6, 3.2)) as figure:
+        every = figure.subplots(1, len(shown), squeeze=False, sharey=True)[0]
+        for axes, pair in zip(every, shown, strict=True):
+            prices, power = pair.truth["prices"], 1.0 - pair.rho
+            for link, colour, name in (("l1", BLUE, "links 1 to 6"), ("core", ORANGE, "the common link")):
+                axes.plot(x, prices[link] * x**power, color=colour, label=name)
+                users = [i for i, own in pair.truth["bids"].items() if link in own]
+                bought = np.array([pair.truth["allocation"][i][0] for i in users])
+                axes.plot(bought, prices[link] * bought**power, "o", color=colour, markersize=4)
+            axes.axhline(1.0, color=GREY, linewidth=0.7, linestyle=":")
+            axes.set_title(f"ρ = {pair.rho:g}")
+            axes.set_xlabel("amount of the link")
+            axes.set_ylim(-0.03, 1.1)
+        every[0].set_ylabel("part of a budget")
+        every[0].legend(frameon=False, loc="upper left", bbox_to_anchor=(0.0, 0.88))
+    return path

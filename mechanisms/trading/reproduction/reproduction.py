@@ -1,0 +1,182 @@
+"""What the paper on the trading post claims, held against recorded runs."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+from vicinal.interface.reproduction import Claim
+from vicinal.mechanisms.trading.post import Post
+from vicinal.mechanisms.trading.reproduction import figures
+from vicinal.runner.record.directory import read_object
+from vicinal.runner.record.parquet import RecordError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Mapping
+    from pathlib import Path
+
+    from vicinal.interface.reproduction import ReproduceOptions, Verdict
+    from vicinal.mechanisms.trading.post import Bids
+
+LIE = "trading-lie-5"
+RHOS = (-10.0, -1.0, -0.5, 0.0, 0.4, 0.5, 0.9, 0.99)
+QUICK = (-1.0, 0.0, 0.5)
+TOLERANCE = 1e-7
+ACCURACY = 1e-5
+# Beyond which a printed amount is another one.
+PRINTED = 1e-3
+
+
+@dataclass(frozen=True, slots=True)
+class Pair:
+    """Two recorded runs: agent 4 says what it needs, or claims the common link, too.
+
+    Attributes:
+        rho: the exponent; -inf: maxmin.
+        truth, lie: ``result.json`` of both.
+    """
+
+    rho: float
+    truth: Mapping[str, Any]
+    lie: Mapping[str, Any]
+
+    def amounts(self) -> tuple[float, float]:
+        """Of agent 4."""
+        return self.truth["allocation"]["a4"][0], self.lie["allocation"]["a4"][0]
+
+
+class Plaut:
+    """Equilibria, price curves, and who gains by lies about needs."""
+
+    def play(self, wish: ReproduceOptions) -> None:
+        """Every rho with and without the lie; with ``over`` one rho over a broker."""
+        from vicinal.runner.api import run
+
+        rhos = (0.0,) if wish.over else QUICK if wish.quick else RHOS
+        carried = {"hosts": 2} if wish.over else {"lockstep": True}
+        for rho in (-math.inf, *rhos):
+            for what, needs in (("truth", []), ("lie", ['environment.needs.a4=["core","l1","l3","l5"]'])):
+                found = run(
+                    LIE,
+                    overrides=[
+                        *_rules(rho),
+                        *needs,
+                        f"stopping.tolerance={TOLERANCE}",
+                        'topology.links="hub"',
+                    ],
+                    out=wish.out / f"{name_of(rho)}-{what}",
+                    plot=False,
+                    **carried,
+                )
+                wish.told(f"rho = {rho:g}, {what}: {found.play_rounds} rounds") if not wish.quiet else None
+
+    def report(self, where: Path, warn: Callable[[str], None]) -> tuple[list[Claim], list[Path]]:
+        """From the runs that a directory holds.
+
+        Raises:
+            RecordError: if it holds none.
+        """
+        from vicinal.runner.show.figures.canvas import PlotUnavailable
+
+        pairs = list(_pairs(where))
+        if not pairs:
+            raise RecordError(f"{where}: no recorded runs; expected folders as rho-0-truth and rho-0-lie")
+        claims = [*_lies(pairs), *_equilibria(pairs), _wasteful()]
+        try:
+            drawn = [
+                figures.lies(pairs, where / "lies.png"),
+                figures.curves(pairs, where / "price-curves.png"),
+            ]
+        except PlotUnavailable as error:
+            warn(str(error))
+            drawn = []
+        return claims, drawn
+
+
+def name_of(rho: float) -> str:
+    """Of the folders of a pair."""
+    return "maxmin" if rho == -math.inf else f"rho-{rho:g}"
+
+
+def _rules(rho: float) -> list[str]:
+    if rho == -math.inf:
+        return ['mechanism={name="maxmin"}']
+    return [f"mechanism.rho={rho}"]
+
+
+def _pairs(where: Path) -> Iterator[Pair]:
+    for rho in (-math.inf, *RHOS):
+        paths = [where / f"{name_of(rho)}-{what}" / "result.json" for what in ("truth", "lie")]
+        if all(path.is_file() for path in paths):
+            yield Pair(rho, *(read_object(path) for path in paths))
+
+
+def printed(rho: float) -> float:
+    """What the paper has agent 4 get when all say what they need (lemma 5.1): 1/3 if the common link is used
+    up, else by a formula; it is if by the formula more would be asked for than there is."""
+    if rho == -math.inf:
+        return 0.5
+    return max(1.0 / 3.0, 1.0 - 1.0 / (1.0 + math.pow(2.0 / 3.0, 1.0 / (1.0 - rho))))
+
+
+def _lies(pairs: list[Pair]) -> Iterator[Claim]:
+    """Theorems 5.1 and 5.2."""
+    for pair in pairs:
+        rho, (truth, lie) = pair.rho, pair.amounts()
+        where = "maxmin" if rho == -math.inf else f"rho = {rho:g}"
+        expected = printed(rho)
+        same = abs(truth - expected) <= PRINTED
+        yield Claim(
+            where,
+            "what agent 4 gets, all honest",
+            f"{expected:.4f}",
+            f"{truth:.4f}",
+            "same" if same else "differs",
+        )
+        gains = lie > truth + ACCURACY
+        yield Claim(
+            where,
+            "agent 4 gains by claiming the common link",
+            "no" if rho == -math.inf else "yes",
+            f"{'yes' if gains else 'no'}: {lie:.4f}",
+            "same" if gains == (rho > -math.inf) else "differs",
+        )
+
+
+def _equilibria(pairs: list[Pair]) -> Iterator[Claim]:
+    """Theorems 3.1 and 4.1 on the same runs."""
+    runs = [run for pair in pairs if pair.rho > -math.inf for run in (pair.truth, pair.lie)]
+    powers = [1.0 - pair.rho for pair in pairs if pair.rho > -math.inf for _ in range(2)]
+    if not runs:
+        return
+    missing, regret = max(run["missing"] for run in runs), max(run["regret"] for run in runs)
+    spent = max(
+        abs(math.fsum(run["prices"][j] for j in own) * run["allocation"][i][0] ** power - 1.0)
+        for run, power in zip(runs, powers, strict=True)
+        for i, own in run["bids"].items()
+    )
+    where = "ATP(rho)"
+    for claim, number, most in (
+        ("agents end in an equilibrium: gain by other bids", regret, TOLERANCE),
+        ("it has the largest welfare: part that is missing", missing, TOLERANCE),
+        ("it is one of price curves q x^(1-rho): budgets off by", spent, ACCURACY),
+    ):
+        verdict: Verdict = "same" if number <= most else "differs"
+        yield Claim(where, claim, "0", f"{max(number, 0.0):.1e}", verdict)
+
+
+def _wasteful() -> Claim:
+    """Theorem 4.1 for all equilibria."""
+    post = Post({"l1": 1.0, "l2": 10.0}, {"a1": ("l1", "l2"), "a2": ("l2",)}, 0.0)
+    bids: Bids = {"a1": {"l1": 0.01, "l2": 0.99}, "a2": {"l2": 1.0}}
+    optimal = post.is_certified(bids) or not post.is_equilibrium(bids)
+    return Claim(
+        "ATP(rho)",
+        "every equilibrium is optimal",
+        "yes",
+        "yes" if optimal else f"no: amounts 1 and {post.utilities(bids)['a2']:.3f}, the optimum has 1 and 9",
+        "same" if optimal else "differs",
+        "" if optimal else "an agent that a link of its own caps may waste money on others' links (T2)",
+        known=True,
+    )

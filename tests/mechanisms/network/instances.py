@@ -1,0 +1,304 @@
+"""Small instances of the network mechanisms, one a kind, and random unicast networks."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.mechanisms.network.contracts.linear import LinearContract
+from vicinal.mechanisms.network.contracts.links import LinkConstraint
+from vicinal.mechanisms.network.contracts.multicast import MulticastContract
+from vicinal.mechanisms.network.contracts.rows import Group, RowConstraint
+from vicinal.mechanisms.network.contracts.unicast import UnicastContract
+from vicinal.mechanisms.network.contracts.valuations import (
+    FAMILIES,
+    AlphaFair,
+    Exponential,
+    Log,
+    Quadratic,
+    SquareRoot,
+    build,
+)
+from vicinal.mechanisms.network.prices.row_price import Dynamics
+from vicinal.mechanisms.network.prices.takers import taker
+
+if TYPE_CHECKING:
+    from typing import Any
+
+    from vicinal.mechanisms.network.contracts.valuations import Valuation
+    from vicinal.mechanisms.network.prices.taker import Taker
+
+FIVE = tuple(f"a{k}" for k in range(1, 6))
+VALUES: dict[str, Valuation] = dict(
+    zip(
+        FIVE,
+        (Log(3.0), Exponential(4.0), SquareRoot(6.0), Log(4.0), AlphaFair(3.0, 2.0)),
+        strict=True,
+    )
+)
+
+
+def corn(**rules: Any) -> dict[str, UnicastContract]:
+    """One link of capacity 4, five agents, four families."""
+    link = LinkConstraint("corn", 4.0, dict.fromkeys(FIVE, 1.0))
+    return {i: UnicastContract(i, v, [link], **rules) for i, v in VALUES.items()}
+
+
+def published_corn(**rules: Any) -> dict[str, UnicastContract]:
+    """One link of capacity 1, found by searching round numbers with which the published figures come out
+    (spec of chapters 1-3, sections 5, 5b and 6); the data of the published instance are not known."""
+    link = LinkConstraint("corn", 1.0, dict.fromkeys(FIVE, 1.0))
+    values = (Log(2.0, 0.3), Log(1.0, 0.1), Log(0.8, 0.05), Exponential(1.2, 0.3), SquareRoot(3.0, 0.2))
+    return {i: UnicastContract(i, v, [link], **rules) for i, v in zip(FIVE, values, strict=True)}
+
+
+def line(**rules: Any) -> dict[str, UnicastContract]:
+    """Three links in a row, unequal coefficients; flows over one, two or all of them."""
+    links = [
+        LinkConstraint("l1", 3.0, {"a1": 1.0, "a2": 1.5, "a3": 1.0}),
+        LinkConstraint("l2", 2.0, {"a1": 1.0, "a3": 0.8, "a4": 1.0, "a5": 1.0}),
+        LinkConstraint("l3", 5.0, {"a1": 1.0, "a5": 2.0}),
+    ]
+    return {
+        i: UnicastContract(i, v, [link for link in links if i in link.coefficients], **rules)
+        for i, v in VALUES.items()
+    }
+
+
+def tree(**rules: Any) -> dict[str, MulticastContract]:
+    """Two links, three groups of two, two and one receiver."""
+    of = {"a1": "A", "a2": "A", "a3": "B", "a4": "B", "a5": "C"}
+    links = [
+        LinkConstraint("l1", 2.0, dict.fromkeys(FIVE, 1.0), of),
+        LinkConstraint("l2", 1.0, {"a1": 1.0, "a2": 1.5, "a3": 1.0, "a4": 1.0}, {i: of[i] for i in FIVE[:4]}),
+    ]
+    return {
+        i: MulticastContract(i, v, [link for link in links if i in link.coefficients], **rules)
+        for i, v in VALUES.items()
+    }
+
+
+def five(**rules: Any) -> dict[str, LinearContract]:
+    """One row of five agents, one of them with a quadratic utility."""
+    row = RowConstraint(
+        "row", 4.0, {i: 1.0 + 0.3 * k for k, i in enumerate(FIVE)}, dict.fromkeys(FIVE, 0.001)
+    )
+    values = {**VALUES, "a2": Quadratic(-1.0, 4.0), "a5": AlphaFair(6.0, 2.0)}
+    return {i: LinearContract(i, v, [row], floor=0.001, **rules) for i, v in values.items()}
+
+
+def local_goods(**rules: Any) -> dict[str, LinearContract]:
+    """Three agents share a public good of which one wants little; two single agents."""
+    group = Group("g", ("a1", "a2", "a3"))
+    floors = dict.fromkeys(FIVE, 0.01)
+    rows = [
+        RowConstraint("r1", 3.0, {"a1": 0.5, "a2": 0.3, "a3": 0.2, "a4": 1.0, "a5": 2.0}, floors, (group,)),
+        RowConstraint("r2", 2.0, {"a4": 1.0, "a5": 1.0, "a2": 1.0}, floors, (group,)),
+    ]
+    values = {**VALUES, "a2": Quadratic(-1.0, 1.0), "a5": AlphaFair(6.0, 2.0)}
+    return {
+        i: LinearContract(i, v, rows, group if i in group.members else None, floor=0.01, **rules)
+        for i, v in values.items()
+    }
+
+
+def random_unicast(seed: int, **rules: Any) -> dict[str, UnicastContract]:
+    """Up to 12 flows over up to 6 links, three families; every link has at least two flows."""
+    rng = np.random.default_rng(seed)
+    n, m = int(rng.integers(4, 13)), int(rng.integers(1, 7))
+    names = [f"f{k:02d}" for k in range(n)]
+    on = rng.random((m, n)) < 0.4
+    for row in on:
+        while row.sum() < 2:
+            row[rng.integers(n)] = True
+    for k in range(n):
+        if not on[:, k].any():
+            on[rng.integers(m), k] = True
+    links = [
+        LinkConstraint(
+            f"l{q}",
+            float(rng.uniform(0.5, 5.0)),
+            {names[k]: float(rng.uniform(0.5, 2.0)) for k in range(n) if on[q, k]},
+        )
+        for q in range(m)
+    ]
+    families = (Log, Exponential, SquareRoot)
+    return {
+        i: UnicastContract(
+            i,
+            families[int(rng.integers(3))](float(rng.uniform(1.0, 5.0)), float(rng.uniform(0.5, 2.0))),
+            [link for link in links if i in link.coefficients],
+            **rules,
+        )
+        for i in names
+    }
+
+
+def random_linear(seed: int, **rules: Any) -> dict[str, LinearContract]:
+    """Up to 10 agents under up to 4 rows, in up to two groups of two to four, some of whose coefficients are
+    negative. Four families, one of which falls for large amounts."""
+    rng = np.random.default_rng(seed)
+    n, m = int(rng.integers(5, 11)), int(rng.integers(1, 5))
+    names, floor = [f"a{k:02d}" for k in range(n)], 1e-3
+    groups, at = list[Group](), 0
+    for k in range(int(rng.integers(0, 3))):
+        size = min(int(rng.integers(2, 5)), n - 2 - at)
+        if size >= 2:
+            groups.append(Group(f"g{k}", tuple(names[at : at + size])))
+            at += size
+    of = {i: group for group in groups for i in group.members}
+    units = [group.members for group in groups] + [(i,) for i in names if i not in of]
+    on = rng.random((m, len(units))) < 0.5
+    for line in on:
+        while line.sum() < 2:
+            line[rng.integers(len(units))] = True
+    for k in range(len(units)):
+        on[rng.integers(m), k] |= not on[:, k].any()
+    rows = []
+    for q in range(m):
+        coefficients = {}
+        for k in np.flatnonzero(on[q]):
+            for j in units[k]:
+                coefficients[j] = float(rng.uniform(0.5, 2.0))
+            if len(units[k]) > 1:
+                coefficients[units[k][0]] = float(rng.uniform(-0.4, -0.1))
+        grouped = tuple(group for group in groups if set(group.members) & set(coefficients))
+        rows.append(
+            RowConstraint(
+                f"r{q}", float(rng.uniform(1.0, 5.0)), coefficients, dict.fromkeys(names, floor), grouped
+            )
+        )
+    families = (Log, Exponential, SquareRoot)
+    found = {}
+    for i in names:
+        kind, w, s = int(rng.integers(4)), float(rng.uniform(3.0, 8.0)), float(rng.uniform(0.3, 1.0))
+        value = families[kind](w, s) if kind < 3 else Quadratic(-s, w)
+        own = [row for row in rows if i in row.carriers]
+        found[i] = LinearContract(i, value, own, of.get(i), floor=floor, **rules)
+    return found
+
+
+def random_multicast(seed: int, **rules: Any) -> dict[str, MulticastContract]:
+    """Up to 10 receivers in two to four groups on up to 5 links, three families; two groups on every link."""
+    rng = np.random.default_rng(seed)
+    n, m, k = int(rng.integers(4, 11)), int(rng.integers(1, 6)), int(rng.integers(2, 5))
+    names = [f"m{q:02d}" for q in range(n)]
+    of = {i: f"g{q % k}" for q, i in enumerate(names)}
+    on = rng.random((m, n)) < 0.5
+    for line in on:
+        while len({of[names[q]] for q in np.flatnonzero(line)}) < 2:
+            line[rng.integers(n)] = True
+    for q in range(n):
+        on[rng.integers(m), q] |= not on[:, q].any()
+    links = []
+    for q in range(m):
+        weights = {names[j]: float(rng.uniform(0.5, 2.0)) for j in np.flatnonzero(on[q])}
+        links.append(
+            LinkConstraint(f"l{q}", float(rng.uniform(0.5, 5.0)), weights, {i: of[i] for i in weights})
+        )
+    families = (Log, Exponential, SquareRoot)
+    return {
+        i: MulticastContract(
+            i,
+            families[int(rng.integers(3))](float(rng.uniform(1.0, 5.0)), float(rng.uniform(0.5, 2.0))),
+            [link for link in links if i in link.coefficients],
+            **rules,
+        )
+        for i in names
+    }
+
+
+def newton_takers(contracts: dict[str, Any]) -> dict[str, Taker]:
+    """Agents whose prices move by Newton, told each other's constraints."""
+    every = {name: link for c in contracts.values() for name, link in _channels(c).items()}
+    routes = {
+        i: {name: link.coefficients[i] for name, link in every.items() if i in link.coefficients}
+        for i in contracts
+    }
+    found = {}
+    for i, c in contracts.items():
+        told = {name: {j: routes[j] for j in _members(link)} for name, link in _channels(c).items()}
+        if isinstance(c, LinearContract) and c.group is not None:
+            told[c.group.name] = {j: routes[j] for j in c.group.members}
+        found[i] = taker(c, Dynamics("newton"), told)
+    return found
+
+
+def _channels(contract: Any) -> dict[str, Any]:
+    return contract.rows if isinstance(contract, LinearContract) else contract.links
+
+
+def _members(link: Any) -> Any:
+    return link.carriers if isinstance(link, RowConstraint) else link.members
+
+
+def of_family(family: str, seed: int) -> dict[str, Any]:
+    """Four to ten agents, seven in ten of whose valuations are of one family, under up to four capacities of
+    any of the three mechanisms: the quadratic ones, which fall, under linear constraints only.
+
+    Parameters are spread over decades, so that some agents saturate long before their capacities and others
+    get next to nothing.
+    """
+    rng = np.random.default_rng([list(FAMILIES).index(family), seed])
+    n, m = int(rng.integers(4, 11)), int(rng.integers(1, 5))
+    kind = (
+        LinearContract
+        if family == "quadratic"
+        else (UnicastContract, MulticastContract, LinearContract)[seed % 3]
+    )
+    names = [f"a{k}" for k in range(n)]
+    values = {}
+    for i in names:
+        rest = [name for name in FAMILIES if name != "quadratic" or kind is LinearContract]
+        mine = family if rng.random() < 0.7 else rest[int(rng.integers(len(rest)))]
+        ranges = {"w": (0.5, 20), "s": (0.2, 5), "alpha": (0.3, 5), "theta": (0.1, 10), "sigma": (0.5, 20)}
+        spec = {key: float(np.exp(rng.uniform(*np.log(ranges[key])))) for key in FAMILIES[mine][1]}
+        spec.update({"theta": -spec["theta"]} if "theta" in spec else {})
+        values[i] = build({"family": mine, **spec})
+    # In multicast three groups; of linear constraints a public good of two, every other time.
+    paired = kind is LinearContract and seed % 2 == 1
+    unit = {
+        i: k % 3 if kind is MulticastContract else max(k, 1) if paired else k for k, i in enumerate(names)
+    }
+    on = rng.random((m, n)) < 0.5
+    for k in range(n):
+        on[rng.integers(m), k] |= not on[:, k].any()
+    for line in on:
+        while len({unit[names[k]] for k in np.flatnonzero(line)}) < 2:
+            line[rng.integers(n)] = True
+    weights = [{names[k]: float(rng.uniform(0.5, 2.0)) for k in np.flatnonzero(line)} for line in on]
+    capacities = np.exp(rng.uniform(0.0, np.log(20.0), m)).tolist()
+    if kind is LinearContract:
+        group = Group("g", (names[0], names[1])) if paired else None
+        floors = dict.fromkeys(names, 1e-4)
+        rows = [
+            RowConstraint(
+                f"l{q}", capacities[q], w, floors, (group,) if group and {*group.members} & {*w} else ()
+            )
+            for q, w in enumerate(weights)
+        ]
+        return {
+            i: LinearContract(
+                i,
+                v,
+                [row for row in rows if i in row.carriers],
+                group if group and i in group.members else None,
+                floor=1e-4,
+            )
+            for i, v in values.items()
+        }
+    of = {i: f"g{unit[i]}" for i in names}
+    links = [
+        LinkConstraint(
+            f"l{q}", capacities[q], w, {i: of[i] for i in w} if kind is MulticastContract else None
+        )
+        for q, w in enumerate(weights)
+    ]
+    return {i: kind(i, v, [link for link in links if i in link.coefficients]) for i, v in values.items()}
+
+
+def described(valuation: Valuation) -> dict[str, Any]:
+    """A valuation as scenario files have it."""
+    (family,) = (name for name, (kind, _) in FAMILIES.items() if isinstance(valuation, kind))
+    return {"family": family, **{key: getattr(valuation, key) for key in FAMILIES[family][1]}}

@@ -1,0 +1,267 @@
+"""The contracts against the worked examples of the spec (section 10) and laws over random messages."""
+
+from __future__ import annotations
+
+import math
+
+import numpy as np
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from tests.mechanisms.network import instances
+from vicinal.mechanisms.network.contracts.contract import FREE
+from vicinal.mechanisms.network.contracts.linear import LinearContract
+from vicinal.mechanisms.network.contracts.links import GUARD, LinkConstraint
+from vicinal.mechanisms.network.contracts.multicast import MulticastContract
+from vicinal.mechanisms.network.contracts.rows import Group, RowConstraint
+from vicinal.mechanisms.network.contracts.unicast import UnicastContract, limit
+from vicinal.mechanisms.network.contracts.valuations import Log, Quadratic
+from vicinal.mechanisms.network.judging import checks
+from vicinal.mechanisms.network.judging.best_response import factor_of, limits, payoff, with_demand
+from vicinal.mechanisms.network.judging.in_one_place import gather
+
+THREE = ("a", "b", "c")
+
+
+def shares(contracts, tables):
+    least = min(limits(contracts, tables).values())
+    factor = next(iter(contracts.values())).factor(least)
+    return {i: c.share(tables, factor) for i, c in contracts.items()}
+
+
+def unicast_example(strong):
+    link = LinkConstraint("l", 2.0, dict.fromkeys(THREE, 1.0))
+    contracts = {i: UnicastContract(i, Log(1.0), [link], strong=strong, eta=0.1) for i in THREE}
+    return contracts, {"l": {"a": (0.5, 1.0, 1.0), "b": (1.0, 2.0, 0.5), "c": (1.5, 3.0, 0.0)}}
+
+
+def multicast_example(strong, printed=False):
+    link = LinkConstraint("l", 2.0, {"a": 1.0, "b": 1.0, "c": 2.0}, {"a": "1", "b": "1", "c": "2"})
+    contracts = {
+        i: MulticastContract(i, Log(1.0), [link], strong=strong, eta=0.1, xi=0.2, printed=printed)
+        for i in THREE
+    }
+    return contracts, {"l": {"a": (1.0, 0.6, 0.3, 1.0), "b": (0.5, 0.2, 0.5, 1.0), "c": (1.0, 1.0, 0.0, 0.5)}}
+
+
+def linear_example(balance):
+    ids = "abcde"
+    row = RowConstraint("l", 4.0, dict.fromkeys(ids, 1.0), dict.fromkeys(ids, 0.02))
+    contracts = {i: LinearContract(i, Log(1.0), [row], floor=0.02, balance=balance, eta=0.1) for i in ids}
+    return contracts, {"l": {i: (0.2 * (k + 1), k + 1.0) for k, i in enumerate(ids)}}
+
+
+@pytest.mark.parametrize(
+    ("example", "taxes"),
+    [
+        (unicast_example(False), (3.0833333, 1.3333333, 3.75)),
+        (unicast_example(True), (2.4131944, 0.3611111, 3.3506944)),
+        (multicast_example(False), (0.3833333, 0.149, 1.1066667)),
+        (multicast_example(True), (-0.2930556, -0.7148889, 0.7844444)),
+        (linear_example("weak"), (7.3, 3.5125, 2.7, 4.8625, 10.0)),
+        (linear_example("equilibrium"), (4.9333333, 1.5458333, 1.0666667, 3.4958333, 8.8333333)),
+        (linear_example("everywhere"), (2.5926667, -2.6256667, -4.004, -1.3223333, 5.3593333)),
+    ],
+    ids=(
+        "unicast-weak",
+        "unicast-strong",
+        "multicast-weak",
+        "multicast-strong",
+        "linear",
+        "linear-ne",
+        "off",
+    ),
+)
+def test_the_worked_examples_come_out(example, taxes):
+    found = shares(*example)
+    assert [found[i].tax for i in sorted(found)] == pytest.approx(list(taxes), abs=6e-8)
+
+
+def test_allocations_of_the_worked_examples():
+    found = shares(*unicast_example(False))
+    assert [found[i].allocation for i in THREE] == pytest.approx([1 / 3, 2 / 3, 1.0], rel=2e-12)
+    found = shares(*multicast_example(False))
+    assert [found[i].allocation for i in THREE] == pytest.approx([2 / 3, 1 / 3, 2 / 3], rel=2e-12)
+    contracts, tables = linear_example("weak")
+    assert [s.allocation for s in shares(contracts, tables).values()] == [q[0] for q in tables["l"].values()]
+
+
+def test_one_agent_alone_on_a_link_stays_strictly_inside():
+    link = LinkConstraint("l", 2.0, dict.fromkeys(THREE, 1.0))
+    assert limit(link, {"a": 0.0, "b": 1.0, "c": 0.0}) == 1.0
+    assert limit(link, {"a": 0.0, "b": 0.0, "c": 0.0}) == FREE
+    # A second agent, however small its demand: the whole link. The allocation is discontinuous (erratum 5).
+    assert limit(link, {"a": 1e-300, "b": 1.0, "c": 0.0}) == 2.0
+
+
+def test_nobody_demanding_gets_nothing():
+    contracts = instances.corn()
+    tables = gather({i: {"corn": (0.0, 1.0, 1.0)} for i in contracts})
+    assert {s.allocation for s in shares(contracts, tables).values()} == {0.0}
+
+
+demands = st.floats(0.0, 1e6, allow_subnormal=True)
+prices = st.floats(0.0, 1e3)
+
+
+@settings(deadline=None, max_examples=60)
+@given(st.sampled_from(("corn", "line", "tree", "five", "local_goods")), st.data())
+def test_no_message_makes_the_allocation_infeasible(kind, data):
+    contracts = getattr(instances, kind)()
+    quotes = {}
+    for i, c in contracts.items():
+        y = max(c.lowest, data.draw(demands))
+        wide = {"corn": 3, "line": 3, "tree": 4, "five": 2}
+        quotes[i] = {
+            name: (y, *(data.draw(prices) for _ in range(wide.get(kind, 5 if name == "g" else 2) - 1)))
+            for name in c.channels
+        }
+    found = shares(contracts, gather(quotes))
+    amounts = {i: s.allocation for i, s in found.items()}
+    assert max(checks.used(contracts, amounts).values()) <= 1.0
+    assert checks.unequal(contracts, amounts) == 0.0
+    assert all(math.isfinite(s.tax) and s.allocation >= 0.0 for s in found.values())
+
+
+@settings(deadline=None, max_examples=60)
+@given(st.lists(st.tuples(st.floats(0.001, 1.0), prices), min_size=5, max_size=9), st.floats(0.01, 10.0))
+def test_taxes_balance_off_the_equilibrium_where_demands_are_feasible(said, eta):
+    ids = [f"b{k}" for k in range(len(said))]
+    load = math.fsum(y for y, _ in said)
+    row = RowConstraint("r", load * 1.01, dict.fromkeys(ids, 1.0), dict.fromkeys(ids, 1e-4))
+    contracts = {
+        i: LinearContract(i, Log(1.0), [row], floor=1e-4, balance="everywhere", eta=eta) for i in ids
+    }
+    found = shares(contracts, {"r": dict(zip(ids, said, strict=True))})
+    total, size = checks.balance(found)
+    # The shares cancel terms as large as c^2 times squared prices.
+    terms = eta * row.capacity**2 * sum(p for _, p in said) ** 2
+    assert abs(total) <= 1e-12 * max(size, terms)
+
+
+def test_balance_off_the_equilibrium_fails_where_demands_are_infeasible():
+    contracts, tables = linear_example("everywhere")
+    outside = {"l": {i: (2.0 * y, p) for i, (y, p) in tables["l"].items()}}
+    total, size = checks.balance(shares(contracts, outside))
+    assert abs(total) > 0.01 * size  # erratum 12: established for feasible demands only
+
+
+def test_permuting_the_agents_permutes_the_outcome():
+    contracts, tables = unicast_example(True)
+    found = shares(contracts, tables)
+    turned = {"a": "b", "b": "c", "c": "a"}
+    other = {"l": {turned[i]: quote for i, quote in tables["l"].items()}}
+    moved = shares(contracts, {"l": {i: other["l"][i] for i in sorted(other["l"])}})
+    assert {turned[i]: s for i, s in found.items()} == {i: moved[i] for i in moved}
+
+
+@pytest.mark.parametrize(
+    ("make", "words"),
+    [
+        (lambda: LinkConstraint("l", 0.0, dict.fromkeys("ab", 1.0)), "link l: capacity 0.0"),
+        (lambda: LinkConstraint("l", math.inf, dict.fromkeys("ab", 1.0)), "link l: capacity inf"),
+        (lambda: LinkConstraint("l", 1.0, {"a": 1.0, "b": -1.0}), "link l, agent b: coefficient -1.0"),
+        (lambda: LinkConstraint("l", 1.0, {"a": 1.0}), "link l: used by a alone"),
+        (
+            lambda: LinkConstraint("l", 1.0, dict.fromkeys("ab", 1.0), dict.fromkeys("ab", "k")),
+            "link l: used by group k",
+        ),
+        (lambda: UnicastContract("a", Log(1.0), []), "agent a: on no link"),
+        (
+            lambda: UnicastContract(
+                "a", Quadratic(-1.0, 1.0), [LinkConstraint("l", 1.0, dict.fromkeys("ab", 1.0))]
+            ),
+            "agent a: utility Quadratic is not strictly increasing",
+        ),
+        (
+            lambda: UnicastContract(
+                "a", Log(1.0), [LinkConstraint("l", 1.0, dict.fromkeys("ab", 1.0))], eta=0.0
+            ),
+            "expected eta > 0",
+        ),
+        (
+            lambda: RowConstraint("r", 1.0, {"a": 1.0, "b": -1.0}, dict.fromkeys("ab", 0.1)),
+            "reduced coefficient -1.0",
+        ),
+        (
+            lambda: RowConstraint(
+                "r", 1.0, dict.fromkeys("ab", 1.0), dict.fromkeys("ab", 0.1), (Group("g", ("a", "b")),)
+            ),
+            "only one amount counts",
+        ),
+        (
+            lambda: RowConstraint("r", 1.0, dict.fromkeys("ab", 1.0), dict.fromkeys("ab", 0.5)),
+            "the floors alone take",
+        ),
+        (
+            lambda: RowConstraint("r", 0.0, dict.fromkeys("ab", 1.0), dict.fromkeys("ab", 0.5)),
+            "row r: capacity 0.0",
+        ),
+        (
+            lambda: instances.local_goods(balance="everywhere"),
+            "without groups",
+        ),
+        (
+            lambda: LinearContract(
+                "a",
+                Log(1.0),
+                [RowConstraint("r", 1.0, dict.fromkeys("abcd", 1.0), dict.fromkeys("abcd", 0.01))],
+                floor=0.01,
+                balance="everywhere",
+            ),
+            "row r: concerns 4 agents",
+        ),
+        (lambda: Log(-1.0), "w > 0"),
+        (lambda: Log(1.0, 0.0), "s > 0"),
+        (lambda: Quadratic(0.0, 1.0), "theta < 0"),
+    ],
+)
+def test_what_the_theory_does_not_cover_is_refused_by_name(make, words):
+    with pytest.raises(ValueError, match=words.replace("(", r"\(")):
+        make()
+
+
+def test_a_guarded_factor_is_a_hair_below_the_exact_one():
+    contracts, tables = unicast_example(False)
+    exact = min(limits(contracts, tables).values())
+    assert contracts["a"].factor(exact) == exact * GUARD < exact
+
+
+def test_prices_of_the_reply_are_the_best_ones():
+    # Against a grid around them: no other prices at the same demand pay more.
+    rng = np.random.default_rng(5)
+    for contracts, tables in (unicast_example(True), multicast_example(True), linear_example("everywhere")):
+        for i, c in contracts.items():
+            own = {name: tables[name] for name in c.channels}
+            assert factor_of(c, own, FREE) > 0
+            reply = with_demand(c, own, FREE, 0.7)
+            best = payoff(c, own, FREE, reply)
+            for _ in range(50):
+                other = {
+                    name: (q[0], *(max(0.0, v + rng.normal(0, 0.1)) for v in q[1:]))
+                    for name, q in reply.items()
+                }
+                assert payoff(c, own, FREE, other) <= best + 1e-12, i
+
+
+def test_a_load_that_just_fits_is_not_carried_over_the_capacity_by_the_rounding_of_means():
+    floors, group = dict.fromkeys(THREE, 1e-3), Group("g", THREE[:2])
+    rng, near = np.random.default_rng(11), 0
+    for _ in range(300):
+        a = dict(zip(THREE, rng.uniform(0.2, 2.0, 3).tolist(), strict=True))
+        y = dict(zip(THREE, rng.uniform(0.1, 3.0, 3).tolist(), strict=True))
+        capacity = RowConstraint("r", 1e9, a, floors, (group,)).load(y)
+        row = RowConstraint("r", capacity, a, floors, (group,))
+        contracts = {
+            i: LinearContract(i, Log(1.0), [row], group if i in group.members else None, floor=1e-3)
+            for i in THREE
+        }
+        tables = {"r": {i: (y[i], 1.0) for i in THREE}, "g": {i: (y[i], *(0.0,) * 4) for i in group.members}}
+        factor = contracts["c"].factor(min(limits(contracts, tables).values()))
+        amounts = {i: c.allocation({n: tables[n] for n in c.channels}, factor) for i, c in contracts.items()}
+        assert checks.overshoot(contracts, amounts) == 0.0
+        # Met as they are, means and all, some would exceed it.
+        mean = group.level(y)
+        near += row.load({"a": mean, "b": mean, "c": y["c"]}) > capacity
+    assert near > 10

@@ -1,0 +1,85 @@
+"""The planner against an independent solver and its own optimality conditions."""
+
+from __future__ import annotations
+
+import numpy as np
+import pytest
+from scipy.optimize import LinearConstraint, minimize
+
+from docs.checks import network_families
+from tests.mechanisms.network import instances
+from vicinal.mechanisms.network.contracts.links import LinkConstraint
+from vicinal.mechanisms.network.contracts.unicast import UnicastContract
+from vicinal.mechanisms.network.contracts.valuations import FAMILIES, Exponential, Log, SquareRoot
+from vicinal.mechanisms.network.judging.optimum import program, solve
+
+
+@pytest.mark.parametrize("kind", ["corn", "line", "tree", "five", "local_goods"])
+def test_the_planner_agrees_with_scipy(kind):
+    contracts = getattr(instances, kind)()
+    problem = program(contracts)
+    found = solve(problem, {i: c.valuation for i, c in contracts.items()})
+    assert found.residual < 1e-10
+
+    def loss(x):
+        return -sum(
+            contracts[i].valuation.value(float(t))
+            for t, members in zip(x, problem.sharing, strict=True)
+            for i in members
+        )
+
+    theirs = minimize(
+        loss,
+        problem.start,
+        method="SLSQP",
+        bounds=[(0.0, None)] * len(problem.start),
+        constraints=LinearConstraint(problem.rows, -np.inf, problem.limits),
+        options={"ftol": 1e-14, "maxiter": 1000},
+    )
+    # SLSQP may stop in its line search when rounding is all that is left: judged by its value, not its flag.
+    assert (problem.rows @ theirs.x - problem.limits).max() <= 1e-9
+    assert found.welfare == pytest.approx(-theirs.fun, abs=1e-7)
+    assert found.welfare >= -theirs.fun - 1e-8
+    for t, members in zip(theirs.x, problem.sharing, strict=True):
+        for i in members:
+            assert found.allocation[i] == pytest.approx(t, abs=2e-4)  # flat at the optimum
+
+
+@pytest.mark.parametrize("seed", range(40))
+def test_random_networks_are_solved_to_rounding(seed):
+    contracts = instances.random_unicast(seed)
+    found = solve(program(contracts), {i: c.valuation for i, c in contracts.items()})
+    assert found.residual < 1e-10
+    assert min(found.prices.values()) >= -1e-12
+
+
+@pytest.mark.parametrize("family", FAMILIES)
+def test_of_every_family_networks_are_solved_as_clarabel_does(family):
+    for seed in range(6):
+        residual, gain = network_families.compared(family, seed)
+        assert residual < 1e-12
+        assert abs(gain) <= network_families.MORE
+
+
+def test_a_saturating_utility_does_not_send_the_planner_in_circles():
+    one = LinkConstraint("l0", 10.0, dict.fromkeys(("a0", "a1", "a2"), 1.0))
+    two = LinkConstraint("l1", 2.0, dict.fromkeys(("a0", "a2"), 1.0))
+    values = {"a0": Log(3.0, 0.5), "a1": Exponential(10.0), "a2": SquareRoot(9.0, 2.0)}
+    contracts = {i: UnicastContract(i, v, [one] if i == "a1" else [one, two]) for i, v in values.items()}
+    found = solve(program(contracts), values)
+    # Link l1 is shared where slopes are equal; a1 gets the rest of l0.
+    assert found.allocation["a0"] + found.allocation["a2"] == pytest.approx(2.0, rel=1e-14)
+    assert found.allocation["a1"] == pytest.approx(8.0, rel=1e-14)
+    assert found.prices["l0"] == pytest.approx(10.0 * np.exp(-8.0), rel=1e-9)
+    assert values["a0"].slope(found.allocation["a0"]) == pytest.approx(
+        values["a2"].slope(found.allocation["a2"]), rel=1e-12
+    )
+
+
+def test_equal_agents_share_a_link_equally():
+    # Predictor and corrector steps end far away here, and the central path has to take over.
+    agents = [f"n{k:02d}" for k in range(34)]
+    link = LinkConstraint("l", 100.0, dict.fromkeys(agents, 1.0))
+    contracts = {i: UnicastContract(i, Log(1.0), [link]) for i in agents}
+    found = solve(program(contracts), {i: c.valuation for i, c in contracts.items()})
+    assert list(found.allocation.values()) == pytest.approx([100.0 / 34] * 34, rel=1e-12)

@@ -1,0 +1,1 @@
+"""The interface between mechanisms and the runner. Authors import it from ``vicinal.mechanisms``."""

@@ -1,0 +1,45 @@
+"""The base class for the sections of a scenario file."""
+
+from __future__ import annotations
+
+from types import UnionType
+from typing import Annotated, Any, Union, get_args, get_origin
+
+from pydantic import BaseModel, ConfigDict, Tag
+
+
+class Section(BaseModel):
+    """A table of a scenario file: no unknown keys, no coercion, no NaN or infinity, frozen."""
+
+    model_config = ConfigDict(extra="forbid", strict=True, allow_inf_nan=False, frozen=True, defer_build=True)
+
+    @classmethod
+    def located(cls, rest: tuple[str | int, ...]) -> tuple[tuple[str | int, ...], type[BaseModel]]:
+        """Where a mistake in this section is: pydantic's location, which may hold the tags of unions, as keys
+        of the file, and the model of the innermost table that they lead into."""
+        if not rest or (info := cls.model_fields.get(str(rest[0]))) is None:
+            return rest, cls
+        keys, model = _within(info.annotation, rest[1:])
+        return (rest[0], *keys), model or cls
+
+
+def _within(kind: Any, rest: tuple[str | int, ...]) -> tuple[tuple[str | int, ...], type[BaseModel] | None]:
+    """The same within a value of some type; None if that leads into no table with keys of its own."""
+    if not rest:
+        return rest, None
+    if isinstance(kind, type) and issubclass(kind, Section):
+        return kind.located(rest)
+    members, origin = get_args(kind), get_origin(kind)
+    if origin is Annotated:
+        return _within(members[0], rest)
+    if origin in (Union, UnionType):
+        for member in members:
+            marks = getattr(member, "__metadata__", ())
+            if any(isinstance(mark, Tag) and mark.tag == rest[0] for mark in marks):
+                return _within(member, rest[1:])
+        found = (_within(member, rest) for member in members)
+        return next((each for each in found if each != (rest, None)), (rest, None))
+    if origin in (dict, list, tuple):  # a name of the user's, or a place in a list
+        keys, model = _within(members[origin is dict], rest[1:])
+        return (rest[0], *keys), model
+    return rest, None
