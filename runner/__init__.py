@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from vicinal.runner.api import run_async as run_async
     from vicinal.runner.errors import RunFailed as RunFailed
     from vicinal.runner.errors import UserError as UserError
+    from vicinal.runner.judge.result import Result as Result
     from vicinal.runner.show.figures.python import plot as plot
 
 if __name__ == "runner":  # the name that it had before there was `vicinal`
@@ -25,6 +26,7 @@ if __name__ == "runner":  # the name that it had before there was `vicinal`
     stand_in(__name__)
 
 _HOME = {
+    "Result": "vicinal.runner.judge.result",
     "RunFailed": "vicinal.runner.errors",
     "RunResult": "vicinal._compat.results",
     "UserError": "vicinal.runner.errors",
@@ -33,7 +35,7 @@ _HOME = {
     "run_async": "vicinal.runner.api",
 }
 
-__all__ = ["RunFailed", "RunResult", "UserError", "plot", "run", "run_async"]
+__all__ = ["Result", "RunFailed", "RunResult", "UserError", "plot", "run", "run_async"]
 
 
 def __getattr__(name: str) -> Any:

@@ -118,6 +118,11 @@ class LoadedScenario:
         """As ``utilities``."""
         return self.utilities
 
+    @property
+    def private(self) -> dict[str, dict[str, Any]]:
+        """Each agent's private input; the same as ``utilities``."""
+        return self.utilities
+
     def game(self) -> Game:
         """The same without its file."""
         return Game(self.contract(), self.utilities, self.graph)

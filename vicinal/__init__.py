@@ -11,7 +11,10 @@ from __future__ import annotations
 import os.path
 from typing import TYPE_CHECKING, Any
 
+from vicinal._compat.finder import install as _install_former_names
+
 if TYPE_CHECKING:
+    from vicinal.runner import Result as Result
     from vicinal.runner import RunFailed as RunFailed
     from vicinal.runner import RunResult as RunResult
     from vicinal.runner import UserError as UserError
@@ -23,7 +26,10 @@ if TYPE_CHECKING:
 if not os.path.isdir(f"{__path__[0]}/node"):
     __path__.append(os.path.dirname(__path__[0]))
 
-__all__ = ["RunFailed", "RunResult", "UserError", "plot", "run", "run_async"]
+_install_former_names()
+
+__version__ = "0.2.0"
+__all__ = ["Result", "RunFailed", "RunResult", "UserError", "plot", "run", "run_async"]
 
 
 def __getattr__(name: str) -> Any:
@@ -32,3 +38,7 @@ def __getattr__(name: str) -> Any:
     from vicinal import runner
 
     return getattr(runner, name)
+
+
+def __dir__() -> list[str]:
+    return sorted({*globals(), *__all__})

@@ -55,6 +55,26 @@ class AgentConfig:
     seal: str = ""
 
     @property
+    def private(self) -> Mapping[str, Any]:
+        """The agent's private input."""
+        return self.utility
+
+    @property
+    def rules(self) -> Mapping[str, Any]:
+        """The public rules, which are the same for every agent."""
+        return self.contract
+
+    @property
+    def in_neighbours(self) -> tuple[AgentId, ...]:
+        """The agents that this agent receives messages from, in ascending order."""
+        return self.hears
+
+    @property
+    def out_neighbours(self) -> tuple[AgentId, ...]:
+        """The agents that this agent sends messages to, in ascending order."""
+        return self.heard_by
+
+    @property
     def voice(self) -> str:
         """How messages name the run: by its id and the seal."""
         return f"{self.run}~{self.seal}" if self.seal else self.run

@@ -68,6 +68,21 @@ class Heard:
     verdict: Any = None
     skipped: int = 0
 
+    @property
+    def messages(self) -> Mapping[AgentId, Any]:
+        """The message that each in-neighbour broadcast in this round."""
+        return self.said
+
+    @property
+    def direct(self) -> Mapping[AgentId, Any]:
+        """The messages addressed to this agent alone, by sender."""
+        return self.told
+
+    @property
+    def decision(self) -> Any:
+        """The stop decision of the piggybacked protocol, or None to continue."""
+        return self.verdict
+
 
 Protocol = Generator[Say, Heard, Any]  # what it returns is the agent's result
 Factory = Callable[[Any], Protocol]  # called with a snapshot, or None for a fresh start

@@ -1,1 +1,9 @@
-"""Names of released versions."""
+"""Keep the names of released versions working, without warnings.
+
+- ``names`` lists moved modules and renamed classes, and ``finder`` serves them.
+- ``members`` serves renamed methods and attributes, also where a user's subclass overrides them.
+- ``unprefixed`` serves the first release's packages, which had no ``vicinal.`` prefix.
+- ``functions`` and ``results`` hold released functions and classes that the main code does not use.
+
+To move or rename something, add a row to ``names``. The tests in ``tests/released`` report missing rows.
+"""

@@ -37,6 +37,11 @@ class Game:
     own: Mapping[AgentId, PrivateInput]
     graph: nx.DiGraph
 
+    @property
+    def private(self) -> Mapping[AgentId, PrivateInput]:
+        """Each agent's private input."""
+        return self.own
+
     def among(self, agents: Iterable[AgentId]) -> Game:
         """What is left of it to these agents; an environment may have to say more (``Environment.among``)."""
         there = set(agents)

@@ -18,7 +18,6 @@ from importlib.machinery import PathFinder
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from vicinal import mechanisms
 from vicinal.interface.environment import Environment
 from vicinal.interface.mechanism import Mechanism
 from vicinal.node.protocol.imports import resolve
@@ -35,6 +34,9 @@ HEAVY = ("pydantic", "networkx", "pyarrow", "matplotlib", "rich", "vicinal.runne
 
 # Of the environment, and of the mechanism, that a scenario means that names none.
 USUAL = "private-goods"
+
+# The package that is searched for bundled plugins.
+_BUNDLED = "vicinal.mechanisms"
 
 
 class BadFamily(Exception):
@@ -84,11 +86,12 @@ def _of(entry: Any) -> _Place:
 
 def _bundled(kind: str) -> Iterator[tuple[str, _Place]]:
     attribute = {"mechanisms": "FAMILIES", "environments": "ENVIRONMENTS"}.get(kind, "REPRODUCTIONS")
+    mechanisms = import_module(_BUNDLED)
     for folder in sorted(module.name for module in pkgutil.iter_modules(mechanisms.__path__) if module.ispkg):
         # Not by its full name, for which the folder would be imported.
-        if PathFinder.find_spec("family", [f"{path}/{folder}" for path in mechanisms.__path__]) is None:
+        if PathFinder.find_spec("mechanism", [f"{path}/{folder}" for path in mechanisms.__path__]) is None:
             continue  # what families share
-        package = import_module(f"vicinal.mechanisms.{folder}")
+        package = import_module(f"{_BUNDLED}.{folder}")
         for name, place in getattr(package, attribute, {}).items():
             yield name, _Place("vicinal", f"{package.__name__}.{place}")
 
