@@ -1,0 +1,45 @@
+"""Everything that the author of a mechanism imports. The bundled mechanisms are subpackages.
+
+Names are imported on first use, because agents import this package and must start fast.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from vicinal.interface.checks import Check, CONTRACTION, DEVIATION, EFFICIENCY, FEASIBILITY, NASH, RATIONALITY, TAXES, inapplicable, measured, shown, unchecked
+    from vicinal.interface._comparison import relative, relative_difference
+    from vicinal.interface.deviations import DeviationModel
+    from vicinal.interface.direct import DirectMechanism
+    from vicinal.interface.environment import Environment
+    from vicinal.interface.errors import Invalid, invalid
+    from vicinal.interface.game import Amounts, FinishedRun, Game, Precheck, Workload
+    from vicinal.interface.legend import Legend, Link, Quantity
+    from vicinal.interface.mechanism import Mechanism
+    from vicinal.interface.outcome import AgentResult, Allocation, Column, OutcomeSpec, OutcomeTable
+    from vicinal.interface.section import Section
+    from vicinal.interface.strategies import STRATEGIES, Lie, Strategy, StrategyContext
+    from vicinal.mechanisms.testing import check_scenario
+    from vicinal.node.consensus.survey import survey
+    from vicinal.node.protocol import AgentConfig, AgentId, Heard, Protocol, Routes, Say, shapes, together
+    from vicinal.runner.judge.components import Component
+    from vicinal.runner.judge.recorded_run import RecordedRun
+    from vicinal.runner.judge.result import Result
+    from vicinal.topologies.model import Scenario
+
+__all__ = ['Check', 'CONTRACTION', 'DEVIATION', 'EFFICIENCY', 'FEASIBILITY', 'NASH', 'RATIONALITY', 'TAXES', 'inapplicable', 'measured', 'shown', 'unchecked', 'relative', 'relative_difference', 'DeviationModel', 'DirectMechanism', 'Environment', 'Invalid', 'invalid', 'Amounts', 'FinishedRun', 'Game', 'Precheck', 'Workload', 'Legend', 'Link', 'Quantity', 'Mechanism', 'AgentResult', 'Allocation', 'Column', 'OutcomeSpec', 'OutcomeTable', 'Section', 'STRATEGIES', 'Lie', 'Strategy', 'StrategyContext', 'check_scenario', 'survey', 'AgentConfig', 'AgentId', 'Heard', 'Protocol', 'Routes', 'Say', 'shapes', 'together', 'Component', 'RecordedRun', 'Result', 'Scenario']
+
+# Module -> the names that it provides.
+_EXPORTS = {'interface.checks': ('Check', 'CONTRACTION', 'DEVIATION', 'EFFICIENCY', 'FEASIBILITY', 'NASH', 'RATIONALITY', 'TAXES', 'inapplicable', 'measured', 'shown', 'unchecked'), 'interface._comparison': ('relative', 'relative_difference'), 'interface.deviations': ('DeviationModel',), 'interface.direct': ('DirectMechanism',), 'interface.environment': ('Environment',), 'interface.errors': ('Invalid', 'invalid'), 'interface.game': ('Amounts', 'FinishedRun', 'Game', 'Precheck', 'Workload'), 'interface.legend': ('Legend', 'Link', 'Quantity'), 'interface.mechanism': ('Mechanism',), 'interface.outcome': ('AgentResult', 'Allocation', 'Column', 'OutcomeSpec', 'OutcomeTable'), 'interface.section': ('Section',), 'interface.strategies': ('STRATEGIES', 'Lie', 'Strategy', 'StrategyContext'), 'mechanisms.testing': ('check_scenario',), 'node.consensus.survey': ('survey',), 'node.protocol': ('AgentConfig', 'AgentId', 'Heard', 'Protocol', 'Routes', 'Say', 'shapes', 'together'), 'runner.judge.components': ('Component',), 'runner.judge.recorded_run': ('RecordedRun',), 'runner.judge.result': ('Result',), 'topologies.model': ('Scenario',)}
+
+
+def __getattr__(name: str) -> Any:
+    for module, names in _EXPORTS.items():
+        if name in names:
+            return getattr(__import__(f"vicinal.{module}", fromlist=[name]), name)
+    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+
+
+def __dir__() -> list[str]:
+    return sorted({*globals(), *__all__})

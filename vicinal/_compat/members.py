@@ -53,7 +53,7 @@ def _mirror_overrides(base: Any, renamed: Mapping[str, str]) -> None:
                 for name in pair:
                     setattr(cls, name, definitions[0])
 
-    def initialise_subclass(cls: Any, **options: Any) -> None:
+    def initialise_subclass(cls: Any, /, **options: Any) -> None:
         super(base, cls).__init_subclass__(**options)
         mirror(cls)
 

@@ -1,0 +1,50 @@
+"""The agent's side of a bare protocol: call the user's generator and wrap its return value."""
+
+from __future__ import annotations
+
+import copy
+import inspect
+import json
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Any
+
+from vicinal.interface.outcome import AgentResult
+from vicinal.node.protocol.imports import resolve
+from vicinal.node.protocol.plain import plain
+
+if TYPE_CHECKING:
+    from vicinal.node.protocol import AgentConfig, Protocol
+
+
+@dataclass(frozen=True)
+class ReturnValue(AgentResult):
+    """The value that a bare protocol returned, as JSON data."""
+
+    value: Any
+
+
+def run_agent(config: AgentConfig, resume: Any = None) -> Protocol:
+    """Run the function that the rules name, with the user's own private input and rules in its config."""
+    function = resolve(config.rules["function"])
+    rules = {"stopping": config.rules["stopping"], **config.rules["rules"]}
+    config = replace(config, utility=copy.deepcopy(config.private["value"]), contract=copy.deepcopy(rules))
+    resumable = "resume" in inspect.signature(function).parameters
+    protocol = function(config, resume=resume) if resumable else function(config)
+    # The driver ignores snapshots that pass through `yield from`, so messages are forwarded one by one.
+    try:
+        say = next(protocol)
+        while True:
+            if say.snapshot is not None and not (resumable and protocol.gi_yieldfrom is None):
+                say = replace(say, snapshot=None)
+            say = protocol.send((yield say))
+    except StopIteration as stop:
+        returned = stop.value
+    try:
+        value = json.loads(json.dumps(plain(returned), allow_nan=False, default=lambda array: array.tolist()))
+    except (AttributeError, TypeError, ValueError):
+        raise ValueError(
+            f"the protocol returned {returned!r}; expected finite numbers, arrays, text, lists, dicts or a dataclass"
+        ) from None
+    if isinstance(returned, AgentResult):
+        return ReturnValue(value, satisfied=returned.satisfied, stalled=returned.stalled)
+    return ReturnValue(value)

@@ -1,0 +1,80 @@
+"""The runner's side of a bare protocol: record, plot and sweep a generator that has no mechanism class."""
+
+from __future__ import annotations
+
+import inspect
+from typing import TYPE_CHECKING, Any, ClassVar
+
+import numpy as np
+from pydantic import Field, JsonValue
+
+from vicinal.interface import _defaults
+from vicinal.interface.checks import shown, unchecked
+from vicinal.interface.game import Precheck
+from vicinal.interface.mechanism import Mechanism
+from vicinal.interface.outcome import Column, OutcomeSpec
+from vicinal.interface.section import Section
+from vicinal.node.protocol.imports import resolve
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from vicinal.interface.checks import Check
+    from vicinal.interface.game import FinishedRun, Game
+    from vicinal.runner.judge.recorded_run import RecordedRun
+    from vicinal.runner.judge.result import Result
+    from vicinal.topologies.model import Scenario
+
+_OUTCOME = OutcomeSpec(allocation=None, payment=None, extra=(Column("value", "values"),))
+
+
+class BareProtocolSection(Section):
+    """A generator function and its public parameters."""
+
+    name: str = Field(description='"protocol"')
+    function: str = Field(pattern=r"^[\w.]+:\w+$", description='"module:function"')
+    rules: dict[str, JsonValue] = Field(default_factory=dict, description="a table of public parameters")
+
+
+class BareProtocol(Mechanism):
+    """Run any protocol function. Its return values are reported, but there is no reference to judge them by."""
+
+    section = BareProtocolSection
+    protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.interface._bare_agent:run_agent"}
+    outcome = _OUTCOME
+    measures: ClassVar[Mapping[str, str]] = {
+        "mean": "mean of all numbers that the agents returned",
+        "spread": "largest difference between the values of two agents",
+    }
+
+    def classes(self, spec: Scenario) -> Mapping[str, str]:
+        return {"mechanism.function": spec.mechanism.function}
+
+    def forecast(self, game: Game, *, thorough: bool = False) -> Precheck | None:
+        problem = _find_problem(game.rules["function"])
+        return None if problem is None else Precheck(refuse=f"mechanism.function: {problem}")
+
+    def judge(self, run: FinishedRun) -> dict[str, Any]:
+        numbers = _defaults.evaluate(_OUTCOME, run)
+        rows = [_defaults.flatten(value) or [] for value in numbers["values"].values()]
+        if all(rows) and len(set(map(len, rows))) == 1:
+            numbers |= {"mean": float(np.mean(rows)), "spread": float(np.ptp(rows, axis=0).max())}
+        return numbers
+
+    def checks(self, found: Result) -> Iterator[Check]:
+        for name, meaning in self.measures.items():
+            if name in found.numbers:
+                yield shown(name, found.numbers[name], meaning)
+
+    def verify(self, evidence: RecordedRun) -> Iterator[Check]:
+        problem = _find_problem(evidence.rules["function"])
+        yield unchecked(_defaults.REPLAY, problem) if problem else _defaults.check_replay(_OUTCOME, evidence)
+
+
+def _find_problem(name: str) -> str | None:
+    """Return the reason why ``module:function`` cannot be run, or None if it can."""
+    try:
+        function = resolve(name)
+    except ValueError as error:
+        return str(error)
+    return None if inspect.isfunction(function) else f"{name} is not a function; expected a generator function"

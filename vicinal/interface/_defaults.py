@@ -1,0 +1,125 @@
+"""The default evaluation of a run, for mechanisms that declare their outcome and do not judge it themselves."""
+
+from __future__ import annotations
+
+import json
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.interface._comparison import relative, relative_difference
+from vicinal.interface.checks import EFFICIENCY, measured, shown, unchecked
+from vicinal.interface.legend import Quantity
+from vicinal.interface.registry import protocol_of
+from vicinal.node.protocol import lockstep
+from vicinal.node.protocol.plain import plain
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Mapping
+
+    from vicinal.interface.checks import Check
+    from vicinal.interface.game import FinishedRun, Game
+    from vicinal.interface.outcome import OutcomeSpec
+    from vicinal.node.protocol import AgentConfig, Protocol
+    from vicinal.runner.judge.recorded_run import RecordedRun
+    from vicinal.runner.judge.result import Result
+    from vicinal.runner.record.parquet import Record
+
+REPLAY = "replay"
+# A replay on another machine may round differently.
+REPLAY_TOLERANCE = 1e-9
+
+
+def evaluate(outcome: OutcomeSpec, run: FinishedRun) -> dict[str, Any]:
+    """Collect the outcome's columns, and compare the welfare with the optimum if the environment has one.
+
+    The comparison uses welfare and not amounts, because several allocations are optimal when agents tie.
+    """
+    numbers: dict[str, Any] = {
+        column.key: {agent: result[column.name] for agent, result in run.results.items()}
+        for column in outcome.columns
+    }
+    numbers["last_recorded"] = {} if run.record is None else _read_last_values(run.record)
+    if outcome.allocation is None or run.environment is None:
+        return numbers
+    game = run.environment.among(run.game, run.results)
+    optimum = run.environment.optimum(game)
+    if optimum is None:
+        return numbers
+    amounts = {agent: np.ravel(x).tolist() for agent, x in numbers[outcome.allocation.key].items()}
+    welfare, best = (run.environment.welfare(game, x) for x in (amounts, optimum))
+    return numbers | {
+        "optimal_allocation": {agent: [float(x) for x in row] for agent, row in optimum.items()},
+        "welfare": welfare,
+        "optimal_welfare": best,
+        "welfare_error": relative(welfare - best, best, welfare, *run.environment.worth(game, optimum).values()),
+        "tolerance": run.game.rules["stopping"]["tolerance"],
+    }
+
+
+def list_checks(result: Result) -> Iterator[Check]:
+    """Yield the efficiency check for the numbers that ``evaluate`` returned."""
+    if "welfare_error" not in result.numbers:
+        yield unchecked(EFFICIENCY, "no optimum is defined to compare the outcome with")
+        return
+    yield measured(EFFICIENCY, result.welfare_error, result.tolerance, "relative distance from the optimal welfare")
+    yield shown("welfare", result.welfare, f"the optimum is {result.optimal_welfare:.9g}")
+
+
+def list_quantities(outcome: OutcomeSpec, result: Result) -> Iterator[Quantity]:
+    """Yield a quantity for each numeric column of the outcome and for each recorded measurement."""
+    recorded = dict(result.numbers.get("last_recorded", {}))
+    for column in outcome.columns:
+        values = {agent: flatten(value) for agent, value in result.numbers.get(column.key, {}).items()}
+        numeric = {agent: row for agent, row in values.items() if row is not None}
+        if not numeric:
+            continue
+        recorded.pop(column.name, None)
+        if column == outcome.allocation:
+            targets = result.numbers.get("optimal_allocation", {})
+            yield Quantity(column.name, "allocations", "Allocations", "units", numeric, targets)
+        else:
+            unit = "money" if column == outcome.payment else "as returned"
+            yield Quantity(column.name, column.key, column.name.capitalize(), unit, numeric, each="entry")
+    for name, last in recorded.items():
+        yield Quantity(name, name, name.replace("_", " ").capitalize(), "as recorded", last, each="entry")
+
+
+def flatten(value: Any) -> list[float] | None:
+    """Return the numbers in a number or a nested sequence, or None if it contains anything else."""
+    if isinstance(value, int | float):
+        return [float(value)]
+    if not isinstance(value, list | tuple):
+        return None
+    rows = [flatten(item) for item in value]
+    return None if None in rows else [x for row in rows for x in row or ()]
+
+
+def _read_last_values(record: Record) -> dict[str, dict[str, list[float]]]:
+    """Return measurement -> agent -> the last values recorded."""
+    return {name: record.latest(name) for name in record.measurements}
+
+
+def replay(game: Game, protocol: Callable[[AgentConfig], Protocol] = protocol_of) -> Mapping[str, Any]:
+    """Run a game in lockstep and return each agent's result."""
+    configs = game.parts(REPLAY)
+    neighbours = {agent: config.in_neighbours for agent, config in configs.items()}
+    return lockstep.run({agent: protocol(config) for agent, config in configs.items()}, neighbours).results
+
+
+def check_replay(outcome: OutcomeSpec, recorded: RecordedRun) -> Check:
+    """Run the protocol again and compare every column of the stored outcome with the replay."""
+    if recorded.free:
+        return unchecked(REPLAY, "an asynchronous run cannot be replayed")
+    results = recorded.results
+    worst, flaw = 0.0, None
+    for agent, result in replay(recorded.loaded.game()).items():
+        expected = json.loads(json.dumps(plain(result)))
+        for column in outcome.columns:
+            got, due = results[agent].get(column.name), expected[column.name]
+            actual, wanted = flatten(got), flatten(due)
+            error = float(got != due) if actual is None or wanted is None else relative_difference(actual, wanted)
+            if error > max(worst, REPLAY_TOLERANCE):
+                flaw = f"agent {agent} reports {column.name} = {got}; the replay gives {due}"
+            worst = max(worst, error)
+    return measured(REPLAY, worst, REPLAY_TOLERANCE, "relative difference from a replay of the protocol", flaw)

@@ -1,0 +1,95 @@
+"""The default environment, in which the scenario lists one private input per agent."""
+
+from __future__ import annotations
+
+import json
+from typing import TYPE_CHECKING, Any, TypeVar, get_args, get_origin
+
+from pydantic import Field, PydanticUserError, TypeAdapter, ValidationError
+
+from vicinal.interface import plugins
+from vicinal.interface.direct import DirectMechanism, _instantiate
+from vicinal.interface.environment import Environment
+from vicinal.interface.errors import invalid, listed, shown
+from vicinal.interface.mechanism import PRIVATE_INPUTS
+from vicinal.interface.nearest import did_you_mean
+from vicinal.interface.section import Section
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+    from pathlib import Path
+
+    import networkx as nx
+
+    from vicinal.interface.game import Amounts, Game, PrivateInput
+    from vicinal.node.protocol import AgentId
+    from vicinal.topologies.model import Scenario
+
+_KEY = "environment.values"
+
+
+class PrivateInputsSection(Section):
+    """The private input of every agent."""
+
+    kind: str = Field(description=f'"{PRIVATE_INPUTS}"')
+    values: dict[str, Any] = Field(description="a table: agent id = the agent's private input")
+
+
+class PrivateInputs(Environment):
+    """Give each agent its input as ``config.private["value"]``. A ``DirectMechanism`` supplies the utilities."""
+
+    kind = PRIVATE_INPUTS
+    section = PrivateInputsSection
+    agent_table = _KEY
+
+    def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[AgentId, PrivateInput]:
+        values = spec.environment.values
+        if unknown := [agent for agent in values if agent not in graph]:
+            expected = f"one of {listed(list(graph))}{did_you_mean(unknown[0], list(graph))}"
+            raise invalid(f"{_KEY}.{unknown[0]}", "not an agent of the graph", expected)
+        if missing := [agent for agent in graph if agent not in values]:
+            raise invalid(_KEY, f"no input for {listed(missing)}", "an input for every agent")
+        try:
+            adapter = TypeAdapter(_find_input_type(type(plugins.family(spec.mechanism.name))))
+        except PydanticUserError as error:
+            raise invalid("mechanism.name", error.message, "an input type that pydantic can validate") from None
+        return {agent: {"value": _validate(adapter, agent, values[agent])} for agent in graph}
+
+    def resolve(self, spec: Scenario, own: Mapping[AgentId, PrivateInput]) -> dict[str, Any]:
+        return {"environment": {"kind": self.kind, "values": {i: x["value"] for i, x in own.items()}}}
+
+    def optimum(self, game: Game) -> Amounts | None:
+        if "class" not in game.rules:
+            return None
+        return _instantiate(game.rules).optimum({i: x["value"] for i, x in game.private.items()})
+
+    def worth(self, game: Game, amounts: Amounts) -> Mapping[AgentId, float]:
+        if "class" not in game.rules:
+            return super().worth(game, amounts)
+        mechanism = _instantiate(game.rules)
+        return {i: float(mechanism.utility(game.private[i]["value"], x)) for i, x in amounts.items()}
+
+
+def _find_input_type(mechanism: type) -> Any:
+    """Return the ``T`` of a subclass of ``DirectMechanism[T]``, or ``Any`` if it has none."""
+    for owner in mechanism.__mro__:
+        for base in vars(owner).get("__orig_bases__", ()):
+            if get_origin(base) is DirectMechanism and not isinstance(get_args(base)[0], TypeVar):
+                return get_args(base)[0]
+    return Any
+
+
+def _validate(adapter: TypeAdapter[Any], agent: AgentId, value: Any) -> Any:
+    """Return an input as the JSON data that its agent receives, or raise ``Invalid``."""
+    try:
+        text = json.dumps(value, allow_nan=False)
+    except (TypeError, ValueError):
+        raise invalid(f"{_KEY}.{agent}", f"got {shown(value)}", "finite numbers, text, lists or tables") from None
+    try:
+        return adapter.dump_python(adapter.validate_json(text, strict=True), mode="json")
+    except ValidationError as error:
+        first = error.errors()[0]
+        key = ".".join(map(str, (_KEY, agent, *first["loc"])))
+        if first["type"] == "missing":
+            raise invalid(key, "missing", "a value") from None
+        raise invalid(key, f"got {shown(first['input'])}", first["msg"].removeprefix("Input should be ")) from None

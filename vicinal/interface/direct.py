@@ -1,0 +1,128 @@
+"""Define a mechanism with one class: its protocol, the agents' utility and, optionally, the optimum."""
+
+from __future__ import annotations
+
+import copy
+from functools import partial
+from typing import TYPE_CHECKING, Any, ClassVar, Generic, Self, TypeVar, cast
+
+from vicinal.interface.deviations import DeviationModel
+from vicinal.interface.mechanism import Mechanism
+from vicinal.interface.outcome import AgentResult, Column, OutcomeSpec
+from vicinal.interface.strategies import STRATEGIES, Strategy
+from vicinal.node.consensus.survey import survey
+from vicinal.node.protocol.imports import resolve
+
+if TYPE_CHECKING:
+    from collections.abc import Generator, Mapping, Sequence
+
+    from vicinal.interface.deviations import Payoff
+    from vicinal.interface.game import Amounts, Game, Results, Rules
+    from vicinal.node.protocol import AgentConfig, AgentId, Heard, Protocol, Routes, Say
+    from vicinal.topologies.model import Scenario
+
+T = TypeVar("T")
+_ENTRY_POINT = "vicinal.interface.direct:_run_agent"
+
+
+class _Misreports(DeviationModel):
+    """Deviations in which an agent runs the protocol with a scaled private input."""
+
+    protocol = _ENTRY_POINT
+
+    @property
+    def strategies(self) -> Mapping[str, type[Any]]:
+        return {name: STRATEGIES[name] for name in ("scale", "exaggerate")}
+
+    def unilateral_payoffs(self, game: Game, results: Results, agents: Sequence[AgentId]) -> Mapping[AgentId, Payoff]:
+        return {agent: partial(self._compute_payoff, game, agent) for agent in agents}
+
+    @staticmethod
+    def _compute_payoff(game: Game, agent: AgentId, strategy: Strategy, round_: int) -> float:
+        """Return an agent's true payoff if it misreports while all other agents report truthfully."""
+        from vicinal.interface._defaults import flatten, replay
+
+        result = replay(game, lambda c: _run_agent(c, None, strategy if c.agent == agent else None))[agent]
+        mechanism = _instantiate(game.rules)
+        outcome = mechanism.outcome
+        assert outcome is not None
+        assert outcome.allocation is not None
+        amounts = flatten(getattr(result, outcome.allocation.name)) or []
+        paid = 0.0 if outcome.payment is None else getattr(result, outcome.payment.name)
+        return float(mechanism.utility(game.private[agent]["value"], amounts) - paid)
+
+
+class DirectMechanism(Mechanism, Generic[T]):
+    """A mechanism in which each agent runs one protocol on a private input of type ``T``.
+
+    Implement ``protocol`` and ``utility``, and ``optimum`` to have efficiency checked. The scenario gives the
+    inputs in ``environment.values``, where they are validated against ``T``: a number, a list, a dict or a
+    ``TypedDict``. Annotated class attributes, such as ``reserve: float = 0.0``, become keys of ``[mechanism]``.
+
+    Agents import the subclass, so its module must not import pydantic, networkx or pyarrow at the top.
+    """
+
+    protocols: ClassVar[Mapping[str, str]] = {"rounds": _ENTRY_POINT}
+    outcome: ClassVar[OutcomeSpec | None] = OutcomeSpec(payment=Column("payment"))
+    deviations: ClassVar[DeviationModel | None] = _Misreports()
+
+    def protocol(self, agent: AgentId, private: T, routes: Routes) -> Generator[Say, Heard, AgentResult]:
+        """Run one agent and return its result, usually an ``Allocation``.
+
+        All agents must return in the same round.
+
+        Args:
+            agent: the agent's id.
+            private: the agent's private input, or its misreport under ``vicinal deviate``.
+            routes: the ids of all agents and the graph's diameter, which the agents discover by messages.
+        """
+        raise NotImplementedError(f"{type(self).__name__} must implement protocol()")
+
+    def utility(self, private: T, allocation: Sequence[float]) -> float:
+        """Return the value of an allocation, in money, to an agent with this private input."""
+        raise NotImplementedError(f"{type(self).__name__} must implement utility()")
+
+    def optimum(self, private: Mapping[AgentId, T]) -> Amounts | None:
+        """Return an allocation that maximises the sum of utilities, or None to leave efficiency unchecked."""
+        return None
+
+    def misreport(self, private: T, factor: float) -> T:
+        """Return the input of an agent that overstates by ``factor``. By default, scale every float in it."""
+        return cast("T", _scale(private, factor))
+
+    def rules(self, spec: Scenario) -> Rules:
+        """Return the public rules, including the class that the agents instantiate and its parameters."""
+        return {
+            **super().rules(spec),
+            "class": f"{type(self).__module__}:{type(self).__name__}",
+            "parameters": spec.mechanism.model_dump(mode="json", exclude={"name"}),
+        }
+
+
+def _instantiate(rules: Mapping[str, Any]) -> DirectMechanism[Any]:
+    """Return the mechanism that the public rules name, with its parameters set."""
+    mechanism: DirectMechanism[Any] = resolve(rules["class"])()
+    vars(mechanism).update(rules["parameters"])
+    return mechanism
+
+
+def _run_agent(config: AgentConfig, resume: None = None, strategy: Strategy | None = None) -> Protocol:
+    """Discover the graph and run the mechanism's protocol. A restarted agent replays both from its log."""
+    mechanism, private = _instantiate(config.rules), copy.deepcopy(config.private["value"])
+    if strategy is not None and type(strategy) is not Strategy:  # the base class is the honest strategy
+        if type(strategy) not in _Misreports().strategies.values():
+            raise ValueError(f"{config.rules['mechanism']} supports only the strategies scale and exaggerate")
+        private = mechanism.misreport(private, strategy.size)
+    routes = yield from survey(config.agent)
+    result = yield from mechanism.protocol(config.agent, private, routes)
+    if not isinstance(result, AgentResult):
+        raise TypeError(f"protocol() returned {result!r}; expected an Allocation or another AgentResult")
+    return result
+
+
+def _scale(value: object, factor: float) -> object:
+    if isinstance(value, dict):
+        return {key: _scale(item, factor) for key, item in value.items()}
+    if isinstance(value, list):
+        return [_scale(item, factor) for item in value]
+    return value * factor if isinstance(value, float) else value
