@@ -8,8 +8,21 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from vicinal.interface.checks import Check, CONTRACTION, DEVIATION, EFFICIENCY, FEASIBILITY, NASH, RATIONALITY, TAXES, inapplicable, measured, shown, unchecked
     from vicinal.interface._comparison import relative, relative_difference
+    from vicinal.interface.checks import (
+        CONTRACTION,
+        DEVIATION,
+        EFFICIENCY,
+        FEASIBILITY,
+        NASH,
+        RATIONALITY,
+        TAXES,
+        Check,
+        inapplicable,
+        measured,
+        shown,
+        unchecked,
+    )
     from vicinal.interface.deviations import DeviationModel
     from vicinal.interface.direct import DirectMechanism
     from vicinal.interface.environment import Environment
@@ -28,10 +41,96 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.result import Result
     from vicinal.topologies.model import Scenario
 
-__all__ = ['Check', 'CONTRACTION', 'DEVIATION', 'EFFICIENCY', 'FEASIBILITY', 'NASH', 'RATIONALITY', 'TAXES', 'inapplicable', 'measured', 'shown', 'unchecked', 'relative', 'relative_difference', 'DeviationModel', 'DirectMechanism', 'Environment', 'Invalid', 'invalid', 'Amounts', 'FinishedRun', 'Game', 'Precheck', 'Workload', 'Legend', 'Link', 'Quantity', 'Mechanism', 'AgentResult', 'Allocation', 'Column', 'OutcomeSpec', 'OutcomeTable', 'Section', 'STRATEGIES', 'Lie', 'Strategy', 'StrategyContext', 'check_scenario', 'survey', 'AgentConfig', 'AgentId', 'Heard', 'Protocol', 'Routes', 'Say', 'shapes', 'together', 'Component', 'RecordedRun', 'Result', 'Scenario']
+__all__ = [
+    "CONTRACTION",
+    "DEVIATION",
+    "EFFICIENCY",
+    "FEASIBILITY",
+    "NASH",
+    "RATIONALITY",
+    "STRATEGIES",
+    "TAXES",
+    "AgentConfig",
+    "AgentId",
+    "AgentResult",
+    "Allocation",
+    "Amounts",
+    "Check",
+    "Column",
+    "Component",
+    "DeviationModel",
+    "DirectMechanism",
+    "Environment",
+    "FinishedRun",
+    "Game",
+    "Heard",
+    "Invalid",
+    "Legend",
+    "Lie",
+    "Link",
+    "Mechanism",
+    "OutcomeSpec",
+    "OutcomeTable",
+    "Precheck",
+    "Protocol",
+    "Quantity",
+    "RecordedRun",
+    "Result",
+    "Routes",
+    "Say",
+    "Scenario",
+    "Section",
+    "Strategy",
+    "StrategyContext",
+    "Workload",
+    "check_scenario",
+    "inapplicable",
+    "invalid",
+    "measured",
+    "relative",
+    "relative_difference",
+    "shapes",
+    "shown",
+    "survey",
+    "together",
+    "unchecked",
+]
 
 # Module -> the names that it provides.
-_EXPORTS = {'interface.checks': ('Check', 'CONTRACTION', 'DEVIATION', 'EFFICIENCY', 'FEASIBILITY', 'NASH', 'RATIONALITY', 'TAXES', 'inapplicable', 'measured', 'shown', 'unchecked'), 'interface._comparison': ('relative', 'relative_difference'), 'interface.deviations': ('DeviationModel',), 'interface.direct': ('DirectMechanism',), 'interface.environment': ('Environment',), 'interface.errors': ('Invalid', 'invalid'), 'interface.game': ('Amounts', 'FinishedRun', 'Game', 'Precheck', 'Workload'), 'interface.legend': ('Legend', 'Link', 'Quantity'), 'interface.mechanism': ('Mechanism',), 'interface.outcome': ('AgentResult', 'Allocation', 'Column', 'OutcomeSpec', 'OutcomeTable'), 'interface.section': ('Section',), 'interface.strategies': ('STRATEGIES', 'Lie', 'Strategy', 'StrategyContext'), 'mechanisms.testing': ('check_scenario',), 'node.consensus.survey': ('survey',), 'node.protocol': ('AgentConfig', 'AgentId', 'Heard', 'Protocol', 'Routes', 'Say', 'shapes', 'together'), 'runner.judge.components': ('Component',), 'runner.judge.recorded_run': ('RecordedRun',), 'runner.judge.result': ('Result',), 'topologies.model': ('Scenario',)}
+_EXPORTS = {
+    "interface.checks": (
+        "Check",
+        "CONTRACTION",
+        "DEVIATION",
+        "EFFICIENCY",
+        "FEASIBILITY",
+        "NASH",
+        "RATIONALITY",
+        "TAXES",
+        "inapplicable",
+        "measured",
+        "shown",
+        "unchecked",
+    ),
+    "interface._comparison": ("relative", "relative_difference"),
+    "interface.deviations": ("DeviationModel",),
+    "interface.direct": ("DirectMechanism",),
+    "interface.environment": ("Environment",),
+    "interface.errors": ("Invalid", "invalid"),
+    "interface.game": ("Amounts", "FinishedRun", "Game", "Precheck", "Workload"),
+    "interface.legend": ("Legend", "Link", "Quantity"),
+    "interface.mechanism": ("Mechanism",),
+    "interface.outcome": ("AgentResult", "Allocation", "Column", "OutcomeSpec", "OutcomeTable"),
+    "interface.section": ("Section",),
+    "interface.strategies": ("STRATEGIES", "Lie", "Strategy", "StrategyContext"),
+    "mechanisms.testing": ("check_scenario",),
+    "node.consensus.survey": ("survey",),
+    "node.protocol": ("AgentConfig", "AgentId", "Heard", "Protocol", "Routes", "Say", "shapes", "together"),
+    "runner.judge.components": ("Component",),
+    "runner.judge.recorded_run": ("RecordedRun",),
+    "runner.judge.result": ("Result",),
+    "topologies.model": ("Scenario",),
+}
 
 
 def __getattr__(name: str) -> Any:

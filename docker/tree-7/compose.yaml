@@ -23,7 +23,7 @@ x-process: &process
       max-file: '3'
 x-agent: &agent
   <<: *process
-  image: vicinal-agent:0.1.0
+  image: vicinal-agent:0.2.0
   pull_policy: never
   attach: false
   ulimits:
@@ -102,7 +102,7 @@ services:
           pids: 32
   recorder:
     <<: *process
-    image: vicinal-recorder:0.1.0
+    image: vicinal-recorder:0.2.0
     pull_policy: never
     command:
       - vicinal

@@ -10,6 +10,7 @@ from vicinal.interface.errors import Invalid, Problem, listed, shown
 from vicinal.interface.game import Precheck
 from vicinal.interface.legend import Quantity
 from vicinal.interface.mechanism import Mechanism, later
+from vicinal.interface.outcome import Column, OutcomeSpec
 from vicinal.mechanisms.apex import sections
 from vicinal.mechanisms.apex.bidding import bidder
 from vicinal.mechanisms.apex.deviations import ApexDeviations
@@ -43,6 +44,7 @@ class ApexMechanism(Mechanism):
         stop_text: replaces "converged" in the table, since the number of rounds is fixed.
     """
 
+    outcome = OutcomeSpec(payment=None, extra=(Column("drawn"), Column("spent")))
     again: ClassVar[str]
     stop_text: ClassVar[str] = "played every round"
     outcome_keys = Mechanism.outcome_keys | {

@@ -8,6 +8,7 @@ from vicinal.interface.checks import CONTRACTION, DEVIATION, FEASIBILITY, NASH, 
 from vicinal.interface.game import Precheck
 from vicinal.interface.legend import Quantity
 from vicinal.interface.mechanism import Mechanism, later
+from vicinal.interface.outcome import Column, OutcomeSpec
 from vicinal.mechanisms._result_fields import compare_fields
 from vicinal.mechanisms.consensus import environment
 from vicinal.mechanisms.consensus.sections import ConsensusMechanism
@@ -29,6 +30,7 @@ EXTREMA = ("minimum", "maximum", "diameter")
 class Consensus(Mechanism):
     """Minimum, maximum, sums and means by messages to neighbours."""
 
+    outcome = OutcomeSpec(allocation=None, payment=None, extra=(Column("value", "values"),))
     name = "consensus"
     environments = ("consensus",)
     says = "what its sender has worked out so far: an estimate, or the values that it has gathered"

@@ -9,6 +9,7 @@ from vicinal.interface.errors import Invalid, Problem, shown
 from vicinal.interface.game import Precheck
 from vicinal.interface.legend import Quantity
 from vicinal.interface.mechanism import Mechanism, later
+from vicinal.interface.outcome import Column, OutcomeSpec
 from vicinal.mechanisms.dynamic.book import MOST_BYTES
 from vicinal.mechanisms.dynamic.deviations import DynamicGameDeviations
 from vicinal.mechanisms.dynamic.sections import DynamicMechanism, _unexpected
@@ -35,6 +36,7 @@ MOST_TRIED = 1_000_000
 class DynamicGame(Mechanism):
     """Agents that learn from what others do, and know that others learn from what they do."""
 
+    outcome = OutcomeSpec(allocation=Column("allocation", "actions_of"), payment=None)
     name = "dynamic-game"
     environments = ("contribution", "typed-game")
     section: ClassVar[type[Section]] = DynamicMechanism

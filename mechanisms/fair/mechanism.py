@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 from vicinal.interface.errors import Invalid, Problem
 from vicinal.interface.legend import Quantity
 from vicinal.interface.mechanism import Mechanism, later
+from vicinal.interface.outcome import Column, OutcomeSpec
 from vicinal.mechanisms.fair import alone, environment, sections
 from vicinal.mechanisms.fair.deviations import FairSharingDeviations
 
@@ -28,6 +29,7 @@ BUYING = "vicinal.mechanisms.fair.agent:buying"
 class FairSharingMechanism(Mechanism):
     """What all mechanisms for agents of a few types have in common."""
 
+    outcome = OutcomeSpec(payment=Column("tax", "taxes"))
     environments = ("types",)
     agreed = ("counts", "play_rounds")
     protocols: ClassVar[Mapping[str, str]] = {"rounds": SHARING}

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, ClassVar
 from vicinal.interface.errors import Invalid, Problem, shown
 from vicinal.interface.legend import Quantity
 from vicinal.interface.mechanism import Mechanism, later
+from vicinal.interface.outcome import Column, OutcomeSpec
 from vicinal.mechanisms.goods import _settings, sections
 from vicinal.mechanisms.goods.deviations import GoodsDeviations
 from vicinal.mechanisms.goods.environment import PrivateGoodsEnvironment, PublicGoodsEnvironment
@@ -54,6 +55,7 @@ def shared_rules(spec: Scenario) -> Rules:
 class GoodsMechanism(Mechanism):
     """What all mechanisms over goods have in common, with tables or on a tree."""
 
+    outcome = OutcomeSpec(payment=Column("tax", "taxes"), extra=(Column("price", "prices"),))
     agreed = ("parameters", "bound", "norm", "guaranteed", "play_rounds")
     diagnostics = frozenset({"residual", "play_rounds", "stopped"})
     takes_learning = True

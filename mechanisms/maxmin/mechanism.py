@@ -8,6 +8,7 @@ from pydantic import Field
 
 from vicinal.interface.errors import Invalid, Problem
 from vicinal.interface.mechanism import Mechanism, later
+from vicinal.interface.outcome import OutcomeSpec
 from vicinal.interface.section import Section
 from vicinal.mechanisms._result_fields import compare_fields
 from vicinal.mechanisms.maxmin.deviations import MaxminDeviations
@@ -38,6 +39,7 @@ class MaxminMechanism(Section):
 class Maxmin(Mechanism):
     """Everybody gets the least supply a user of any link."""
 
+    outcome = OutcomeSpec(payment=None)
     name = "maxmin"
     environments = ("bandwidth",)
     section: ClassVar[type[Section]] = MaxminMechanism

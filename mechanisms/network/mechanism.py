@@ -8,6 +8,7 @@ from vicinal.interface.checks import CONTRACTION, NASH
 from vicinal.interface.game import Precheck
 from vicinal.interface.legend import Quantity
 from vicinal.interface.mechanism import Mechanism, later
+from vicinal.interface.outcome import Column, OutcomeSpec
 from vicinal.mechanisms.network.deviations import NetworkDeviations
 from vicinal.mechanisms.network.environment import rules as scenario
 from vicinal.mechanisms.network.environment.environment import SharedLinks
@@ -26,6 +27,7 @@ if TYPE_CHECKING:
 class Unicast(Mechanism):
     """What the three have in common; and the first of them."""
 
+    outcome = OutcomeSpec(payment=Column("tax", "taxes"), extra=(Column("price", "prices"),))
     name = "unicast"
     environments = ("network",)
     section: ClassVar[type[Section]] = NetworkMechanism

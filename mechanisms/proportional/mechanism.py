@@ -8,6 +8,7 @@ from vicinal.interface.errors import Invalid, Problem, shown
 from vicinal.interface.game import Precheck
 from vicinal.interface.legend import Quantity
 from vicinal.interface.mechanism import Mechanism, later
+from vicinal.interface.outcome import Column, OutcomeSpec
 from vicinal.mechanisms.proportional.deviations import MarketDeviations
 from vicinal.mechanisms.proportional.sections import GossipSection, MechanismSection
 
@@ -28,6 +29,7 @@ FINEST = 1e-12
 class Proportional(Mechanism):
     """Bids on both sides, one price, shares in proportion; the resource is an agent, too."""
 
+    outcome = OutcomeSpec(payment=Column("tax", "taxes"))
     name = "proportional"
     environments = ("two-sided-market",)
     section: ClassVar[type[Section]] = MechanismSection

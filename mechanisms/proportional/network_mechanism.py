@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 from vicinal.interface.errors import Invalid, Problem
 from vicinal.interface.legend import Quantity
 from vicinal.interface.mechanism import Mechanism, later
+from vicinal.interface.outcome import Column, OutcomeSpec
 from vicinal.mechanisms.proportional.mechanism import refuse_capacities, safeguards, upgrade_result
 from vicinal.mechanisms.proportional.network_deviations import NetworkMarketDeviations
 from vicinal.mechanisms.proportional.sections import NetworkMechanismSection
@@ -28,6 +29,7 @@ MOST_ROUNDS = 1000
 class ProportionalNetwork(Mechanism):
     """Every edge has a price of its own; consumers bid on all edges of their ways."""
 
+    outcome = OutcomeSpec(payment=Column("tax", "taxes"))
     name = "proportional-network"
     environments = ("two-sided-network",)
     section: ClassVar[type[Section]] = NetworkMechanismSection

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, ClassVar
 from vicinal.interface.errors import Invalid, Problem, shown
 from vicinal.interface.legend import Quantity
 from vicinal.interface.mechanism import Mechanism, later
+from vicinal.interface.outcome import OutcomeSpec
 from vicinal.mechanisms._result_fields import compare_fields
 from vicinal.mechanisms.trading.deviations import TradingPostDeviations
 from vicinal.mechanisms.trading.environment import Bandwidth
@@ -36,6 +37,7 @@ _WIDEST = 400.0
 class TradingPost(Mechanism):
     """Bids of worthless money on links; shares in proportion to them."""
 
+    outcome = OutcomeSpec(payment=None)
     name = "trading-post"
     environments = ("bandwidth",)
     section: ClassVar[type[Section]] = TradingMechanism

@@ -174,6 +174,26 @@ class Record:
             values[np.searchsorted(rounds, own), :, k] = part
         return rounds, values, self.agents
 
+    @property
+    def measurements(self) -> tuple[str, ...]:
+        """The recorded names, with the entries ``x.0``, ``x.1``, ... of a vector listed once as ``x``."""
+        vectors = {name.removesuffix(".0") for name in self.names if name.endswith(".0")}
+        return tuple(
+            dict.fromkeys(
+                stem if (stem := name.rpartition(".")[0]) in vectors else name for name in self.names
+            )
+        )
+
+    def latest_vectors(self, name: str) -> dict[str, list[float]]:
+        """Return the last complete value of a measurement for each agent that recorded it."""
+        _, values, agents = self.goods(name)
+        known = np.asarray(~np.isnan(values).any(axis=2))  # (R, N)
+        return {
+            i: values[own.nonzero()[0][-1], k].tolist()
+            for k, i in enumerate(agents)
+            if (own := known[:, k]).any()
+        }
+
     def latest(self, name: str) -> dict[str, float]:
         """Each agent's value of ``name`` in the last round in which it measured it."""
         _, values, agents = self.series(name)

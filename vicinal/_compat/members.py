@@ -13,7 +13,14 @@ if TYPE_CHECKING:
 _OVERRIDABLE = {
     "vicinal.interface.mechanism": (
         "Mechanism",
-        {"lives": "protocols", "laws": "checks", "checked": "verify", "lies": "deviations", "aim": "target", "lacks": "not_applicable"},
+        {
+            "lives": "protocols",
+            "laws": "checks",
+            "checked": "verify",
+            "lies": "deviations",
+            "aim": "target",
+            "lacks": "not_applicable",
+        },
     ),
     "vicinal.interface.environment": ("Environment", {"spelt": "resolve", "wants": "agent_table"}),
     "vicinal.interface.deviations": ("DeviationModel", {"life": "protocol", "held": "unilateral_payoffs"}),

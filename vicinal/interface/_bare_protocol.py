@@ -77,4 +77,6 @@ def _find_problem(name: str) -> str | None:
         function = resolve(name)
     except ValueError as error:
         return str(error)
-    return None if inspect.isfunction(function) else f"{name} is not a function; expected a generator function"
+    return (
+        None if inspect.isfunction(function) else f"{name} is not a function; expected a generator function"
+    )

@@ -52,7 +52,9 @@ def evaluate(outcome: OutcomeSpec, run: FinishedRun) -> dict[str, Any]:
         "optimal_allocation": {agent: [float(x) for x in row] for agent, row in optimum.items()},
         "welfare": welfare,
         "optimal_welfare": best,
-        "welfare_error": relative(welfare - best, best, welfare, *run.environment.worth(game, optimum).values()),
+        "welfare_error": relative(
+            welfare - best, best, welfare, *run.environment.worth(game, optimum).values()
+        ),
         "tolerance": run.game.rules["stopping"]["tolerance"],
     }
 
@@ -62,7 +64,9 @@ def list_checks(result: Result) -> Iterator[Check]:
     if "welfare_error" not in result.numbers:
         yield unchecked(EFFICIENCY, "no optimum is defined to compare the outcome with")
         return
-    yield measured(EFFICIENCY, result.welfare_error, result.tolerance, "relative distance from the optimal welfare")
+    yield measured(
+        EFFICIENCY, result.welfare_error, result.tolerance, "relative distance from the optimal welfare"
+    )
     yield shown("welfare", result.welfare, f"the optimum is {result.optimal_welfare:.9g}")
 
 
@@ -97,7 +101,7 @@ def flatten(value: Any) -> list[float] | None:
 
 def _read_last_values(record: Record) -> dict[str, dict[str, list[float]]]:
     """Return measurement -> agent -> the last values recorded."""
-    return {name: record.latest(name) for name in record.measurements}
+    return {name: record.latest_vectors(name) for name in record.measurements}
 
 
 def replay(game: Game, protocol: Callable[[AgentConfig], Protocol] = protocol_of) -> Mapping[str, Any]:
@@ -118,8 +122,12 @@ def check_replay(outcome: OutcomeSpec, recorded: RecordedRun) -> Check:
         for column in outcome.columns:
             got, due = results[agent].get(column.name), expected[column.name]
             actual, wanted = flatten(got), flatten(due)
-            error = float(got != due) if actual is None or wanted is None else relative_difference(actual, wanted)
+            error = (
+                float(got != due) if actual is None or wanted is None else relative_difference(actual, wanted)
+            )
             if error > max(worst, REPLAY_TOLERANCE):
                 flaw = f"agent {agent} reports {column.name} = {got}; the replay gives {due}"
             worst = max(worst, error)
-    return measured(REPLAY, worst, REPLAY_TOLERANCE, "relative difference from a replay of the protocol", flaw)
+    return measured(
+        REPLAY, worst, REPLAY_TOLERANCE, "relative difference from a replay of the protocol", flaw
+    )

@@ -52,7 +52,9 @@ class PrivateInputs(Environment):
         try:
             adapter = TypeAdapter(_find_input_type(type(plugins.family(spec.mechanism.name))))
         except PydanticUserError as error:
-            raise invalid("mechanism.name", error.message, "an input type that pydantic can validate") from None
+            raise invalid(
+                "mechanism.name", error.message, "an input type that pydantic can validate"
+            ) from None
         return {agent: {"value": _validate(adapter, agent, values[agent])} for agent in graph}
 
     def resolve(self, spec: Scenario, own: Mapping[AgentId, PrivateInput]) -> dict[str, Any]:
@@ -84,7 +86,9 @@ def _validate(adapter: TypeAdapter[Any], agent: AgentId, value: Any) -> Any:
     try:
         text = json.dumps(value, allow_nan=False)
     except (TypeError, ValueError):
-        raise invalid(f"{_KEY}.{agent}", f"got {shown(value)}", "finite numbers, text, lists or tables") from None
+        raise invalid(
+            f"{_KEY}.{agent}", f"got {shown(value)}", "finite numbers, text, lists or tables"
+        ) from None
     try:
         return adapter.dump_python(adapter.validate_json(text, strict=True), mode="json")
     except ValidationError as error:
@@ -92,4 +96,6 @@ def _validate(adapter: TypeAdapter[Any], agent: AgentId, value: Any) -> Any:
         key = ".".join(map(str, (_KEY, agent, *first["loc"])))
         if first["type"] == "missing":
             raise invalid(key, "missing", "a value") from None
-        raise invalid(key, f"got {shown(first['input'])}", first["msg"].removeprefix("Input should be ")) from None
+        raise invalid(
+            key, f"got {shown(first['input'])}", first["msg"].removeprefix("Input should be ")
+        ) from None

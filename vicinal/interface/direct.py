@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import copy
 from functools import partial
-from typing import TYPE_CHECKING, Any, ClassVar, Generic, Self, TypeVar, cast
+from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeVar, cast
 
 from vicinal.interface.deviations import DeviationModel
 from vicinal.interface.mechanism import Mechanism
@@ -34,7 +34,9 @@ class _Misreports(DeviationModel):
     def strategies(self) -> Mapping[str, type[Any]]:
         return {name: STRATEGIES[name] for name in ("scale", "exaggerate")}
 
-    def unilateral_payoffs(self, game: Game, results: Results, agents: Sequence[AgentId]) -> Mapping[AgentId, Payoff]:
+    def unilateral_payoffs(
+        self, game: Game, results: Results, agents: Sequence[AgentId]
+    ) -> Mapping[AgentId, Payoff]:
         return {agent: partial(self._compute_payoff, game, agent) for agent in agents}
 
     @staticmethod

@@ -25,11 +25,15 @@ if TYPE_CHECKING:
         Workload,
     )
     from vicinal.interface.legend import Quantity as Quantity
+    from vicinal.interface.outcome import OutcomeSpec
     from vicinal.interface.section import Section
     from vicinal.runner.judge.recorded_run import RecordedRun
     from vicinal.runner.judge.result import Result
     from vicinal.runner.record.parquet import Record
     from vicinal.topologies.model import Scenario
+
+# The kind of the default environment.
+PRIVATE_INPUTS = "private-inputs"
 
 
 def later(place: str) -> Any:
@@ -74,6 +78,7 @@ class Mechanism:
     environments: ClassVar[tuple[str, ...]]
     section: ClassVar[type[Section]]
     protocols: ClassVar[Mapping[str, str]]
+    outcome: ClassVar[OutcomeSpec | None] = None
     agreed: ClassVar[tuple[str, ...]] = ("play_rounds",)
     diagnostics: ClassVar[frozenset[str]] = frozenset()
     outcome_keys: ClassVar[frozenset[str]] = frozenset(

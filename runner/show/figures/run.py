@@ -153,10 +153,7 @@ def _recorded(loaded: LoadedScenario, kept: record.Record) -> list[Quantity]:
     """What agents were to come to, where it can be known without a result, and whatever else they measured;
     by the names that it has in the record."""
     aim = loaded.family.target(loaded.game())
-    several = {name.removesuffix(".0") for name in kept.names if name.endswith(".0")}
-    names = dict.fromkeys(
-        stem if (stem := name.rpartition(".")[0]) in several else name for name in kept.names
-    )
+    names = kept.measurements
     found = [
         Quantity(name, name, name.replace("_", " ").capitalize(), "as recorded")
         for name in names
@@ -164,15 +161,4 @@ def _recorded(loaded: LoadedScenario, kept: record.Record) -> list[Quantity]:
     ]
     if aim is not None and aim.name in names:
         found.insert(0, aim)
-    return [replace(quantity, values=_latest(kept, quantity.name)) for quantity in found]
-
-
-def _latest(kept: record.Record, name: str) -> dict[str, list[float]]:
-    """Agent -> what it measured last; without those that never did."""
-    _, values, agents = kept.goods(name)
-    known = np.asarray(~np.isnan(values).any(axis=2))  # (R, N)
-    return {
-        i: values[own.nonzero()[0][-1], k].tolist()
-        for k, i in enumerate(agents)
-        if (own := known[:, k]).any()
-    }
+    return [replace(quantity, values=kept.latest_vectors(quantity.name)) for quantity in found]
