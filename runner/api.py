@@ -18,6 +18,7 @@ from vicinal.interface.nearest import did_you_mean
 from vicinal.node.utilities import UtilityError
 from vicinal.runner.errors import Interrupted, RunFailed, UserError
 from vicinal.runner.judge import guarantee
+from vicinal.runner.judge._completion import complete_reports
 from vicinal.runner.judge.components import MembershipLog
 from vicinal.runner.judge.facts import RunReports
 from vicinal.runner.judge.result import Result, judge
@@ -28,6 +29,8 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from vicinal.broker.transport import Address
+    from vicinal.interface.mechanism import Mechanism
+    from vicinal.node.protocol import Protocol
     from vicinal.topologies.overrides import Overrides
 
 Watch = Callable[[str, dict[str, Any]], None]
@@ -98,7 +101,10 @@ def run(
     utilities: Any = None,
     capacities: Any = None,
     environment: Mapping[str, Any] | None = None,
-    mechanism: str | Mapping[str, Any] | None = None,
+    mechanism: str | type[Mechanism] | Mapping[str, Any] | None = None,
+    protocol: str | Callable[..., Protocol] | None = None,
+    private: Mapping[Any, Any] | None = None,
+    rules: Mapping[str, Any] | None = None,
     overrides: Overrides = (),
     seed: int | None = None,
     **options: Any,
@@ -137,6 +143,9 @@ def run(
             capacities=capacities,
             environment=environment,
             mechanism=mechanism,
+            protocol=protocol,
+            private=private,
+            rules=rules,
             overrides=overrides,
             seed=seed,
             **options,
@@ -154,7 +163,7 @@ def _in_event_loop() -> bool:
 
 async def run_async(source: Source, **arguments: Any) -> Result:
     """The awaitable form of ``run``, with its arguments; cancelling it ends every process that it started."""
-    own = (*from_python.BROUGHT, "overrides", "seed")
+    own = (*from_python.BROUGHT, "protocol", "private", "rules", "overrides", "seed")
     if unknown := [name for name in arguments if name not in (*own, *_OPTIONS)]:
         near = did_you_mean(unknown[0], ["source", *own, *_OPTIONS])
         raise TypeError(f"run() has no argument {unknown[0]!r}{near}")
@@ -174,6 +183,8 @@ async def run_async(source: Source, **arguments: Any) -> Result:
         raise UserError(f"hosts = {chosen.hosts}: expected 1 to {len(loaded.agents)}, the number of agents")
     _check_place(chosen)
     broker, lockstep = broker_of(loaded, chosen), _in_lockstep(loaded, chosen)
+    if not (lockstep or chosen.virtual):
+        _require_importable(loaded)
     foreseen = guarantee.require(loaded, chosen.warn)
     run_id = directory.new_run_id(str(loaded.spec.name))
     run_dir = directory.create(chosen.out, run_id)
@@ -236,6 +247,16 @@ def broker_of(loaded: LoadedScenario, chosen: Options) -> Address | None:
     # Agents' processes stand in another folder.
     ca, cert, key = (path and os.path.abspath(path) for path in (address.ca, address.cert, address.key))
     return replace(address, ca=ca, cert=cert, key=key)
+
+
+def _require_importable(loaded: LoadedScenario) -> None:
+    """Refuse code that is defined in the main script or in a notebook: other processes cannot import it."""
+    for name in (*loaded._own_classes(), str(getattr(loaded.spec.mechanism, "function", ""))):
+        if name.startswith("__main__:"):
+            raise UserError(
+                f"{name}: the agents' processes cannot import the main script or a notebook; move it to a "
+                "module, or pass virtual=True or lockstep=True"
+            )
 
 
 def _check_place(chosen: Options) -> None:
@@ -341,6 +362,7 @@ def finish(loaded: LoadedScenario, ended: RunReports, foreseen: Mapping[str, Any
     """
     assert ended.run_dir is not None
     run_dir, recorded = Path(ended.run_dir), None
+    ended = replace(ended, reports=complete_reports(loaded.family, ended.reports, loaded.graph))
     collector = chosen.warn
     if not isinstance(collector, _NoticeCollector):
         collector = _NoticeCollector(collector, list(loaded.notes))

@@ -14,6 +14,7 @@ from vicinal.interface import plugins
 from vicinal.interface.environment import Environment
 from vicinal.interface.errors import Invalid, Problem, ScenarioError, listed, shown
 from vicinal.topologies._node_attributes import lacks_utilities, read_attributes
+from vicinal.topologies._user_objects import translate_objects
 from vicinal.topologies.agent_table import _keep_labels
 from vicinal.topologies.catalog import find
 from vicinal.topologies.files.naming import agent_ids, on_one_line
@@ -51,8 +52,10 @@ def load(
     Raises:
         ScenarioError: as ``load_scenario``; of a table it names row, column and agent.
     """
-    utilities, capacities, environment, mechanism = map(brought.get, BROUGHT)
     path, text, data, nodes = _read(source)
+    with reporting(path, data, {}):
+        brought, code_folders = translate_objects(brought, nodes)
+    utilities, capacities, environment, mechanism = map(brought.get, BROUGHT)
     told = "environment" in data
     if mechanism is not None:
         data["mechanism"] = {"name": mechanism} if isinstance(mechanism, str) else plain(mechanism)
@@ -106,6 +109,8 @@ def load(
         )
     if nodes is not None:
         loaded.graph.graph["nodes"] = nodes
+    if code_folders:
+        loaded.graph.graph["code_folders"] = code_folders
     if drawn:
         notes.append(_describe_draw(source, loaded.spec.seed))
     added = (f"{path}: {note}" for note in (*notes, *table.notes))

@@ -22,6 +22,7 @@ from pydantic import (
 from pydantic_core import PydanticCustomError
 
 from vicinal.interface import plugins
+from vicinal.interface.mechanism import PRIVATE_INPUTS
 from vicinal.interface.section import Section
 from vicinal.topologies.families import AnyUtilities, QuadraticFamily
 from vicinal.topologies.faults import Faults  # noqa: TC001 - pydantic reads the annotation
@@ -114,6 +115,8 @@ def section_of(name: str, key: str, value: Any) -> type[Section]:
 def with_mechanism(data: Mapping[str, Any]) -> Mapping[str, Any]:
     """A scenario as read; without a name the mechanism is that of the environment."""
     environment, mechanism = data.get("environment"), data.get("mechanism", {})
+    if isinstance(environment, dict) and "kind" not in environment and _uses_private_inputs(mechanism):
+        return {**data, "environment": {"kind": PRIVATE_INPUTS, **environment}}
     kind = environment.get("kind", plugins.USUAL) if isinstance(environment, dict) else None
     kind = getattr(environment, "kind", kind)
     name = plugins.environment(kind).mechanism if kind in plugins.kinds() else plugins.USUAL
@@ -122,6 +125,16 @@ def with_mechanism(data: Mapping[str, Any]) -> Mapping[str, Any]:
     if name is not None and isinstance(mechanism, dict):
         return {**data, "mechanism": {"name": name, **mechanism}}
     return data
+
+
+def _uses_private_inputs(mechanism: Any) -> bool:
+    """Return whether an unvalidated ``[mechanism]`` names a mechanism with the default environment."""
+    if not isinstance(mechanism, dict) or not isinstance(mechanism.get("name"), str):
+        return False
+    try:
+        return plugins.family(mechanism["name"]).environments == (PRIVATE_INPUTS,)
+    except KeyError:  # validating the section reports the unknown name
+        return False
 
 
 def _picked(name: str, key: str) -> PlainValidator:

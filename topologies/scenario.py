@@ -77,13 +77,22 @@ class LoadedScenario:
     def import_path(self) -> tuple[str, ...]:
         """Where else the agents must look for modules of the user's: in the folder of a scenario that names
         a class of its own."""
-        return (str(self.path.parent.resolve()),) if self._own_classes() else ()
+        return (
+            tuple(dict.fromkeys(str(folder.resolve()) for folder in self._code_folders))
+            if self._own_classes()
+            else ()
+        )
+
+    @property
+    def _code_folders(self) -> tuple[Path, ...]:
+        """The scenario's folder, and the folders of the objects that a program passed in place of names."""
+        return (self.path.parent, *self.graph.graph.get("code_folders", ()))
 
     @property
     def own_modules(self) -> tuple[Path, ...]:
         """The files beside the scenario that hold what it names ``module:Class``; of packages, none."""
         names = dict.fromkeys(name.partition(":")[0] for name in self._own_classes())
-        modules = (self.path.parent / f"{name}.py" for name in names)
+        modules = (folder / f"{name}.py" for folder in self._code_folders for name in names)
         return tuple(module for module in modules if module.is_file())
 
     def _own_classes(self) -> tuple[str, ...]:

@@ -3,18 +3,23 @@ come to."""
 
 from __future__ import annotations
 
-from dataclasses import MISSING, dataclass, field, fields
+from collections.abc import Mapping
+from dataclasses import MISSING, dataclass, field, fields, replace
 from typing import TYPE_CHECKING, Any, Literal
 
 from vicinal.interface import plugins
 from vicinal.interface.game import FinishedRun
+from vicinal.interface.outcome import OutcomeTable
+from vicinal.node.protocol.imports import resolve
+from vicinal.node.protocol.plain import plain
 from vicinal.runner.errors import UserError
+from vicinal.runner.judge._completion import complete_reports, require_outcome
 from vicinal.runner.judge._shared_capacity import judge_shared_capacity, measure_shared_capacity
 from vicinal.runner.judge.components import Component, common
 from vicinal.runner.judge.facts import RunReports, RunStatistics, gather
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Sequence
     from pathlib import Path
 
     from vicinal.interface.checks import Check
@@ -26,6 +31,12 @@ if TYPE_CHECKING:
 
 # Counted by every agent for itself where there are no rounds.
 _COUNTS = ("play_rounds", "rounds")
+# The views build on this module, so the convenience methods of ``Result`` look them up by name.
+_VIEWS = {
+    "html": "vicinal.runner.show.notebook:html_of",
+    "frame": "vicinal.runner.show.frame:framed",
+    "plot": "vicinal.runner.show.figures.python:plot",
+}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -52,7 +63,7 @@ class Result(RunStatistics):
 
     def __repr__(self) -> str:
         """One line with the verdict; ``as_dict`` has everything."""
-        how = "promise kept" if self.passed else f"PROMISE BROKEN: {self.verdict}"
+        how = "passed" if self.passed else f"FAILED: {self.verdict}"
         where = f"; {self.run_dir}" if self.run_dir is not None else ""
         if negative := self._count_negative_shares():
             where += f"; negative shares: {negative}"
@@ -70,9 +81,7 @@ class Result(RunStatistics):
 
     def _repr_html_(self) -> str:
         """What a notebook shows: the tables of ``vicinal run --agents``."""
-        from vicinal.runner.show.notebook import html_of
-
-        return html_of(self)
+        return str(resolve(_VIEWS["html"])(self))
 
     def to_frame(self, library: Library | None = None, *, of: Literal["agent", "link"] = "agent") -> Any:
         """What everybody came to as a table with a row an agent, or a link.
@@ -88,9 +97,7 @@ class Result(RunStatistics):
         Raises:
             UserError: if the library is not installed.
         """
-        from vicinal.runner.show.frame import framed
-
-        return framed(self, library, of)
+        return resolve(_VIEWS["frame"])(self, library, of)
 
     def plot(self, what: str | Sequence[str] | None = None, *, ax: Any = None, **more: Any) -> Any:
         """Draw the run from its record: see ``vicinal.plot``, which also compares several.
@@ -98,9 +105,7 @@ class Result(RunStatistics):
         >>> result.plot("allocations", ax=axes)  # doctest: +SKIP
         >>> result.plot(width="column", out="figure.pdf")  # doctest: +SKIP
         """
-        from vicinal.runner.show.figures.python import plot
-
-        return plot(self, what, ax=ax, **more)
+        return resolve(_VIEWS["plot"])(self, what, ax=ax, **more)
 
     @classmethod
     def made(cls, **said: Any) -> Result:
@@ -144,10 +149,6 @@ class Result(RunStatistics):
             return self.numbers[name]
         if isinstance(getattr(type(self), name, None), property):
             return object.__getattribute__(self, name)  # which says what it lacked itself
-        if name in ("balanced", "steady", "rational", "gap_holds", "targets"):
-            from vicinal._compat.results import asked
-
-            return asked(self, name)
         raise AttributeError(f"a result of {self.mechanism!r} has no {name!r}" if name != "numbers" else name)
 
     @property
@@ -160,6 +161,20 @@ class Result(RunStatistics):
         """What was promised, each with its verdict, and what else there is to see."""
         shared = self.numbers.get("shared_capacity")
         return [*self.family.checks(self), *([judge_shared_capacity(shared)] if shared else [])]
+
+    @property
+    def outcome_table(self) -> OutcomeTable | None:
+        """The outcome with one row per agent, or None if the mechanism declares no outcome."""
+        outcome = self.family._declared_outcome
+        if outcome is None:
+            return None
+        columns = {column.name: self.numbers.get(column.key, {}) for column in outcome.columns}
+        agents = sorted({agent for values in columns.values() for agent in values})
+        rows = {agent: {name: values.get(agent) for name, values in columns.items()} for agent in agents}
+        return OutcomeTable(tuple(columns), rows, None if outcome.payment is None else outcome.payment.name)
+
+    def __dir__(self) -> list[str]:
+        return sorted({*object.__dir__(self), *self.numbers})
 
     @property
     def quantities(self) -> list[Quantity]:
@@ -216,13 +231,14 @@ def judge(
         RunFailed: if the agents' accounts contradict each other.
     """
     family, free = loaded.family, loaded.spec.synchrony.mode == "free"
+    ended = replace(ended, reports=complete_reports(family, ended.reports, loaded.graph))
     facts, parts, results = gather(loaded, ended)
     for part in parts:
         for fact in family.agreed:
             if not (free and fact in _COUNTS):
                 common(fact, {i: results[i][fact] for i in part.reported})
-    run = FinishedRun(loaded.game(), facts["components"], results, free, record, thorough)
-    numbers = {**family.judge(run), **(foreseen or {})}
+    run = FinishedRun(loaded.game(), facts["components"], results, free, record, thorough, loaded.environment)
+    numbers = {**_evaluate(family, run), **(foreseen or {})}
     if shared := measure_shared_capacity(loaded, [{i: results[i] for i in part.reported} for part in parts]):
         numbers["shared_capacity"] = shared
     first = next(iter(results.values()))
@@ -232,7 +248,7 @@ def judge(
     unsatisfied = sum(not r["satisfied"] for r in results.values())
     # A judge may know a more specific reason than the agents do.
     reasons = (numbers.pop("stalled", None), *(r.get("stalled") for r in results.values()))
-    return Result(
+    result = Result(
         **facts,
         mechanism=family.name,
         play_rounds=played,
@@ -241,6 +257,24 @@ def judge(
         nodes=loaded.nodes,
         stalled=next(filter(None, reasons), None),
     )
+    for name in sorted(numbers.keys() & dir(Result)):
+        if name in ("checks", "passed") or numbers[name] != getattr(result, name):
+            raise UserError(
+                f"mechanism {family.name}: judge() returns {name!r}, which Result.{name} would hide; rename it"
+            )
+    return result
+
+
+def _evaluate(mechanism: Mechanism, run: FinishedRun) -> dict[str, Any]:
+    """Return the numbers from the mechanism's judge, and the declared outcome of a user's mechanism."""
+    columns = {}
+    if mechanism._declared_outcome is not None and not mechanism._bundled:
+        from vicinal.interface._defaults import collect_columns
+
+        require_outcome(mechanism, run.results)
+        columns = collect_columns(mechanism._declared_outcome, run)
+    judged = mechanism.judge(run)
+    return {**columns, **(judged if isinstance(judged, Mapping) else plain(judged))}
 
 
 def read(path: Path, data: dict[str, Any], loaded: LoadedScenario) -> Result:

@@ -17,8 +17,9 @@ import networkx as nx
 from vicinal.interface import plugins
 from vicinal.interface.game import FinishedRun, Game
 from vicinal.node.protocol.part import AgentConfig, AgentId
+from vicinal.runner.judge._completion import complete_results
 from vicinal.runner.judge.components import Component
-from vicinal.runner.judge.result import Result
+from vicinal.runner.judge.result import Result, _evaluate
 
 Records = Sequence[Mapping[AgentId, Mapping[str, float]]]
 Check = Callable[[Mapping[AgentId, AgentConfig], Mapping[AgentId, Any], Records], Iterator[str]]
@@ -29,8 +30,9 @@ def lawful(
 ) -> Iterator[str]:
     """N and D are those of the graph, and the laws of the family hold."""
     first, size = next(iter(results.values())), (len(parts), diameter(parts))
-    if (first.agents, first.diameter) != size:
-        yield f"N = {first.agents} and D = {first.diameter}, expected {size[0]} and {size[1]}"
+    reported = getattr(first, "agents", None), getattr(first, "diameter", None)
+    if any(value not in (None, actual) for value, actual in zip(reported, size, strict=True)):
+        yield f"N = {reported[0]} and D = {reported[1]}, expected {size[0]} and {size[1]}"
     yield from kept(parts, results, records)
 
 
@@ -39,14 +41,16 @@ def kept(
 ) -> Iterator[str]:
     """The laws of the family, if all agents were satisfied."""
     rules = dict(next(iter(parts.values())).contract)
-    family, plain = plugins.family(rules["mechanism"]), {i: asdict(results[i]) for i in sorted(results)}
+    family, graph = plugins.family(rules["mechanism"]), graph_of(parts)
+    plain = complete_results(family, {i: asdict(results[i]) for i in sorted(results)}, graph, len(records))
     first = next(iter(plain.values()))
     if not all(result["satisfied"] for result in plain.values()):
         return
     whole = Component(tuple(sorted(parts)), (), 0, first["diameter"], len(records), None)
-    game = Game(rules, {i: dict(part.utility) for i, part in parts.items()}, graph_of(parts))
+    game = Game(rules, {i: dict(part.utility) for i, part in parts.items()}, graph)
     free = any(part.free for part in parts.values())
-    numbers = family.judge(FinishedRun(game, (whole,), plain, free))
+    environment = plugins.environment(family.environments[0]) if len(family.environments) == 1 else None
+    numbers = _evaluate(family, FinishedRun(game, (whole,), plain, free, environment=environment))
     found = Result.of_play(family.name, whole, first, numbers)
     for law in family.checks(found):
         if law.verdict == "fail":

@@ -90,8 +90,8 @@ def test_its_agents_find_it_in_processes_of_their_own(beside, tmp_path):
     ("change", "said"),
     [
         (("    def judge(", "    def judged("), "convoy:Convoy) has no judge()"),
-        (("class Convoy(Family)", "class Convoy"), "convoy:Convoy is a Convoy; expected a Family of"),
-        (("    section = ConvoySection\n", ""), "has no section"),
+        (("class Convoy(Mechanism)", "class Convoy"), "convoy:Convoy is a Convoy; expected a Mechanism of"),
+        (("    protocols", "    protokols"), "has no protocols"),
         (("    name = ", "    name = 1 / 0 or "), "ZeroDivisionError"),
     ],
 )
@@ -117,7 +117,7 @@ def test_an_agent_s_module_that_imports_what_agents_must_not_is_refused(beside):
         .replace('"convoy:', '"heavy:')
     )
     beside.write_text(beside.read_text().replace("convoy:", "heavy:"))
-    with pytest.raises(ScenarioError, match=r"agents play heavy_agent:convoy, which imports pydantic"):
+    with pytest.raises(ScenarioError, match=r"agents run heavy_agent:convoy, which imports pydantic"):
         load_scenario(beside)
 
 

@@ -1,4 +1,4 @@
-"""The house: imports point one way, and nothing outside mechanisms/ knows which mechanisms there are."""
+"""Imports point one way, and no code outside mechanisms/ depends on a particular mechanism."""
 
 from __future__ import annotations
 
@@ -6,24 +6,16 @@ import ast
 import functools
 from pathlib import Path
 
+import networkx as nx
 import pytest
 
+from vicinal._compat.finder import current_name
 from vicinal.interface import plugins, registry
 
-ROOT = Path(__file__).parents[2]
-FLOORS = ("broker", "node", "mechanisms", "topologies", "runner")
-# Within the runner, the ground first.
-RUNNER = (
-    ("errors",),
-    ("record",),
-    ("judge",),
-    ("virtual", "launch", "show"),
-    ("api", "testing", "pytest_plugin"),
-    ("commands",),
-)
-# What families share; all other folders of mechanisms/ are families.
-SHARED = {"game", "learning", "strategies", "testing"}
-# Names that are words of their own: a key of JSON, a scale, an element of XML, a column of somebody's table.
+ROOT = Path(__file__).parents[2] / "vicinal"
+# A layer imports only the layers before it.
+LAYERS = ("broker", "node", "interface", "topologies", "runner", "mechanisms")
+# Names of mechanisms that are also ordinary words: a JSON key, a scale, an XML element, a column name.
 WORDS = {"summary", "linear", "consensus", "network", "bandwidth"}
 
 
@@ -37,7 +29,7 @@ def name_of(path):
 
 @functools.cache
 def imports(path, late=True):
-    """Modules of ours that a module imports when it runs; ``late``: inside functions, too."""
+    """Return the names that a module imports at run time. ``late`` includes imports inside functions."""
     found = set()
     todo = [ast.parse(path.read_text("utf-8"))]
     while todo:
@@ -53,50 +45,56 @@ def imports(path, late=True):
     return frozenset(found)
 
 
-def part(name, place):
-    parts = name.split(".")
-    return parts[place] if len(parts) > place else ""
+def find_cycles(edges):
+    """Return the cycles among the entries of any folder, given (importer, imported) pairs of paths.
+
+    A subfolder counts as one entry, so a cycle through different files of two folders is found too.
+    """
+    graph = nx.DiGraph()
+    for source, target in edges:
+        if source.parent != target.parent:
+            depth = next(
+                k for k, (a, b) in enumerate(zip(source.parts, target.parts, strict=False), 1) if a != b
+            )
+            graph.add_edge("/".join(source.parts[:depth]), "/".join(target.parts[:depth]))
+    return [sorted(group) for group in nx.strongly_connected_components(graph) if len(group) > 1]
 
 
-def is_family(name):
-    return part(name, 1) == "mechanisms" and (ROOT / "mechanisms" / part(name, 2) / "family.py").is_file()
+@pytest.mark.parametrize("layer", LAYERS[:-1])
+def test_no_layer_imports_a_higher_one(layer):
+    above = tuple(f"vicinal.{name}" for name in LAYERS[LAYERS.index(layer) + 1 :])
+    assert modules(layer)
+    assert [
+        (name_of(path), name) for path in modules(layer) for name in imports(path) if name.startswith(above)
+    ] == []
 
 
-@pytest.mark.parametrize("folder", FLOORS[:-1])
-def test_what_lies_below_does_not_know_what_stands_on_it(folder):
-    above = set(FLOORS[FLOORS.index(folder) + 1 :])
-    wrong = [
-        (name_of(path), name)
-        for path in modules(folder)
-        if not is_family(name_of(path))  # families stand on everything, and are found by name
-        for name in imports(path, late=folder != "mechanisms")
-        if name.startswith("vicinal.") and part(name, 1) in above
+def test_folders_form_no_import_cycle():
+    paths = {name_of(path): path.relative_to(ROOT) for path in modules(*LAYERS)}
+    edges = [
+        (source, target)
+        for source in paths.values()
+        for name in imports(ROOT / source)
+        if (target := paths.get(name) or paths.get(name.rpartition(".")[0]))
     ]
-    # The conformance kit takes a scenario, and what a result was once called is asked of results.
-    allowed = ("vicinal.mechanisms.testing", "vicinal._compat.results")
-    assert [pair for pair in wrong if not pair[0].startswith(allowed)] == []
+    assert find_cycles(edges) == []
+    backwards = Path("runner/record/files.py"), Path("runner/commands/cli.py")
+    assert find_cycles([*edges, backwards])
 
 
-def test_in_the_runner_everything_stands_on_what_is_judged_and_recorded():
-    floor = {name: k for k, names in enumerate(RUNNER) for name in names}
-    wrong = []
-    for path in modules("runner"):
-        mine = floor.get(part(name_of(path), 2))
-        for name in imports(path, late=False):
-            other = floor.get(part(name, 2)) if name.startswith("vicinal.runner.") else None
-            if mine is not None and other is not None and other > mine:
-                wrong.append((name_of(path), name))
-    assert wrong == []
+def test_the_source_uses_no_former_module_name():
+    used = {name for path in modules(*LAYERS) for name in imports(path) if name.startswith("vicinal.")}
+    assert [name for name in used if current_name(name) != name] == []
 
 
-def test_no_family_is_imported_or_named_outside_mechanisms():
+def test_no_mechanism_is_named_outside_mechanisms():
     known = {*plugins.names(), *plugins.kinds()} - WORDS
-    found = []
-    for path in modules("broker", "node", "topologies", "runner"):
-        found += [(name_of(path), name) for name in imports(path) if is_family(name)]
-        for node in ast.walk(ast.parse(path.read_text("utf-8"))):
-            if isinstance(node, ast.Constant) and node.value in known:
-                found.append((name_of(path), node.value))
+    found = [
+        (name_of(path), node.value)
+        for path in modules("broker", "node", "topologies", "runner")
+        for node in ast.walk(ast.parse(path.read_text("utf-8")))
+        if isinstance(node, ast.Constant) and node.value in known
+    ]
     assert found == []
 
 

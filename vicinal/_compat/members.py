@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any
 
@@ -42,6 +43,16 @@ def add_former_members(module: ModuleType) -> None:
         name, renamed = _READ_ONLY[module.__name__]
         for former, current in renamed.items():
             setattr(getattr(module, name), former, property(attrgetter(current)))
+    if module.__name__ == "vicinal.runner.judge.result":
+        for name in ("balanced", "steady", "rational", "gap_holds", "targets"):
+            setattr(module.Result, name, property(partial(_read_former_verdict, name)))
+
+
+def _read_former_verdict(name: str, result: Any) -> Any:
+    """Return an attribute that results had in the first release, unless the judge uses the name itself."""
+    from vicinal._compat.results import asked
+
+    return result.numbers[name] if name in result.numbers else asked(result, name)
 
 
 def _mirror_overrides(base: Any, renamed: Mapping[str, str]) -> None:

@@ -48,18 +48,19 @@ class BareProtocol(Mechanism):
     }
 
     def classes(self, spec: Scenario) -> Mapping[str, str]:
-        return {"mechanism.function": spec.mechanism.function}
+        # A run of a script's own function must still open in other processes, which cannot import it.
+        function = spec.mechanism.function
+        return {} if function.startswith("__main__:") else {"mechanism.function": function}
 
     def forecast(self, game: Game, *, thorough: bool = False) -> Precheck | None:
         problem = _find_problem(game.rules["function"])
         return None if problem is None else Precheck(refuse=f"mechanism.function: {problem}")
 
     def judge(self, run: FinishedRun) -> dict[str, Any]:
-        numbers = _defaults.evaluate(_OUTCOME, run)
-        rows = [_defaults.flatten(value) or [] for value in numbers["values"].values()]
-        if all(rows) and len(set(map(len, rows))) == 1:
-            numbers |= {"mean": float(np.mean(rows)), "spread": float(np.ptp(rows, axis=0).max())}
-        return numbers
+        rows = [_defaults.flatten(result["value"]) or [] for result in run.results.values()]
+        if not all(rows) or len(set(map(len, rows))) > 1:
+            return {}
+        return {"mean": float(np.mean(rows)), "spread": float(np.ptp(rows, axis=0).max())}
 
     def checks(self, found: Result) -> Iterator[Check]:
         for name, meaning in self.measures.items():

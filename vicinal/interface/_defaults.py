@@ -30,25 +30,36 @@ REPLAY = "replay"
 REPLAY_TOLERANCE = 1e-9
 
 
-def evaluate(outcome: OutcomeSpec, run: FinishedRun) -> dict[str, Any]:
-    """Collect the outcome's columns, and compare the welfare with the optimum if the environment has one.
+def collect_columns(outcome: OutcomeSpec, run: FinishedRun) -> dict[str, Any]:
+    """Return the outcome's columns by their keys, and the last value of each recorded measurement."""
+    numbers: dict[str, Any] = {
+        column.key: {agent: _to_lists(result[column.name]) for agent, result in run.results.items()}
+        for column in outcome.columns
+    }
+    return numbers | {"last_recorded": {} if run.record is None else _read_last_values(run.record)}
+
+
+def _to_lists(value: Any) -> Any:
+    """Return a value as it reads back from JSON, so that every way of running gives the same types."""
+    return json.loads(json.dumps(value, default=lambda array: array.tolist()))
+
+
+def evaluate(outcome: OutcomeSpec | None, run: FinishedRun) -> dict[str, Any]:
+    """Compare the welfare with the optimum, if the environment has one.
 
     The comparison uses welfare and not amounts, because several allocations are optimal when agents tie.
     """
-    numbers: dict[str, Any] = {
-        column.key: {agent: result[column.name] for agent, result in run.results.items()}
-        for column in outcome.columns
-    }
-    numbers["last_recorded"] = {} if run.record is None else _read_last_values(run.record)
-    if outcome.allocation is None or run.environment is None:
-        return numbers
+    if outcome is None or outcome.allocation is None or run.environment is None:
+        return {}
     game = run.environment.among(run.game, run.results)
     optimum = run.environment.optimum(game)
     if optimum is None:
-        return numbers
-    amounts = {agent: np.ravel(x).tolist() for agent, x in numbers[outcome.allocation.key].items()}
+        return {}
+    amounts = {
+        agent: np.ravel(result[outcome.allocation.name]).tolist() for agent, result in run.results.items()
+    }
     welfare, best = (run.environment.welfare(game, x) for x in (amounts, optimum))
-    return numbers | {
+    return {
         "optimal_allocation": {agent: [float(x) for x in row] for agent, row in optimum.items()},
         "welfare": welfare,
         "optimal_welfare": best,
@@ -116,9 +127,11 @@ def check_replay(outcome: OutcomeSpec, recorded: RecordedRun) -> Check:
     if recorded.free:
         return unchecked(REPLAY, "an asynchronous run cannot be replayed")
     results = recorded.results
+    if any(result["agents"] != len(results) for result in results.values()):
+        return unchecked(REPLAY, "an agent that took part left no final report")
     worst, flaw = 0.0, None
     for agent, result in replay(recorded.loaded.game()).items():
-        expected = json.loads(json.dumps(plain(result)))
+        expected = _to_lists(plain(result))
         for column in outcome.columns:
             got, due = results[agent].get(column.name), expected[column.name]
             actual, wanted = flatten(got), flatten(due)

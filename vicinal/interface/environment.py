@@ -66,7 +66,7 @@ class Environment:
     def resolve(self, spec: Scenario, own: Mapping[AgentId, PrivateInput]) -> dict[str, Any]:
         """Sections with everything drawn spelt out, for ``resolved.json``: loaded again, they give the
         same."""
-        raise NotImplementedError(f"environment {self.kind!r} has no spelt()")
+        return {}
 
     def classes(self, spec: Scenario) -> Mapping[str, str]:
         """Key -> ``module:Class`` that its section names, as ``Mechanism.classes``."""

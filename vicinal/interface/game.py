@@ -13,6 +13,7 @@ if TYPE_CHECKING:
 
     import networkx as nx
 
+    from vicinal.interface.environment import Environment
     from vicinal.node.protocol import AgentConfig, AgentId, Say
     from vicinal.runner.judge.components import Component
     from vicinal.runner.record.parquet import Record
@@ -87,6 +88,7 @@ class FinishedRun:
     free: bool = False
     record: Record | None = None
     thorough: bool = False
+    environment: Environment | None = None
 
     @property
     def finished_components(self) -> list[Component]:

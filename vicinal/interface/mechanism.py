@@ -10,10 +10,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, ClassVar
 
+from vicinal.interface.outcome import OutcomeSpec
+
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
     import networkx as nx
+    from _typeshed import DataclassInstance
 
     from vicinal.interface.checks import Check
     from vicinal.interface.deviations import DeviationModel
@@ -25,7 +28,6 @@ if TYPE_CHECKING:
         Workload,
     )
     from vicinal.interface.legend import Quantity as Quantity
-    from vicinal.interface.outcome import OutcomeSpec
     from vicinal.interface.section import Section
     from vicinal.runner.judge.recorded_run import RecordedRun
     from vicinal.runner.judge.result import Result
@@ -75,7 +77,7 @@ class Mechanism:
     """
 
     name: ClassVar[str]
-    environments: ClassVar[tuple[str, ...]]
+    environments: ClassVar[tuple[str, ...]] = (PRIVATE_INPUTS,)
     section: ClassVar[type[Section]]
     protocols: ClassVar[Mapping[str, str]]
     outcome: ClassVar[OutcomeSpec | None] = None
@@ -122,17 +124,36 @@ class Mechanism:
 
     # -- a finished run --------------------------------------------------------------------------------
 
-    def judge(self, run: FinishedRun) -> dict[str, Any]:
-        """All numbers of the outcome, JSON-able: attributes of the result and keys of ``result.json``."""
-        raise NotImplementedError(f"mechanism {self.name!r} has no judge()")
+    def judge(self, run: FinishedRun) -> Mapping[str, object] | DataclassInstance:
+        """Evaluate a finished run and return its numbers, as a dataclass or a mapping of JSON data.
+
+        Each number becomes an attribute of the ``Result`` and a key of ``result.json``, so its name must differ
+        from the attributes of ``Result``. The runner adds the columns of ``outcome``. By default, compare the
+        welfare with that of the environment's optimum.
+        """
+        from vicinal.interface._defaults import evaluate
+
+        return evaluate(self._declared_outcome, run)
 
     def checks(self, found: Result) -> Iterable[Check]:
-        """What is promised, by the numbers of ``judge``; and what else a person wants to see."""
-        raise NotImplementedError(f"mechanism {self.name!r} has no laws()")
+        """Return the checks on the numbers from ``judge``. By default, check efficiency."""
+        from vicinal.interface._defaults import list_checks
+
+        return list_checks(found)
+
+    @property
+    def _declared_outcome(self) -> OutcomeSpec | None:
+        """``outcome``, unless a subclass written for version 0.1 uses that name for something else."""
+        return self.outcome if isinstance(self.outcome, OutcomeSpec) else None
+
+    @property
+    def _bundled(self) -> bool:
+        """Whether this mechanism is or extends a bundled one, whose judge recomputes the outcome itself."""
+        return any(base.__module__.startswith("vicinal.mechanisms.") for base in type(self).__mro__)
 
     def silent(self, rules: Rules) -> bool:
         """Whether agents measure nothing on the way, so that a run without a record is whole."""
-        return False
+        return self._declared_outcome is not None and not self._bundled
 
     def upgraded(self, found: Mapping[str, Any]) -> dict[str, Any]:
         """What ``result.json`` of an earlier version holds, with what this one says beside it."""
@@ -148,7 +169,10 @@ class Mechanism:
 
     def quantities(self, found: Result) -> Iterable[Quantity]:
         """What came out, for table, figures and page. The first one is what the distance is measured of."""
-        return ()
+        from vicinal.interface._defaults import list_quantities
+
+        outcome = self._declared_outcome
+        return () if outcome is None else list_quantities(outcome, found)
 
     def target(self, game: Game) -> Quantity | None:
         """The first of ``quantities`` with its targets alone, for a page that shows a run while it goes
@@ -158,7 +182,12 @@ class Mechanism:
     def verify(self, evidence: RecordedRun) -> Iterable[Check]:
         """The laws by what a run has left on file, for ``vicinal check``: nothing that it says of itself is
         believed. By default those of ``laws``, judged again and thoroughly."""
-        return self.checks(evidence.judged())
+        from vicinal.interface._defaults import check_replay
+
+        checks = list(self.checks(evidence.judged()))
+        if self._declared_outcome is not None and not self._bundled:
+            checks.append(check_replay(self._declared_outcome, evidence))
+        return checks
 
     # -- simulation ------------------------------------------------------------------------------------
 

@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.environment import Environment
-from vicinal.interface.mechanism import Mechanism
+from vicinal.interface.mechanism import PRIVATE_INPUTS, Mechanism
 from vicinal.node.protocol.imports import resolve
 
 if TYPE_CHECKING:
@@ -37,6 +37,11 @@ USUAL = "private-goods"
 
 # The package that is searched for bundled plugins.
 _BUNDLED = "vicinal.mechanisms"
+# These plugins only carry a user's code, so they are not listed among the mechanisms and environments.
+_ADAPTERS = {
+    ("mechanisms", "protocol"): "vicinal.interface._bare_protocol:BareProtocol",
+    ("environments", PRIVATE_INPUTS): "vicinal.interface._private_inputs:PrivateInputs",
+}
 
 
 class BadFamily(Exception):
@@ -67,7 +72,7 @@ def _places(kind: str) -> Mapping[str, _Place]:
     for name, place in [*_bundled(kind), *((e.name, _of(e)) for e in brought)]:
         if name in found and found[name] != place:
             taken = f"{kind[:-1]} {name!r} ({place.name}) is taken by {found[name].source}"
-            raise BadFamily(f"{place.source}: {taken}; expected a name that nothing else has")
+            raise BadFamily(f"{place.source}: {taken}; expected a unique name")
         found[name] = place
     return found
 
@@ -117,17 +122,34 @@ def family(name: str) -> Mechanism:
     place = _place("mechanisms", name)
     found: Mechanism = _made(place, Mechanism)
     what = f"{place.source}: mechanism {name!r} ({place.name})"
-    for method in ("judge", "laws"):
+    _apply_defaults(found, "name", name)
+    if found._declared_outcome is not None:
+        vars(found)["outcome_keys"] = found.outcome_keys | {
+            column.key for column in found._declared_outcome.columns
+        }
+    for method in ("judge", "checks") if found._declared_outcome is None else ():
         if getattr(type(found), method) is getattr(Mechanism, method):
-            raise BadFamily(f"{what} has no {method}(); expected one, or nobody can tell how a run ended")
-    for key in ("section", "environments", "lives"):
-        if not hasattr(found, key):
-            raise BadFamily(f"{what} has no {key}; expected it as docs/adding-a-mechanism.md says")
-    for life in found.protocols.values() if place.source != "vicinal" else ():  # a test holds ours to it
+            raise BadFamily(
+                f"{what} has no {method}(); implement it, or declare `outcome` to get the default"
+            )
+    if not hasattr(found, "protocols"):
+        raise BadFamily(f"{what} has no protocols; declare them, or subclass DirectMechanism")
+    imported = (
+        list(found.protocols.values()) if place.source != "vicinal" else []
+    )  # tests cover the bundled ones
+    if imported:
+        from vicinal.interface.direct import DirectMechanism
+
+        if isinstance(found, DirectMechanism):
+            imported = [place.name]
+            for method in ("protocol", "utility"):
+                if getattr(type(found), method) is getattr(DirectMechanism, method):
+                    raise BadFamily(f"{what} has no {method}(); every DirectMechanism must implement it")
+    for life in imported:
         if found_heavy := heavy(life.partition(":")[0]):
             raise BadFamily(
-                f"{what}: agents play {life}, which imports {found_heavy}; expected nothing heavier than "
-                "vicinal.node and numpy"
+                f"{what}: the agents run {life}, which imports {found_heavy}; move that import into "
+                "a function or another module, so that agents start fast"
             )
     return found
 
@@ -136,7 +158,18 @@ def family(name: str) -> Mechanism:
 def environment(kind: str) -> Environment:
     """The environment of this kind; raises as ``family``."""
     found: Environment = _made(_place("environments", kind), Environment)
+    _apply_defaults(found, "kind", kind)
     return found
+
+
+def _apply_defaults(plugin: Mechanism | Environment, key: str, name: str) -> None:
+    """Give a plugin the name that it was found by and a derived section, unless it declares its own."""
+    from vicinal.interface.section import _derive_section
+
+    if not hasattr(plugin, key):
+        vars(plugin)[key] = name
+    if not hasattr(plugin, "section"):
+        vars(plugin)["section"] = _derive_section(type(plugin), key)
 
 
 def sections(name: str) -> tuple[type[Section], ...]:
@@ -158,6 +191,8 @@ def reproduction(name: str) -> Reproduction:
 
 
 def _place(kind: str, name: str) -> _Place:
+    if (kind, name) in _ADAPTERS and name not in _places(kind):
+        return _Place("vicinal", _ADAPTERS[kind, name])
     return _Place("the scenario's folder", name) if ":" in name else _places(kind)[name]
 
 
@@ -170,7 +205,7 @@ def _made(place: _Place, kind: type[Any]) -> Any:
     if not isinstance(made, kind):
         raise BadFamily(
             f"{place.source}: {place.name} is a {type(made).__name__}; expected a {kind.__name__} of "
-            "vicinal.interface.mechanism"
+            "vicinal.mechanisms"
         )
     return made
 
@@ -180,7 +215,7 @@ def heavy(module: str) -> str | None:
     package, seen, todo = module.partition(".")[0], set[str](), [module]
     while todo:
         name = todo.pop()
-        if name in seen:
+        if name in seen or name == "__main__":
             continue
         seen.add(name)
         spec = importlib.util.find_spec(name)

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import inspect
 from types import UnionType
-from typing import Annotated, Any, Union, get_args, get_origin
+from typing import Annotated, Any, ClassVar, Union, get_args, get_origin
 
-from pydantic import BaseModel, ConfigDict, Tag
+from pydantic import BaseModel, ConfigDict, Field, Tag, create_model
 
 
 class Section(BaseModel):
@@ -43,3 +44,16 @@ def _within(kind: Any, rest: tuple[str | int, ...]) -> tuple[tuple[str | int, ..
         keys, model = _within(members[origin is dict], rest[1:])
         return (rest[0], *keys), model
     return rest, None
+
+
+def _derive_section(plugin: type, key: str) -> type[Section]:
+    """Return the default section of a plugin: its name under ``key``, and its annotated attributes."""
+    fields: dict[str, Any] = {key: (str, Field(description="a name, or module:Class"))}
+    for owner in reversed(plugin.__mro__):
+        if owner.__module__.startswith("vicinal."):
+            continue
+        for name, kind in inspect.get_annotations(owner, eval_str=True).items():
+            if not name.startswith("_") and ClassVar not in (kind, get_origin(kind)):
+                expected = f"a value of type {inspect.formatannotation(kind)}"
+                fields[name] = (kind, Field(getattr(plugin, name, ...), description=expected))
+    return create_model(f"{plugin.__name__}Section", __base__=Section, **fields)

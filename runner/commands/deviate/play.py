@@ -15,6 +15,7 @@ from vicinal.broker import codec
 from vicinal.node.protocol.errors import Diverged
 from vicinal.node.utilities import UtilityError
 from vicinal.runner.errors import RunFailed
+from vicinal.runner.judge._completion import complete_reports, complete_results, require_outcome
 from vicinal.runner.virtual.lockstep import in_turn
 
 if TYPE_CHECKING:
@@ -94,6 +95,21 @@ class ExperimentSetup:
         assert found is not None
         return found
 
+    @property
+    def _allocation_field(self) -> str:
+        """The field of a result or a record that holds the agent's amounts."""
+        outcome = self.loaded.family._declared_outcome
+        return "allocation" if outcome is None or outcome.allocation is None else outcome.allocation.name
+
+    def _read_payment(self, fields: Mapping[str, Any]) -> float | None:
+        """Return the payment in a result or a record, or None if the declared field is absent."""
+        outcome = self.loaded.family._declared_outcome
+        if outcome is None:  # mechanisms written for version 0.1 declare no outcome
+            return float(fields.get("tax", fields.get("payment", 0.0)))
+        if outcome.payment is None:
+            return 0.0
+        return float(fields[outcome.payment.name]) if outcome.payment.name in fields else None
+
     def parts(self, bound: int | None) -> dict[str, AgentConfig]:
         """Everybody's part of a run of at most so many rounds of play."""
         rules = self.loaded.contract()
@@ -139,7 +155,7 @@ def play(
     try:
         match stage.over:
             case "lockstep":
-                results, seen = _in_lockstep(parts, protocol, limit)
+                results, seen = _in_lockstep(stage, parts, protocol, limit)
             case "virtual":
                 results, seen = _virtually(stage, parts, protocol), {}
             case _:
@@ -148,7 +164,10 @@ def play(
         return _diverged(str(error), limit or 0), {}
     except UtilityError as error:
         raise RunFailed(str(error)) from error
-    largest = max(float(np.abs(result["allocation"]).max(initial=0.0)) for result in results.values())
+    require_outcome(stage.loaded.family, results)
+    largest = max(
+        float(np.abs(result[stage._allocation_field]).max(initial=0.0)) for result in results.values()
+    )
     if largest > far and not all(result["satisfied"] for result in results.values()):
         return _diverged(f"allocations of {largest:.3g}", limit or 0), {}
     return _judged(stage, results, seen), results
@@ -170,7 +189,7 @@ def _diverged(how: str, rounds: int) -> TrialResult:
 
 
 def _in_lockstep(
-    parts: Mapping[str, AgentConfig], protocol: ProtocolOf, limit: int | None
+    stage: ExperimentSetup, parts: Mapping[str, AgentConfig], protocol: ProtocolOf, limit: int | None
 ) -> tuple[dict[str, dict[str, Any]], dict[str, deque[tuple[Vector, float]]]]:
     """Results, and agent -> allocation and tax of the last rounds."""
     most = min(MOST, max(1, limit // PART)) if limit else 1
@@ -179,12 +198,14 @@ def _in_lockstep(
     def observe(round_: int, says: Mapping[str, Say]) -> None:
         for i, say in says.items():
             record = say.record or {}
-            x = [v for key, v in record.items() if key.partition(".")[0] == "allocation"]
-            if x:  # where nobody pays anything there are no taxes
-                seen[i].append((np.array(x), record.get("tax", 0.0)))
+            x = [v for key, v in record.items() if key.partition(".")[0] == stage._allocation_field]
+            if x and (payment := stage._read_payment(record)) is not None:
+                seen[i].append((np.array(x), payment))
 
     ended = in_turn(parts, protocol, observe, Diverged)
-    return {i: asdict(result) for i, result in ended.results.items()}, seen
+    returned = {i: asdict(result) for i, result in ended.results.items()}
+    results = complete_results(stage.loaded.family, returned, stage.loaded.graph, ended.rounds)
+    return {i: dict(result) for i, result in results.items()}, seen
 
 
 def _virtually(
@@ -202,7 +223,7 @@ def _virtually(
         )
     except RunFailed as error:
         _reraise(error)
-    return _results(parts, reports)
+    return _results(parts, complete_reports(stage.loaded.family, reports, stage.loaded.graph))
 
 
 def _over_broker(
@@ -229,7 +250,7 @@ def _over_broker(
         reports, _, _ = asyncio.run(run_processes(stage.loaded, own, run, settings))
     except RunFailed as error:
         _reraise(error)
-    return _results(parts, reports)
+    return _results(parts, complete_reports(stage.loaded.family, reports, stage.loaded.graph))
 
 
 def _results(
@@ -264,7 +285,8 @@ def _judged(
     rounds = max(int(result.get("steps", result.get("play_rounds", 0))) for result in results.values())
     unit = "steps" if any("steps" in result for result in results.values()) else "rounds"
     last = {
-        i: (np.atleast_1d(np.asarray(r["allocation"])), float(r.get("tax", 0.0))) for i, r in results.items()
+        i: (np.atleast_1d(np.asarray(r[stage._allocation_field])), stage._read_payment(r) or 0.0)
+        for i, r in results.items()
     }
     rows = {i: [last[i]] for i in results}
     how = f"converged after {rounds} {unit}"

@@ -1,0 +1,86 @@
+"""Code that uses the names of release 1993e9b runs unchanged and without warnings."""
+
+import functools
+import importlib
+import json
+import pickle
+import shutil
+from pathlib import Path
+
+from tests.released.test_released import python
+
+RELEASE = Path(__file__).parent / "1993e9b"
+
+
+def test_every_module_still_offers_everything_that_it_defined():
+    missing = []
+    for line in (RELEASE / "definitions.txt").read_text().splitlines():
+        module, *names = line.split()
+        imported = importlib.import_module(module)
+        for name in names:
+            try:
+                functools.reduce(getattr, name.split("."), imported)
+            except AttributeError:
+                missing.append(f"{module}:{name}")
+    assert missing == []
+
+
+def test_a_mechanism_that_overrides_the_former_methods_works_with_every_command(tmp_path):
+    code = """
+from vicinal.runner.commands.cli import main
+for command in (
+    "run pool.toml --hosts 2 --out run", "check run", "simulate pool.toml --seeds 0-1",
+    "deviate pool.toml --agent a02 --strategy exaggerate --size 0.5 --out deviation",
+):
+    assert main(command.split()) == 0, command
+"""
+    folder = shutil.copytree(RELEASE / "pool", tmp_path / "pool")
+    python("-W", "error", "-c", code, folder=folder)
+    result = json.loads((folder / "run/result.json").read_text())
+    assert {law["name"]: law["verdict"] for law in result["laws"]} == {
+        "efficiency": "pass",
+        "feasibility": "pass",
+    }
+    assert len(json.loads((folder / "run/resolved.json").read_text())["environment"]["claims"]) == 10
+
+
+def test_an_undeclared_field_called_payment_counts_as_the_payment(tmp_path):
+    folder = shutil.copytree(RELEASE / "auction", tmp_path / "auction")
+    command = "deviate auction.toml --agent a02 --strategy exaggerate --size 2 --json"
+    report = json.loads(python("-m", "vicinal", *command.split(), folder=folder))
+    assert report["points"][-1]["gains"]["a02"] == -2.0
+
+
+def test_former_and_current_overrides_mix_in_one_hierarchy():
+    from vicinal.mechanisms.family import Family
+
+    class Current(Family):
+        def checks(self, found):
+            return ["current"]
+
+    class Former(Current):
+        def __init__(self):
+            self.lacks = {"taxes": "no money"}
+
+        def laws(self, found):
+            return [*super().laws(found), "former"]
+
+    class Mixin:
+        def laws(self, found):
+            return [*super().laws(found), "mixin"]
+
+    class Mixed(Mixin, Former):
+        pass
+
+    assert Mixed().checks(None) == Mixed().laws(None) == ["current", "former", "mixin"]
+    assert Mixed().not_applicable == {"taxes": "no money"}
+
+
+def test_star_imports_and_pickles_find_former_names():
+    from vicinal.mechanisms import AgentConfig, Check, Game
+
+    namespace = {}
+    for module in ("node.protocol", "mechanisms.laws", "mechanisms.family"):
+        exec(f"from vicinal.{module} import *", namespace)
+    assert (namespace["Part"], namespace["Law"], namespace["Game"]) == (AgentConfig, Check, Game)
+    assert pickle.loads(b"cvicinal.mechanisms.laws\nLaw\n.") is Check

@@ -1,0 +1,69 @@
+"""Translate a protocol function or a mechanism class, and its inputs, into scenario sections."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Mapping
+from typing import TYPE_CHECKING, Any
+
+from vicinal.interface import plugins
+from vicinal.interface._importable import find_root, name_object
+from vicinal.interface.errors import invalid
+from vicinal.interface.mechanism import PRIVATE_INPUTS
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+
+def translate_objects(
+    arguments: Mapping[str, Any], nodes: Mapping[str, Hashable] | None
+) -> tuple[dict[str, Any], list[Path]]:
+    """Rewrite the arguments ``protocol``, ``private`` and ``rules`` as ``mechanism`` and ``environment``.
+
+    Args:
+        arguments: the keyword arguments of ``vicinal.run``.
+        nodes: agent id -> node, if the program passed a graph.
+    Returns:
+        The new arguments, and the folders from which the agents must import the user's code.
+    Raises:
+        Invalid: for conflicting arguments, or an object that cannot be imported by name.
+    """
+    protocol, mechanism, private, rules = map(arguments.get, ("protocol", "mechanism", "private", "rules"))
+    translated, name = dict(arguments), ""
+    if protocol is not None:
+        if mechanism is not None:
+            raise invalid("protocol", "given together with mechanism", "only one of the two")
+        name = _name("protocol", protocol)
+        translated["mechanism"] = {"name": "protocol", "function": name, "rules": rules or {}}
+        if private is None and nodes is not None and arguments.get("utilities") is None:
+            private = {node: {} for node in nodes.values()}
+    elif not isinstance(mechanism, Mapping | None):
+        translated["mechanism"] = {**(rules or {}), "name": _name("mechanism", mechanism)}
+        if not isinstance(mechanism, str):
+            name = translated["mechanism"]["name"]
+            plugins.family.cache_clear()  # a notebook may have redefined the class
+    elif rules is not None:
+        raise invalid(
+            "rules", "given alone", "it together with protocol= or with a mechanism's name or class"
+        )
+    if private is not None:
+        if not isinstance(private, Mapping):
+            raise invalid("private", f"got a {type(private).__name__}", "a dict from each node to its input")
+        if arguments.get("utilities") is not None:
+            raise invalid("private", "given together with utilities", "only one of the two")
+        ids = {node: agent for agent, node in (nodes or {}).items()}
+        values = {ids.get(node, str(node)): value for node, value in private.items()}
+        translated["environment"] = {
+            "kind": PRIVATE_INPUTS,
+            **(arguments.get("environment") or {}),
+            "values": values,
+        }
+    root = find_root(name)
+    return translated, [] if root is None else [root]
+
+
+def _name(argument: str, target: object) -> str:
+    try:
+        return name_object(target)
+    except ValueError as error:
+        got, _, expected = str(error).partition("; expected ")
+        raise invalid(argument, got, expected) from None

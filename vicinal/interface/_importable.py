@@ -1,0 +1,35 @@
+"""Name a user's function or class so that the agents' processes can import it."""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+
+
+def name_object(target: object) -> str:
+    """Return ``module:name`` for a function or class. A string is returned unchanged.
+
+    Raises:
+        ValueError: if the object is not defined at the top level of a module.
+    """
+    if isinstance(target, str):
+        return target
+    module, name = getattr(target, "__module__", ""), getattr(target, "__qualname__", "")
+    if getattr(sys.modules.get(module), name, None) is not target:
+        raise ValueError(
+            f"{name or repr(target)} cannot be imported by name; expected a function or class that is defined "
+            "at the top level of a module"
+        )
+    return f"{module}:{name}"
+
+
+def find_root(name: str) -> Path | None:
+    """Return the folder from which the module of ``module:name`` was imported.
+
+    Returns None for ``__main__``, which other processes cannot import, and for modules without a file.
+    """
+    module = name.partition(":")[0]
+    file = getattr(sys.modules.get(module), "__file__", None)
+    if file is None or module == "__main__":
+        return None
+    return Path(file).absolute().parents[module.count(".") + file.endswith("__init__.py")]
