@@ -213,7 +213,7 @@ def nats_users(grants: Sequence[Grant]) -> str:
     """The part of a nats-server's configuration that lets these users in, and nobody else."""
     users = ",\n".join(_nats_user(grant) for grant in grants)
     return f"""\
-# By default 2 s: a client that stands still for longer, or whose server does, would be sent away.
+# The default of 2 s would drop a client if it, or the server, stalls before authentication.
 authorization {{ timeout: {AUTH_TIMEOUT}, users: [
 {users}
 ] }}
@@ -234,14 +234,14 @@ allow_anonymous false
 acl_file {acl_file}
 password_file {password_file}
 use_username_as_clientid true
-# Without it every small message waits for an acknowledgement of the one before: 38 times slower.
+# Nagle's algorithm delays each small message until the previous one is acknowledged: 38 times slower.
 set_tcp_nodelay true
 # The default of 1000 loses messages silently. Not 0 (unlimited): 2.0.11 then disconnects a client whose
 # publish was denied.
 max_queued_messages 1000000
 max_inflight_messages 0
 message_size_limit {PAYLOAD_LIMIT}
-# From 2.1 on the default is 2,000,000: less than an agent may say.
+# From 2.1 on the default is 2,000,000: less than an agent may send.
 max_packet_size {PACKET_LIMIT}
 persistence false
 """

@@ -104,7 +104,7 @@ def unpack(payload: bytes, limit: int = SIZE_LIMIT) -> Any:
         Malformed: kinds ``oversized``, ``undecodable``.
     """
     if len(payload) > limit:
-        raise Malformed("oversized", f"{len(payload)} bytes, at most {limit} are read")
+        raise Malformed("oversized", f"{len(payload)} bytes exceed the limit of {limit}")
     try:
         return msgpack.unpackb(payload, use_list=False, ext_hook=_unpack_array)
     except Malformed:
@@ -123,10 +123,10 @@ def encode(src: Prefix, epoch: int, round: int, kind: str, body: Any, told: Any 
         TypeError: for values that ``pack`` does not take.
     """
     if not (finite(body) and (told is None or finite(told))):
-        raise ValueError("a number to be said is not finite")
+        raise ValueError("a number in the message is not finite")
     message: bytes = src.head + _LOCAL.packer.pack((epoch, round, kind, body, told))[1:]
     if len(message) > SIZE_LIMIT:
-        raise ValueError(f"a message of {len(message)} bytes, at most {SIZE_LIMIT} are read")
+        raise ValueError(f"a message of {len(message)} bytes exceeds the limit of {SIZE_LIMIT}")
     return message
 
 

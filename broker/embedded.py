@@ -69,7 +69,7 @@ class EmbeddedBroker:
         member: Member | None = None,
     ) -> None:
         if server != "nats" and (identity or member):
-            raise BrokerError(f"the embedded {server} speaks no TLS and has no cluster; expected nats")
+            raise BrokerError(f"the embedded {server} supports neither TLS nor clusters; expected nats")
         self._identity, self._member = identity, member
         # A user that may do nothing, to ask with whether the broker is ready.
         self._probe = access.Grant("probe", access.new_password(), (), ())

@@ -279,7 +279,7 @@ class _Link(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no types
             if stop > end:
                 if size > PACKET_LIMIT:
                     return self._break(
-                        f"the broker sent a packet of {size} bytes, at most {PACKET_LIMIT} are read"
+                        f"the broker sent a packet of {size} bytes; the limit is {PACKET_LIMIT}"
                     )
                 self._expected = stop - start
                 break

@@ -36,7 +36,7 @@ def make(avoid: Path | None = None) -> Path:
         except OSError as error:
             wrong.append(f"{place}: {error.strerror or error}")
     raise BrokerError(
-        f"no place for the broker's files: {'; '.join(wrong)}; "
+        f"cannot store the broker's files: {'; '.join(wrong)}; "
         f"expected a folder for temporary files (TMPDIR) that can be written, with {ROOM / 1e6:g} MB free"
     )
 
@@ -48,7 +48,7 @@ def _places() -> list[Path]:
     except OSError as error:  # it has tried to write in several
         if places:
             return places
-        raise BrokerError(f"no place for the broker's files: {error.strerror or error} (TMPDIR)") from None
+        raise BrokerError(f"cannot store the broker's files: {error.strerror or error} (TMPDIR)") from None
 
 
 def _made(place: Path) -> Path:

@@ -75,7 +75,7 @@ class Proxy:
         context: ssl.SSLContext | None = None,
     ) -> None:
         if target.tls and context is None:
-            raise ValueError(f"{target}: the proxy cannot read what is encrypted; expected mqtt://")
+            raise ValueError(f"{target}: the proxy cannot read encrypted traffic; expected mqtt://")
         if context is None and not ipaddress.ip_address(host).is_loopback:
             raise ValueError(f"the proxy listens on loopback addresses only, not on {host}")
         self.target, self.fate, self.counts = target, fate, Counter[str]()

@@ -25,7 +25,7 @@ _ALERTS = {
     "certificate revoked": "the broker refuses the client certificate {cert}: it was revoked",
     "certificate unknown": "the broker refuses the client certificate {cert}",
     "bad certificate": "the broker refuses the client certificate {cert}",
-    "unknown ca": "the broker refuses the client certificate {cert}: it does not know who signed it",
+    "unknown ca": "the broker refuses the client certificate {cert}: its issuer is unknown",
     "handshake failure": "the broker refuses the handshake; it may ask for a client certificate",
 }
 # OpenSSL's X509_V_ERR_*: an authority that was not given.
@@ -33,7 +33,7 @@ _UNTRUSTED = {2, 18, 19, 20, 21}
 # Said when a connection breaks before a word: the alert that told why is often lost with the connection.
 HANGS_UP = (
     "; a broker hangs up like this if the port does not speak TLS or if it wants a client certificate (cert "
-    "and key) that it was not shown"
+    "and key) and received none"
 )
 _CERTIFICATE = "-----BEGIN CERTIFICATE-----", "-----END CERTIFICATE-----"
 _SEQUENCE, _UTC_TIME = 0x30, 0x17  # DER tags

@@ -55,9 +55,9 @@ class Topic:
             case [run, src, "to", dst]:
                 levels, topic = [run, src, dst], cls(run, src, TO, dst)
             case _:
-                raise BadTopic(f"not a topic of ours: {text[:200]!r}")
+                raise BadTopic(f"not a vicinal topic: {text[:200]!r}")
         if not all(LEVEL.match(level) for level in levels):
-            raise BadTopic(f"not a topic of ours: {text[:200]!r}")
+            raise BadTopic(f"not a vicinal topic: {text[:200]!r}")
         return topic
 
 

@@ -85,7 +85,7 @@ class VirtualNetwork:
         """
         while not until():
             if not self._events:
-                raise Stalled(f"nothing is left to happen at {self.now:.3f} s")
+                raise Stalled(f"no events are left at {self.now:.3f} s")
             at, _, action = heapq.heappop(self._events)
             if at > limit:
                 raise Stalled(f"not done within {limit:g} virtual seconds")

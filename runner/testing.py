@@ -145,7 +145,7 @@ class Trace:
             assert d.src in (*part.hears, *part.heard_by, d.dst), f"{d} crossed a non-edge"
 
     def assert_kinds(self, *expected: str) -> None:
-        """The protocols were spoken in this order, each for at least a round.
+        """The message kinds came in this order, each for at least a round.
 
         Raises:
             AssertionError: with the order that was seen.
@@ -154,7 +154,7 @@ class Trace:
         for d in sorted((d for d in self.deliveries if d.round >= 0), key=lambda d: d.round):
             if d.kind not in seen:
                 seen.append(d.kind)
-        assert seen == list(expected), f"protocols were spoken in the order {seen}, expected {list(expected)}"
+        assert seen == list(expected), f"message kinds came in the order {seen}, expected {list(expected)}"
 
 
 class Network:

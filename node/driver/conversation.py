@@ -211,10 +211,10 @@ class ProtocolInstance:
         if notes := getattr(error, "__notes__", ()):  # of several agents that are played as one, which it was
             text += f" ({'; '.join(notes)})"
         largest = {j: codec.largest((message.body, message.told)) for j, message in (said or {}).items()}
-        why = [f"{j} said {size:.3g}" for j, size in sorted(largest.items()) if size > HUGE]
+        why = [f"{j} sent {size:.3g}" for j, size in sorted(largest.items()) if size > HUGE]
         if isinstance(error, ValueError) and said:
             lengths = {j: len(message.raw) for j, message in sorted(said.items())}
-            why += [f"{j} said {length} bytes" for j, length in lengths.items() if length > LONG]
+            why += [f"{j} sent {length} bytes" for j, length in lengths.items() if length > LONG]
         return AgentError(f"{text}; {', '.join(why[:3])}" if why else text)
 
     def said_to(self, j: AgentId) -> tuple[str, list[bytes]]:

@@ -56,7 +56,7 @@ class Membership:
         agent, known, now = self._agent, self._agent.neighbours, self._agent.clock()
         if said.digest != self._digest:
             raise ContractMismatch(
-                f"agent {agent.id}: neighbour {src} plays by other rules "
+                f"agent {agent.id}: neighbour {src} uses different rules "
                 f"(digest {said.digest[:32]}, expected {self._digest})"
             )
         if agent.far(said.epoch):
@@ -111,7 +111,7 @@ class Membership:
             known.done.add(src)
             agent.leave_when_acknowledged()
         else:
-            agent.go_on_without({src: "has left for good"})
+            agent.go_on_without({src: "has left permanently"})
 
     def admit(self, src: AgentId, epoch: int) -> None:
         """An absent neighbour is there again.

@@ -81,7 +81,7 @@ class Neighbours:
         self.greeted: set[AgentId] = set()
         self.done: set[AgentId] = set()
         self.liveness = Liveness(self.everybody, now, pace, part.grace)
-        self.absent: dict[AgentId, str] = dict.fromkeys(absent, "has been absent before")
+        self.absent: dict[AgentId, str] = dict.fromkeys(absent, "was absent before the restart")
         self._since = math.inf  # when this agent said hello for the first time
         self._left: set[AgentId] = set()  # for good
         self._shunned: dict[AgentId, float] = {}  # present here, and counting me absent since then
@@ -154,11 +154,11 @@ class Neighbours:
         for j in self.peers:
             if joining and j not in self.greeted:
                 if now - self._since > grace:
-                    found[j] = f"has not said hello for {grace:g} s"
+                    found[j] = f"did not connect within {grace:g} s"
             elif down.get(j) == "down":
-                found[j] = f"has been silent for {grace:g} s and more"
+                found[j] = f"has been silent for at least {grace:g} s"
             elif now - self._shunned.get(j, math.inf) > grace:
-                found[j] = "plays on without this agent"
+                found[j] = "continues without this agent"
         return found
 
     def drop(self, who: dict[AgentId, str], now: float) -> None:
@@ -182,11 +182,11 @@ class Neighbours:
         soon: who they are -> why."""
         self.done.clear()
         self._shunned.clear()
-        who = {j: "has left for good" for j in self.peers if j in self._left}
+        who = {j: "has left permanently" for j in self.peers if j in self._left}
         if self._part.on_down == "continue":
             for j in self.liveness.silent(now, 0.5 * self._part.grace * self._pace):
                 if j not in self.absent:
-                    who.setdefault(j, "has been silent for long")
+                    who.setdefault(j, "has been silent for over half the grace period")
         if who:
             self.drop(who, now)
         return who

@@ -113,8 +113,8 @@ class Presence:
             # Numbered by a clock that was set back since, or forged: then nobody speaks up for it again.
             if heard.nonce == self._above and heard.state in (JOIN, UP):
                 raise DuplicateAgent(
-                    f"agent {agent.id}: another process plays this agent in run {agent.run} in a later life "
-                    f"(incarnation {heard.incarnation}, here {agent.incarnation}); this one leaves"
+                    f"agent {agent.id}: another process runs this agent in run {agent.run} and is newer "
+                    f"(incarnation {heard.incarnation}, here {agent.incarnation}); this process exits"
                 )
             self._above = heard.nonce
             agent.reject("later-life")
@@ -123,8 +123,8 @@ class Presence:
             # The later process leaves, by an order that both see alike, whatever reaches whom first.
             if heard.nonce < self._nonce:
                 raise DuplicateAgent(
-                    f"agent {agent.id}: another process already plays this agent in run {agent.run} "
-                    f"(incarnation {heard.incarnation}); this one leaves"
+                    f"agent {agent.id}: another process already runs this agent in run {agent.run} "
+                    f"(incarnation {heard.incarnation}); this process exits"
                 )
             # Somebody else claims this id after us. It will leave; our hello must stand.
             agent.reject("impostor")

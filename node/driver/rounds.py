@@ -142,7 +142,7 @@ class RoundSynchroniser(Synchroniser):
         for j, message in self._now.items():
             if message.kind != kind:
                 raise Misaligned(
-                    f"agent {agent.id}, round {agent.round}: neighbour {j} speaks {message.kind[:64]!r}, "
+                    f"agent {agent.id}, round {agent.round}: neighbour {j} sent kind {message.kind[:64]!r}, "
                     f"expected {kind!r}"
                 )
         accepts = conversation.accepts

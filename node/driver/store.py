@@ -198,7 +198,7 @@ class DiskStore:
         if version not in (2, VERSION) or identity != self.identity:
             raise StoreMismatch(
                 f"{self.directory / name} holds version {version!r} of {identity!r}, "
-                f"expected version {VERSION} of {self.identity!r}; it is refused and left as it is"
+                f"expected version {VERSION} of {self.identity!r}; the store was not used or changed"
             )
         if type(content) is not tuple:
             return None

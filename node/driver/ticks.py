@@ -70,7 +70,7 @@ class TickSynchroniser(Synchroniser):
         for gone, *payloads in left.log:
             self._note(payloads)
             if lost := codec.unpack(gone):
-                self.agent.forget(dict.fromkeys(lost, "has been absent before"))
+                self.agent.forget(dict.fromkeys(lost, "was absent before the restart"))
                 self.lose(lost)
             self.agent.conversation.replay(self._newest, lost)
         self._gone = ()

@@ -78,34 +78,34 @@ def main(arguments: Sequence[str]) -> int:
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog="python -m vicinal.node",
-        description="Play the agents of one part file over its broker, without a runner.",
+        description="Run the agents of one part file (their configuration), without a runner.",
     )
     parser.add_argument(
         "--part",
         metavar="FILE",
         type=Path,
         required=True,
-        help="the start message, JSON; -: a line of standard input, at whose end the process ends",
+        help="JSON start message; with -, read it from standard input and exit when that closes",
     )
-    parser.add_argument("--stay", action="store_true", help="do not leave before SIGTERM")
+    parser.add_argument("--stay", action="store_true", help="keep running until SIGTERM")
     parser.add_argument("--quiet", action="store_true", help="print errors only")
     parser.add_argument("--alive", metavar="FILE", type=Path, help="touched every 2 s, for a health check")
     parser.add_argument(
         "--cuts",
         metavar="FILE",
         type=Path,
-        help="links that are cut, JSON; looked at every 2 s",
+        help="JSON list of links to cut, read every 2 s",
     )
     parser.add_argument(
         "--lives",
         metavar="FILE",
         type=Path,
-        help="counts starts: an agent started again says so to its neighbours",
+        help="file that counts starts, so that a restarted agent can notify its neighbours",
     )
     parser.add_argument(
         "--faults",
         metavar="HOST:PORT",
-        help="start, and be harmed, as told there: see vicinal.node.process.fault_target",
+        help="let the fault injector at this address start, pause and kill the agents",
     )
     return parser
 

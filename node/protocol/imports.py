@@ -39,7 +39,7 @@ def resolve(name: str) -> Any:
     """
     module_name, _, attribute = name.partition(":")
     if not module_name or not attribute:
-        raise ValueError(f"{name!r}: names no module or nothing in it; expected module:name")
+        raise ValueError(f"{name!r}: the module or the name is missing; expected module:name")
     try:
         module = importlib.import_module(module_name)
     except ModuleNotFoundError as error:

@@ -72,7 +72,7 @@ def in_rounds(
         say = next(generator)
         while True:
             if say.to:
-                raise ValueError(f"{say.kind!r} says something private, which cannot be said in rounds")
+                raise ValueError(f"{say.kind!r} sends a private message; in_rounds supports only broadcasts")
             heard = yield Say(
                 (round_, say.body, before),
                 to=dict.fromkeys(deaf, round_),

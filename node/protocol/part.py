@@ -114,6 +114,8 @@ class AgentConfig:
         unknown = set(data) - set(names)
         missing = {name for name, optional in names.items() if not optional and name not in data}
         if unknown or missing:
-            raise ValueError(f"part: unknown keys {sorted(unknown)}, missing keys {sorted(missing)}")
+            raise ValueError(
+                f"agent configuration: unknown keys {sorted(unknown)}, missing keys {sorted(missing)}"
+            )
         ids = ("hears", "heard_by", "absent")
         return cls(**{**data, **{name: tuple(data[name]) for name in ids if name in data}})

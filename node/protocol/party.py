@@ -173,8 +173,7 @@ class _Group:
             kind, heard[j] = outside[j]
             if kind != self.spoken.kind:
                 raise Misaligned(
-                    f"round {self._round}: agent {j} speaks {kind[:64]!r}, its neighbours here "
-                    f"{self.spoken.kind!r}"
+                    f"round {self._round}: agent {j} sent kind {kind[:64]!r}, expected {self.spoken.kind!r}"
                 )
         self._round += 1
         self._go_on(lambda: self._block.send(heard))

@@ -150,7 +150,7 @@ class World:
             for j in agent.peers:
                 other = agents.get(j)
                 if other is not None and (name not in other.peers or other.epoch != agent.epoch):
-                    return f"agent {name} counts {j} present in epoch {agent.epoch}, {j} is in {other.epoch}"
+                    return f"agent {name} expects {j} in epoch {agent.epoch}, but {j} is in {other.epoch}"
         return None
 
     def _has_left(self, name: AgentId) -> bool:
@@ -167,7 +167,7 @@ class World:
                 return f"agent {name} {'has not joined' if name in self._to_join else 'is dead'}"
             if life.agent.state is not GONE and (awaited := life.agent.waiting_for()):
                 return f"agent {name} waits for {', '.join(awaited)}"
-        return self.contradiction() or "nobody waits"
+        return self.contradiction() or "no agent is waiting"
 
     @property
     def agents(self) -> dict[AgentId, Agent]:

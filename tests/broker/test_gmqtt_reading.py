@@ -181,7 +181,7 @@ async def test_a_packet_longer_than_is_read_ends_the_connection_before_it_is_tak
     link.connection_made(sock)
     link.data_received(b"\x30" + pack_variable_byte_integer(PACKET_LIMIT + 1) + bytes(1000))
     assert sock.aborted
-    assert f"at most {PACKET_LIMIT} are read" in link.lost
+    assert f"the limit is {PACKET_LIMIT}" in link.lost
     link.connection_lost(None)
 
 

@@ -172,7 +172,7 @@ def test_what_every_receiver_would_drop_is_not_said():
         encode(me, 0, 0, "", np.array([1.0, np.nan]))
     with pytest.raises(ValueError, match="not finite"):
         encode(me, 0, 0, "", None, float("inf"))
-    with pytest.raises(ValueError, match="at most 1048576 are read"):
+    with pytest.raises(ValueError, match="exceeds the limit of 1048576"):
         encode(me, 0, 0, "", np.zeros(1 << 17))
 
 

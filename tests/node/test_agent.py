@@ -199,7 +199,7 @@ def test_a_neighbour_in_another_protocol_ends_the_run_with_both_kinds_and_the_ro
     wire = Wire()
     wire.start()
     wire.message("a", 0, kind="other")
-    with pytest.raises(Misaligned, match=r"agent b, round 0: neighbour a speaks 'other', expected 'mix'"):
+    with pytest.raises(Misaligned, match=r"agent b, round 0: neighbour a sent kind 'other', expected 'mix'"):
         wire.message("c", 0)
 
 
@@ -294,7 +294,7 @@ def test_a_neighbour_that_missed_the_goodbye_is_told_again():
 def test_the_second_process_of_an_agent_leaves_and_the_first_goes_on():
     wire = Wire()
     wire.agent.hello()
-    with pytest.raises(DuplicateAgent, match="agent b: another process already plays this agent in run test"):
+    with pytest.raises(DuplicateAgent, match="agent b: another process already runs this agent in run test"):
         wire.agent.receive_status("b", wire.status("earlier"))
     first = Wire()
     first.start()
@@ -333,7 +333,7 @@ def test_a_process_that_hears_twice_of_a_later_life_of_its_agent_leaves():
     wire = Wire()
     wire.start()
     wire.agent.receive_status("b", wire.status("later", incarnation=5))
-    with pytest.raises(DuplicateAgent, match=r"agent b: another process plays this agent .* in a later life"):
+    with pytest.raises(DuplicateAgent, match=r"agent b: another process runs this agent .* is newer"):
         wire.agent.receive_status("b", wire.status("later", incarnation=7))
 
 
@@ -378,7 +378,7 @@ def test_two_processes_of_one_agent_in_a_network_end_the_later_one_only(virtual_
 def test_a_neighbour_that_plays_by_other_rules_is_named():
     wire = Wire()
     wire.agent.hello()
-    with pytest.raises(ContractMismatch, match="agent b: neighbour a plays by other rules"):
+    with pytest.raises(ContractMismatch, match="agent b: neighbour a uses different rules"):
         wire.hello_from("a", digest="0" * 16)
 
 

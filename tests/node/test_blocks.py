@@ -229,7 +229,7 @@ def test_agents_of_other_hosts_that_speak_another_protocol_are_named():
         yield Say((tuple(("odd", entries) for _, entries in words), counted), kind=say.kind)
 
     protocols["host-1"] = odd(protocols["host-1"])
-    with pytest.raises(Misaligned, match="speaks 'odd', its neighbours here 'tree'"):
+    with pytest.raises(Misaligned, match="sent kind 'odd', expected 'tree'"):
         lockstep.run(protocols, hears)
 
 

@@ -304,7 +304,7 @@ def squares(part):
 def test_a_failure_after_a_huge_number_names_who_said_it():
     wire = playing(make=squares)
     wire.message("a", 0, body=3.0)
-    with pytest.raises(AgentError, match=r"agent b, round 1 \(mix\): ValueError: .*; c said 1e\+200$"):
+    with pytest.raises(AgentError, match=r"agent b, round 1 \(mix\): ValueError: .*; c sent 1e\+200$"):
         wire.message("c", 0, body=1e200)
 
 
@@ -368,5 +368,5 @@ def test_whoever_says_so_much_that_passing_it_on_is_too_long_is_named():
     wire = playing(make=gathering)
     wire.message("a", 0, body=("x" * 300,))
     body = np.zeros(codec.SIZE_LIMIT // 8 - 10)
-    with pytest.raises(AgentError, match=r"at most 1048576 are read; c said 10485\d\d bytes$"):
+    with pytest.raises(AgentError, match=r"exceeds the limit of 1048576; c sent 10485\d\d bytes$"):
         wire.message("c", 0, body=body)

@@ -113,7 +113,7 @@ def test_the_others_go_on_at_once_without_one_that_leaves_even_if_they_would_wai
     assert net.now - left < 0.1
     net.run(200.0)
     assert_equals_lockstep_of_what_is_left(net)
-    assert net.agents["b"].neighbours.absent == {"c": "has left for good"}
+    assert net.agents["b"].neighbours.absent == {"c": "has left permanently"}
 
 
 def test_a_graph_that_falls_apart_ends_in_parts():
@@ -200,7 +200,7 @@ def test_the_others_start_without_one_that_does_not_say_hello_and_take_it_in_whe
     net = network(faults=late, make=slowly)
     net.run_until(lambda: net.agents["b"].round > 10)
     assert GRACE < net.now < GRACE + 2.0
-    assert net.agents["b"].neighbours.absent == {"c": "has not said hello for 3 s"}
+    assert net.agents["b"].neighbours.absent == {"c": "did not connect within 3 s"}
     assert "c" not in net.agents
     net.run(2000.0)
     assert {agent.result.agents for agent in net.agents.values()} == {6}
@@ -362,7 +362,7 @@ def test_a_neighbour_that_counts_this_agent_absent_is_given_up_after_the_grace()
     for _ in range(int(GRACE / 0.25) + 2):
         wire.status("c", without=("b",), epoch=wire.agent.epoch)
         wire.pass_(0.25, "a")
-    assert wire.agent.neighbours.absent == {"c": "plays on without this agent"}
+    assert wire.agent.neighbours.absent == {"c": "continues without this agent"}
 
 
 @pytest.mark.parametrize("what", ["message", "status"])

@@ -152,7 +152,7 @@ async def test_run_whose_broker_finds_no_place_for_its_store_ends_and_names_all(
     monkeypatch.setattr(place, "make", once)
     failed = (
         f"the broker cannot write its store in {tmp_path}: {REASON}; it cannot be started again elsewhere: "
-        f"no place for the broker's files: {tmp_path}/absent: No such file .*; {tmp_path}: .* MB free"
+        f"cannot store the broker's files: {tmp_path}/absent: No such file .*; {tmp_path}: .* MB free"
     )
     with pytest.raises(RunFailed, match=failed):
         await run_async("ring-12", overrides=PLAIN, plot=False, out=tmp_path / "run")
