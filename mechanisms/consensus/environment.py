@@ -48,7 +48,7 @@ def check_rules(spec: Scenario) -> None:
         raise invalid(
             "learning.dynamics",
             f"got {shown(spec.learning.dynamics)}",
-            'no such section, because mechanism.name = "consensus": nobody responds to beliefs there',
+            'no such section, because mechanism.name = "consensus": consensus has no learning dynamics',
         )
     if spec.stopping.scale is not None:
         raise invalid(
@@ -61,7 +61,7 @@ def check_rules(spec: Scenario) -> None:
         raise invalid(
             "stopping.rule",
             f"got {shown(spec.stopping.rule)}",
-            f"no such key; {mechanism.primitive} is exact after so many rounds, and ends then"
+            f"no such key; {mechanism.primitive} is exact and ends after a fixed number of rounds"
             if exact
             else '"counters" or "windows"',
         )
@@ -70,13 +70,14 @@ def check_rules(spec: Scenario) -> None:
             "synchrony.mode",
             'got "free"',
             f'"rounds", because mechanism.primitive = {shown(mechanism.primitive)}; '
-            f"free mode has {', '.join(FREE)}",
+            f"asynchronous mode supports {', '.join(FREE)}",
         )
     if mechanism.primitive == "trimmed" and spec.stopping.max_rounds is None:
         raise invalid(
             "stopping.max_rounds",
             "missing",
-            "a whole number >= 1: trimmed averaging plays so many rounds, as liars may hold up rules",
+            "a whole number >= 1: trimmed averaging runs a fixed number of rounds, because "
+            "Byzantine agents could block a stopping rule",
         )
     if mechanism.primitive in AVERAGES and not isinstance(environment.values, Uniform):
         wide = [a for a, v in environment.values.items() if isinstance(v, tuple) and len(v) != 1]
@@ -84,7 +85,7 @@ def check_rules(spec: Scenario) -> None:
             raise invalid(
                 f"environment.values.{wide[0]}",
                 f"got {shown(environment.values[wide[0]])}",
-                f"one number; {mechanism.primitive} averages one an agent",
+                f"one number; {mechanism.primitive} averages one number per agent",
             )
 
 
@@ -99,8 +100,8 @@ def check_graph(spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
     if directed and mechanism.primitive in UNDIRECTED:
         raise invalid(
             "topology",
-            "has edges of one direction",
-            f"an undirected graph; {mechanism.primitive} talks both ways on every edge",
+            "has directed edges",
+            f"an undirected graph; {mechanism.primitive} sends messages both ways on every edge",
         )
     if mechanism.diameter is not None and len(graph) <= MOST_MEASURED:
         diameter = nx.diameter(graph)
@@ -115,8 +116,8 @@ def check_graph(spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
         if cut is not None:
             raise invalid(
                 "topology",
-                f"is not {need}-robust: nobody in {{{listed(cut[0])}}} hears {need} agents "
-                f"outside of it, nor does anybody in {{{listed(cut[1])}}}",
+                f"is not {need}-robust: no agent in {{{listed(cut[0])}}} has {need} in-neighbours "
+                f"outside that set, and the same holds for {{{listed(cut[1])}}}",
                 f"a (2f+1)-robust graph for mechanism.f = {mechanism.f}",
             )
 

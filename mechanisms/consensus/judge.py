@@ -134,21 +134,21 @@ def _converged(run: FinishedRun, found: dict[str, Any]) -> int | None:
 
 def laws(found: Result) -> Iterator[Check]:
     """The result is as accurate, and as equal among agents, as the primitive promises."""
-    group, loose = f"{found.primitive} against the truth", bool(found.inputs_in)
-    value = "nothing found by some agent" if found.error is None else f"{found.error:.1e}"
-    promised = "exact is promised" if not found.tolerance else f"promised {found.tolerance:.1e}"
+    group, loose = f"{found.primitive} compared with the exact value", bool(found.inputs_in)
+    value = "an agent has no value" if found.error is None else f"{found.error:.1e}"
+    promised = "must be exact" if not found.tolerance else f"tolerance {found.tolerance:.1e}"
     text = (
-        "beyond the range of the inputs; 0 is promised, the mean is not"
+        "distance from the range of the inputs, which must be 0; the mean is not guaranteed"
         if loose
         else f"largest error; {promised}"
     )
     flaw = None
     if found.error is None:
-        flaw = "some agent found nothing"
+        flaw = "an agent has no value"
     elif found.exact and not found.identical:
-        flaw = "agents hold different bits"
+        flaw = "the agents' values are not identical"
     elif found.numbers.get("diameters"):
-        flaw = f"agents found the diameters {found.diameters}, which the graph has not"
+        flaw = f"agents found the diameters {found.diameters}, which do not match the graph"
     if found.error is not None and found.error > found.tolerance and not loose:
         due = targets(found)
         worst = max(found.values, key=lambda i: math.dist(found.values[i], due[i]))
@@ -162,9 +162,11 @@ def laws(found: Result) -> Iterator[Check]:
     number = math.inf if found.error is None else found.error
     yield measured(EFFICIENCY, number, found.tolerance, text, flaw, value=value, group=group)
     if (beyond := found.numbers.get("beyond")) is not None:
-        text = "how far any recorded estimate was beyond the inputs, which it is a mean of; rounding"
+        text = (
+            "largest distance of a recorded estimate from the range of the inputs; only rounding is allowed"
+        )
         yield measured(FEASIBILITY, beyond, ROUNDING, text, group=group)
-    same = "the same bits at every agent" if found.identical else "largest difference between two agents"
+    same = "identical at every agent" if found.identical else "largest difference between two agents"
     spread = "-" if found.spread is None else f"{found.spread:.1e}"
     yield shown("spread", found.spread, same, value=spread, group=group)
 
@@ -189,7 +191,7 @@ def _found(found: Result, group: str) -> Iterator[Check]:
         value = _numbers(found.values[part.reported[0]])
         yield shown("found", None, f"{word} {_range(expected, word)}, {of}", value=value, group=group)
     if len(parts) > PARTS:
-        text = f"in {len(parts) - PARTS} more parts; result.json has them all"
+        text = f"in {len(parts) - PARTS} more components; see result.json"
         yield shown("found", None, text, value="...", group=group)
 
 

@@ -33,7 +33,7 @@ class Consensus(Mechanism):
     outcome = OutcomeSpec(allocation=None, payment=None, extra=(Column("value", "values"),))
     name = "consensus"
     environments = ("consensus",)
-    says = "what its sender has worked out so far: an estimate, or the values that it has gathered"
+    says = "the sender's current estimate, or the values that it has collected"
     section: ClassVar[type[Section]] = ConsensusMechanism
     protocols: ClassVar[Mapping[str, str]] = {
         "rounds": "",
@@ -41,11 +41,11 @@ class Consensus(Mechanism):
     }  # ``mechanisms.registry`` has them by name
     agreed = ("primitive", "rounds")
     not_applicable: ClassVar[Mapping[str, str]] = {
-        NASH: "a protocol of averages or extrema, no game: there is no Nash message",
-        DEVIATION: "no game: nobody is paid, so nothing makes a deviation pay or not",
+        NASH: "consensus is not a game, so it has no equilibrium",
+        DEVIATION: "consensus is not a game, so agents have no payoffs",
         FEASIBILITY: "nothing is allocated, and estimates may leave the range of the inputs",
         **dict.fromkeys((TAXES, RATIONALITY), "nothing is allocated, priced or paid"),
-        CONTRACTION: "no bound a round is claimed for consensus primitives",
+        CONTRACTION: "consensus primitives guarantee no contraction factor per round",
     }
 
     check = staticmethod(environment.check_rules)
@@ -62,11 +62,13 @@ class Consensus(Mechanism):
         if proven:
             return None
         text = (
-            f"no guarantee: f = {rules['f']} liars need a {need}-robust graph, and whether this one of "
-            f"{len(game.private)} agents is {need}-robust is neither proven nor refuted: there is no cut among "
-            "balls around agents and the orders by eigenvectors, and the search over all of them was given "
-            "up. If there is one, agents on its two sides may keep different values; within the range of the "
-            "honest inputs they stay in any case"
+            f"no guarantee: f = {rules['f']} Byzantine agents need a {need}-robust graph. Whether this "
+            "graph of "
+            f"{len(game.private)} agents is {need}-robust is neither proven nor refuted: "
+            "no cut was found among "
+            "balls around agents and eigenvector orderings, and the exhaustive search reached its "
+            "limit. If a cut exists, agents on its two sides may keep different values. Estimates stay "
+            "within the range of the honest inputs in any case"
         )
         return Precheck(facts={"": text}, doubt=text)
 
@@ -95,7 +97,7 @@ class Consensus(Mechanism):
         several = len(found.components) > 1
         if found.primitive in COUNTED:
             sizes = {agent: [float(size)] for agent, size in found.component_size.items()}
-            yield _counts(sizes, "all of its part" if several else "all agents")
+            yield _counts(sizes, "all agents of its component" if several else "all agents")
             yield Quantity(
                 "found", "values", "Values found", "unit of the values", found.values, targets(found)
             )
@@ -144,7 +146,7 @@ def _estimates(primitive: str, values: Amounts, targets: Amounts, several: bool)
         "unit of the values",
         values,
         targets,
-        target=f"the {what}" + (" of its part" if several else ""),
+        target=f"the {what}" + (" of its component" if several else ""),
         each="number",
         relative=False,
         together=loose,

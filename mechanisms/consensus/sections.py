@@ -34,7 +34,7 @@ class ConsensusEnvironment(Section):
     @model_validator(mode="after")
     def _one_way(self) -> ConsensusEnvironment:
         if self.seed is not None and not isinstance(self.values, Uniform):
-            raise crossed("seed", self.seed, "no such key beside environment.values that are given")
+            raise crossed("seed", self.seed, "no such key when environment.values lists the values")
         return self
 
 
@@ -52,14 +52,16 @@ class ConsensusMechanism(Section):
         default=None, ge=0, lt=1, description='a number in [0, 1), with primitive = "metropolis"'
     )
     f: int | None = Field(
-        default=None, ge=0, description='a whole number >= 0 of liars, with primitive = "trimmed"'
+        default=None, ge=0, description='a whole number >= 0 of Byzantine agents, with primitive = "trimmed"'
     )
     diameter: int | None = Field(
-        default=None, ge=1, description="a whole number >= 1: the diameter or more; without it agents find it"
+        default=None,
+        ge=1,
+        description="a whole number >= 1: an upper bound on the diameter; by default agents compute it",
     )
     unguaranteed: bool = Field(
         default=False,
-        description="true or false: whether agents play although nothing proves that the graph bears f liars",
+        description="true or false: run even without a proof that the graph tolerates f Byzantine agents",
     )
 
     @model_validator(mode="after")
@@ -69,7 +71,9 @@ class ConsensusMechanism(Section):
         if self.f is not None and self.primitive != "trimmed":
             raise crossed("f", self.f, f'no such key, because mechanism.primitive = "{self.primitive}"')
         if self.diameter is not None and self.primitive == "diameter":
-            raise crossed("diameter", self.diameter, "no such key: it is what is to be found")
+            raise crossed("diameter", self.diameter, "no such key: this primitive computes the diameter")
         if self.f is None and self.primitive == "trimmed":
-            raise crossed("f", None, 'a whole number >= 0 of liars, because mechanism.primitive = "trimmed"')
+            raise crossed(
+                "f", None, 'a whole number >= 0 of Byzantine agents, because mechanism.primitive = "trimmed"'
+            )
         return self

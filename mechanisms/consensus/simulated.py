@@ -84,7 +84,7 @@ def consensus(
     if exact is not None:
         wrong = [i for i in parts if found[i] != exact]
         if wrong:
-            yield f"{primitive}: {wrong[0]} has {found[wrong[0]]}, expected {exact} at all"
+            yield f"{primitive}: {wrong[0]} has {found[wrong[0]]}, expected {exact} at every agent"
         return
     yield from averages(parts, results)
 
@@ -108,12 +108,12 @@ def averages(parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any
     values = [parts[i].utility["value"][0] for i in parts]
     found = {i: results[i].value for i in parts}
     if len({results[i].satisfied for i in parts}) != 1:
-        yield f"{primitive}: some agents stopped satisfied and others did not"
+        yield f"{primitive}: only some agents had converged when they stopped"
     if not all(results[i].satisfied for i in parts):
         return  # ended by max_rounds, and says so
     estimates = [value[0] for value in found.values() if value]
     if len(estimates) != len(parts):
-        yield f"{primitive}: satisfied without an estimate"
+        yield f"{primitive}: converged without an estimate"
     elif primitive == "trimmed":
         if min(estimates) < min(values) or max(estimates) > max(values):
             yield f"trimmed: an estimate outside [{min(values)}, {max(values)}]"
@@ -127,10 +127,10 @@ def averages(parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any
         )
         off = max(abs(estimate - mean) for estimate in estimates)
         if off > slack * limit + rounding:
-            yield f"{primitive}: satisfied, but {off:.3g} off the mean; promised {limit:g}"
+            yield f"{primitive}: converged, but {off:.3g} off the mean; tolerance {limit:g}"
         apart = max((abs(a - b) for a, b in itertools.pairwise(sorted(estimates))), default=0.0)
         if apart > slack * limit + rounding:
-            yield f"{primitive}: satisfied, but two estimates are {apart:.3g} apart; promised {limit:g}"
+            yield f"{primitive}: converged, but two estimates are {apart:.3g} apart; tolerance {limit:g}"
 
 
 def balance(part: AgentConfig, say: Say) -> str | None:

@@ -102,25 +102,29 @@ def laws(found: Result) -> Iterator[Check]:
     name, limit, text = "least amount", 0.0, "largest |amount - optimum|; exact"
     if found.numbers.get("dominant_shares"):
         name, limit = "least dominant share", _FILLING
-        text = "largest relative error of jobs under dominant resource fairness; rounding"
+        text = "largest relative error of jobs under dominant resource fairness; only rounding is allowed"
     yield shown(name, found.welfare, f"{found.optimal_welfare:.9g} at most", group=group)
     yield measured(EFFICIENCY, found.off, limit, text, group=group)
-    group = "what is promised"
+    group = "guarantees"
     yield measured(
         DEVIATION,
         found.gain,
         limit,
-        "the most that a report with one link more would gain; none may",
+        "largest gain from reporting one extra link; there must be none",
         group=group,
     )
     yield measured(
-        FEASIBILITY, found.overshoot, ROUNDING, "largest excess over a supply; rounding", group=group
+        FEASIBILITY,
+        found.overshoot,
+        ROUNDING,
+        "largest excess over a supply; only rounding is allowed",
+        group=group,
     )
 
 
 def absent() -> Iterator[Check]:
     """What this mechanism has no law of."""
-    yield inapplicable(NASH, "agents report what is true; there is nothing to approach")
-    yield inapplicable(TAXES, "nobody pays anything")
-    yield inapplicable(RATIONALITY, "nobody pays anything, so nobody can lose by taking part")
-    yield inapplicable(CONTRACTION, "the outcome is there after as many rounds as the graph is wide")
+    yield inapplicable(NASH, "agents report once and do not iterate towards an equilibrium")
+    yield inapplicable(TAXES, "there are no payments")
+    yield inapplicable(RATIONALITY, "there are no payments, so no agent can lose by taking part")
+    yield inapplicable(CONTRACTION, "the outcome is computed exactly by flooding, without an iteration")

@@ -32,7 +32,7 @@ class MaxminMechanism(Section):
     name: Literal["maxmin"] = Field(description="the name of a mechanism")
     truth: Literal["dominant", "nash"] = Field(
         default="dominant",
-        description='"dominant" (everybody reports its own links) or "nash" (everybody reports everybody\'s)',
+        description='"dominant" (each agent reports its own links) or "nash" (each reports those of all)',
     )
 
 
@@ -45,7 +45,7 @@ class Maxmin(Mechanism):
     section: ClassVar[type[Section]] = MaxminMechanism
     protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.mechanisms.maxmin.agent:maxmin"}
     deviations = MaxminDeviations()
-    says = "which links its sender reports to need, or the least share of all that it knows"
+    says = "the links that the sender reports needing, or the smallest share that it has seen"
 
     def check(self, spec: Scenario) -> None:
         """Whoever is to report what others need must know it."""

@@ -95,7 +95,7 @@ def _player(part: AgentConfig, behave: Behave | None) -> Generator[Say, Heard, M
         return src == resource and is_answer(body, src)
 
     if resource not in part.in_neighbours:
-        raise TooFew(f"the resource agent {resource} is gone; nobody clears the market")
+        raise TooFew(f"the resource agent {resource} is gone, so the market cannot clear")
     bid, posted, rounds, quiet, measured = 0.0, 0.0, 0, False, None
     while True:
         heard = yield Say(None, kind="answers", accepts=accepts, report=quiet, record=measured)
@@ -188,7 +188,7 @@ def check(answer: Answer, fewest: int = 2) -> None:
     """All find out in the same round whether those that are there can trade."""
     if answer.suppliers < fewest:
         left = "one" if answer.suppliers else "no"
-        raise TooFew(f"{left} supplier; the market needs 2: one alone would raise his bid for ever")
+        raise TooFew(f"{left} supplier; the market needs 2: a monopolist would raise its bid without limit")
     if answer.consumers < 1:
         raise TooFew("no consumer; the market needs at least 1")
 

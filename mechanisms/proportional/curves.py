@@ -28,7 +28,7 @@ class Curve(Protocol):
 class Linear:
     """slope x. A valuation or a cost."""
 
-    keys: ClassVar[Mapping[str, str]] = {"slope": "money a unit"}
+    keys: ClassVar[Mapping[str, str]] = {"slope": "money per unit"}
     rate: float
 
     def value(self, x: float) -> float:
@@ -61,7 +61,7 @@ class Log:
 class Quadratic:
     """slope x^2/2. A cost."""
 
-    keys: ClassVar[Mapping[str, str]] = {"slope": "money a unit and unit"}
+    keys: ClassVar[Mapping[str, str]] = {"slope": "money per unit squared"}
     rate: float
 
     def value(self, x: float) -> float:

@@ -39,7 +39,9 @@ def drawn_curve(
         if given:
             name = next(iter(given))
             raise Invalid(
-                Problem(f"{key}.{name}", "given", "no such key; arguments of a class are in arguments")
+                Problem(
+                    f"{key}.{name}", "given", "no such key; put a class's parameters in the table arguments"
+                )
             )
         needed: Mapping[str, Any] = section.arguments or {}
         given = dict(needed)
@@ -48,7 +50,7 @@ def drawn_curve(
         raise Invalid(Problem(f"{key}.form", f"got {shown(section.form)}", expected))
     else:
         if section.arguments is not None:
-            raise Invalid(Problem(f"{key}.arguments", "given", "no such key but with module:Class"))
+            raise Invalid(Problem(f"{key}.arguments", "given", "no such key unless form is module:Class"))
         needed = FORMS[section.form].keys
         if missing := [name for name in needed if name not in given]:
             raise Invalid(
@@ -62,7 +64,7 @@ def drawn_curve(
         value = given[name]
         if isinstance(value, Uniform):
             if not drawn:
-                expected = "a number: what players are given one by one is not drawn"
+                expected = "a number: players listed individually cannot have random parameters"
                 raise Invalid(Problem(f"{key}.{name}", f"got {shown(value.uniform)}", expected))
             value = float(rng.uniform(*value.uniform))
         if section.form in FORMS and (wanted := _expected_range(name, value)):
@@ -131,11 +133,11 @@ def checked_curve(agent: str, own: Mapping[str, Any], supply: float, key: str) -
     spec = own["valuation" if buys else "cost"]
     if spec["form"] in FORMS:
         if (first := build(spec).slope(0.0)) > LARGEST:
-            got = f"agent {agent}: a first unit is worth or costs {first:.3g}"
-            raise Invalid(Problem(key, got, f"at most {LARGEST:.3g}, another unit of money"))
+            got = f"agent {agent}: the slope at 0 is {first:.3g}"
+            raise Invalid(Problem(key, got, f"at most {LARGEST:.3g}; use a larger unit of money"))
         if buys and first * supply > LARGEST:
             got = f"agent {agent}: at its value for a first unit, all supply is worth {first * supply:.3g}"
-            raise Invalid(Problem(key, got, f"at most {LARGEST:.3g}, another unit of money"))
+            raise Invalid(Problem(key, got, f"at most {LARGEST:.3g}; use a larger unit of money"))
         return
     try:
         wrong = flaw(build(spec), valuation=buys, most=supply if buys else own.get("capacity", 1.0))
@@ -160,13 +162,13 @@ def flaw(curve: Curve, *, valuation: bool, most: float) -> tuple[str, str] | Non
     if valuation and values[0] < 0.0:
         return f"value(0) is {values[0]!r}", "a valuation that is nowhere negative"
     if not valuation and values[0] != 0.0:
-        return f"value(0) is {values[0]!r}", "0: who supplies nothing has no cost"
+        return f"value(0) is {values[0]!r}", "0: supplying nothing must cost nothing"
     slack = ROUNDING * max(map(abs, slopes))
     bends, word = (-1.0, "concave") if valuation else (1.0, "convex")
     for k in range(1, PLACES):
         a, b, rise = places[k - 1], places[k], values[k] - values[k - 1]
         if not rise > 0.0:
-            return f"the value falls or rests from {a:g} to {b:g}", "a strictly increasing curve"
+            return f"the value does not increase from {a:g} to {b:g}", "a strictly increasing curve"
         if bends * (slopes[k] - slopes[k - 1]) < -slack:
             return (
                 f"the slope goes from {slopes[k - 1]:.6g} at {a:g} to {slopes[k]:.6g} at {b:g}",
@@ -175,7 +177,7 @@ def flaw(curve: Curve, *, valuation: bool, most: float) -> tuple[str, str] | Non
         low, high = sorted((slopes[k - 1], slopes[k]))
         room = slack * (b - a) + ROUNDING * max(map(abs, values))
         if not (b - a) * low - room <= rise <= (b - a) * high + room:
-            said = f"{low:.6g} to {high:.6g} a unit"
-            got = f"from {a:g} to {b:g} the value rises by {rise:.6g}, by the slopes {said}"
+            said = f"{low:.6g} to {high:.6g}"
+            got = f"from {a:g} to {b:g} the value rises by {rise:.6g}, but the slopes are {said}"
             return got, "slope(x) to be the derivative of value(x)"
     return None

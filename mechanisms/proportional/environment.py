@@ -50,7 +50,7 @@ class TwoSidedMarket(Environment):
         if not isinstance(spec.topology, FromLinks):
             return None
         if spec.topology.links != "hub":
-            expected = '"hub", everybody around the resource agent; or any other topology of the players'
+            expected = '"hub" (a star around the resource agent), or any other topology of the players'
             raise Invalid(Problem("topology.links", f"got {shown(spec.topology.links)}", expected))
         import networkx as nx
 
@@ -74,7 +74,7 @@ class TwoSidedMarket(Environment):
         rules = {"answers": None, **spec.mechanism.model_dump(), "safeguarded": spec.defaults > 1}
         if suppliers < fewest_suppliers(rules):
             expected = (
-                "at least 2: one alone would raise his bid for ever, unless "
+                "at least 2: a monopolist would raise its bid without limit, unless "
                 'mechanism.answers = "price-taking" with power = 1'
             )
             raise Invalid(
@@ -133,7 +133,7 @@ class TwoSidedMarket(Environment):
         curve = own.get("valuation") or own.get("cost") or {}
         if "capacity" in own:
             curve = {**curve, "capacity": own["capacity"]}
-        return "[environment]  private: what it is worth, or what it costs", {"role": own["role"], **curve}
+        return "[environment]  private: valuation or cost", {"role": own["role"], **curve}
 
     def legend(self, game: Game) -> Legend:
         """Who buys, who sells, and who adds up bids."""
@@ -172,7 +172,7 @@ def _given(market: MarketSection, players: Sequence[str]) -> dict[str, PrivateIn
         raise Invalid(Problem(f"environment.players.{unknown[0]}", "no such agent in the topology", near))
     if missing := [i for i in players if i not in market.players]:
         raise Invalid(
-            Problem("environment.players", f"nothing for {listed(missing)}", "a table for every agent")
+            Problem("environment.players", f"no entry for {listed(missing)}", "a table for every agent")
         )
     rng = np.random.default_rng(0)  # nothing is drawn
     found: dict[str, PrivateInput] = {}

@@ -41,7 +41,7 @@ def worst_market(suppliers: int) -> tuple[float, float]:
 def unfit(game: Game, players: Players) -> str | None:
     """Why no part of the optimum is proved; None if it is."""
     if game.rules["answers"] != "strategic":
-        return "players take prices as given, and come to the optimum itself"
+        return "players are price takers, who reach the optimum"
     if players.market.power != 1.0:
         return f"power = {players.market.power:g}; it is proved for 1"
     if len({side.capacity for side in players.sides.values() if isinstance(side, Supplier)}) > 1:
@@ -59,11 +59,11 @@ def bends(cost: Curve, capacity: float = 1.0) -> str | None:
     if isinstance(cost, Quadratic):
         return None
     if isinstance(cost, Linear) or (isinstance(cost, Power) and cost.exponent == 1.0):
-        return f"rises from the first unit on, by {cost.slope(0.0):g}"
+        return f"has the positive slope {cost.slope(0.0):g} at 0"
     if isinstance(cost, Power):
         return None if cost.exponent >= 2.0 else f"has a concave slope: its exponent is {cost.exponent:g}"
     if cost.slope(0.0) != 0.0:
-        return f"rises from the first unit on, by {cost.slope(0.0):g}"
+        return f"has the positive slope {cost.slope(0.0):g} at 0"
     slopes = [cost.slope(capacity * k / (PLACES - 1)) for k in range(PLACES)]
     for k in range(1, PLACES - 1):
         if slopes[k + 1] - 2 * slopes[k] + slopes[k - 1] < -ROUNDING * slopes[-1]:

@@ -167,20 +167,20 @@ def laws(found: Result) -> Iterator[Check]:
         group=group,
     )
     most = found.gain
-    text = "most that another bid would pay a player more, relative to what the smallest capacity is worth"
+    text = "largest gain from another bid, relative to the value of the smallest capacity"
     if found.price_taking:
-        yield Check(DEVIATION, "does not apply", most, None, f"{text}; not promised for price takers")
+        yield Check(DEVIATION, "does not apply", most, None, f"{text}; not guaranteed for price takers")
     else:
         yield measured(DEVIATION, most, tolerance, text, group=group)
     yield from _welfare(found, group)
     if found.imbalance is not None:
         flaw = f"{found.buyers[0]} bids so much that it buys instead of supplying" if found.buyers else None
-        text = "consumed less supplied, by all units"
+        text = "consumption minus supply, relative to total capacity"
         most = ROUNDING if found.exact else tolerance
         yield measured(FEASIBILITY, found.imbalance, most, text, flaw, group=group)
-        text = "sum of taxes, relative to the worth of all capacity"
+        text = "sum of taxes, relative to the value of total capacity"
         yield measured(TAXES, relative(found.tax_sum, found.tax_scale), most, text, group=group)
-    text = "most that a player loses by taking part, relative to what the smallest capacity is worth"
+    text = "largest loss from taking part, relative to the value of the smallest capacity"
     yield measured(RATIONALITY, found.loss, tolerance, text, group=group)
 
 

@@ -39,8 +39,8 @@ class Proportional(Mechanism):
     deviations = MarketDeviations()
     says = "a player's bid of money, or the answer to all bids: their sum and the price"
     measures: ClassVar[Mapping[str, str]] = {
-        "ratio": "welfare, as a part of the optimum's",
-        "price_error": "of the price, relative",
+        "ratio": "welfare as a fraction of the optimum",
+        "price_error": "relative error of the price",
     }
 
     def check(self, spec: Scenario) -> None:
@@ -59,8 +59,8 @@ class Proportional(Mechanism):
         resource = spec.environment.resource
         players = set(graph) - {resource}
         if resource not in graph or any(set(graph[i]) != {resource} for i in players):
-            expected = f'links = "hub": all around the resource agent {shown(resource)}'
-            raise Invalid(Problem("topology", "is another graph", expected))
+            expected = f'links = "hub": a star around the resource agent {shown(resource)}'
+            raise Invalid(Problem("topology", "does not match the market", expected))
 
     def rules(self, spec: Scenario) -> Rules:
         """Also who the resource agent is."""
@@ -77,8 +77,8 @@ class Proportional(Mechanism):
         if needs_curvature and (straight := _straight(game)) is not None:
             return Precheck(
                 refuse='mechanism.answers: got "price-taking", and the curve of '
-                f'{straight} is straight: at one price it wants any amount; expected "strategic", or '
-                "curves that bend, or defaults = 2"
+                f'{straight} is linear, so its amount is not unique at one price; expected "strategic", or '
+                "nonlinear curves, or defaults = 2"
             )
         if not (thorough or game.rules["guarantee"]):
             return None
@@ -99,7 +99,7 @@ class Proportional(Mechanism):
             "welfare ratio": nash.welfare / best.welfare if best.welfare > 0.0 else "nothing to gain",
             "least ratio": least,
         }
-        return Precheck(title="what the market will come to", facts=facts)
+        return Precheck(title="predicted outcome of the market", facts=facts)
 
     judge = later("vicinal.mechanisms.proportional.judge:judge")
     checks = later("vicinal.mechanisms.proportional.judge:laws")
@@ -118,7 +118,7 @@ class Proportional(Mechanism):
             "price",
             "prices",
             "Price",
-            "money a unit",
+            "money per unit",
             {i: [price] for i in there if i in found.allocation},
             {i: [target] for i in there if i in found.allocation},
             target="the optimum" if found.price_taking else "the equilibrium",
@@ -144,14 +144,14 @@ class Gossip(Proportional):
 
     name = "proportional-gossip"
     section = GossipSection
-    says = "its sender's part of the sum of all bids, which neighbours work out together"
+    says = "the sender's contribution to the distributed sum of all bids"
     protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.mechanisms.proportional.gossip:gossiping"}
 
     def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
         """Players only, who hear each other."""
         if directed:
-            expected = "an undirected graph: sums go both ways"
-            raise Invalid(Problem("topology", "has edges of one direction", expected))
+            expected = "an undirected graph: sums are sent both ways"
+            raise Invalid(Problem("topology", "has directed edges", expected))
         if spec.environment.resource in graph:
             expected = (
                 f"players only; the resource agent belongs to mechanism.name = {shown(Proportional.name)}"
@@ -191,7 +191,7 @@ def refuse_capacities(game: Game) -> Precheck | None:
         return None
     return Precheck(
         refuse=f"environment.players.{large}.capacity: got {capacities[large]:g}, and {small} has "
-        f"{capacities[small]:g}, which rounding would blur; expected a smaller capacity, or "
+        f"{capacities[small]:g}, which would be lost in rounding; expected a smaller capacity, or "
         f"stopping.tolerance above {needed:.3g}"
     )
 
@@ -201,7 +201,7 @@ def _amounts(values: Amounts, targets: Amounts, *, price_taking: bool) -> Quanti
         "allocation",
         "allocations",
         "Amounts",
-        "units: got, or supplied",
+        "units bought or supplied",
         values,
         targets,
         target="the optimum" if price_taking else "the equilibrium",

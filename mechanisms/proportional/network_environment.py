@@ -59,8 +59,8 @@ class TwoSidedNetwork(Environment):
         parts = list(nx.strongly_connected_components(graph))
         if len(parts) > 1:
             apart = listed(min((tuple(sorted(part)) for part in parts), key=lambda part: len(part)))
-            expected = "one network: edges that consumers have in common; of several a scenario each"
-            raise Invalid(Problem("environment.players", f"{apart} deal with nobody else", expected))
+            expected = "edges that are connected by consumers' routes; use one scenario per network"
+            raise Invalid(Problem("environment.players", f"{apart} are disconnected from the rest", expected))
         return graph, False
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
@@ -68,7 +68,7 @@ class TwoSidedNetwork(Environment):
         own = _told(spec)
         if set(graph) != set(own) or set(graph.edges) != set(around(own).edges):
             raise Invalid(
-                Problem("topology", "is another graph", 'links = "hub": players around their edges')
+                Problem("topology", "does not match the market", 'links = "hub": players around their edges')
             )
         check_defaults(own, spec.defaults)
         supply = dict.fromkeys(spec.environment.edges, 0.0)
@@ -122,7 +122,7 @@ class TwoSidedNetwork(Environment):
         """The curve, and where it belongs."""
         curve = own.get("valuation") or own.get("cost") or {}
         where = {key: own[key] for key in ("source", "sink", "edge", "capacity") if key in own}
-        return "[environment]  private: what it is worth, or what it costs", {
+        return "[environment]  private: valuation or cost", {
             "role": own["role"],
             **curve,
             **where,
@@ -203,12 +203,16 @@ def _told(spec: Scenario) -> dict[str, PrivateInput]:
     for e in sorted(network.edges):
         if e not in used:
             raise Invalid(
-                Problem(f"environment.edges.{e}", "is on no consumer's way", "an edge that somebody needs")
+                Problem(f"environment.edges.{e}", "is on no consumer's route", "only edges that are used")
             )
         if sold.count(e) < 2:
-            got = f"{'one' if e in sold else 'no'} supplier, and it is on a consumer's way"
+            got = f"{'one' if e in sold else 'no'} supplier, and it is on a consumer's route"
             raise Invalid(
-                Problem(f"environment.edges.{e}", got, "at least 2: one alone would raise his bid for ever")
+                Problem(
+                    f"environment.edges.{e}",
+                    got,
+                    "at least 2: a monopolist would raise its bid without limit",
+                )
             )
     return own
 
@@ -218,15 +222,15 @@ def _way(key: str, player: NetworkPlayerSection, edges: Mapping[str, Sequence[st
     for end in ("source", "sink"):
         _check_known(f"{key}.{end}", getattr(player, end), places)
     if player.source == player.sink:
-        raise Invalid(Problem(f"{key}.sink", f"got {shown(player.sink)}, the source", "another place"))
+        raise Invalid(Problem(f"{key}.sink", f"got {shown(player.sink)}, the source", "a different node"))
     routes = routes_of(edges, str(player.source), str(player.sink))
     if not routes:
-        got = f"no way leads from {player.source} to {player.sink}"
-        raise Invalid(Problem(f"{key}.sink", got, "a place that the source reaches along edges"))
+        got = f"no route leads from {player.source} to {player.sink}"
+        raise Invalid(Problem(f"{key}.sink", got, "a node that is reachable from the source"))
     if len(routes) > MOST_ROUTES:
-        got = f"more than {MOST_ROUTES} ways lead from {player.source} to {player.sink}"
+        got = f"more than {MOST_ROUTES} routes lead from {player.source} to {player.sink}"
         raise Invalid(
-            Problem(f"{key}.sink", got, "fewer: a consumer weighs every one of them in every round")
+            Problem(f"{key}.sink", got, "fewer routes: a consumer evaluates each one in every round")
         )
     arcs = {e: list(edges[e]) for e in sorted({e for route in routes for e in route})}
     return {"source": player.source, "sink": player.sink, "arcs": arcs, "routes": routes}
@@ -248,7 +252,7 @@ def _check_keys(key: str, player: NetworkPlayerSection) -> None:
     for name in needed:
         if getattr(player, name) is None:
             who = "supplier" if sells else "consumer"
-            raise Invalid(Problem(f"{key}.{name}", "missing", f"one: this is a {who}"))
+            raise Invalid(Problem(f"{key}.{name}", "missing", f"a value, because this player is a {who}"))
     for name in other:
         if getattr(player, name) is not None:
-            raise Invalid(Problem(f"{key}.{name}", "given", "no such key of this player"))
+            raise Invalid(Problem(f"{key}.{name}", "given", "no such key for a player of this role"))

@@ -146,7 +146,7 @@ def _imbalance(
 def laws(found: Result) -> Iterator[Check]:
     """Nobody would gain by other bids on open edges, and what is bought is supplied."""
     group, tolerance = "outcome", found.tolerance
-    text = "most that other bids would pay a player more, by what a unit is worth"
+    text = "largest gain from other bids, relative to the value of the smallest capacity"
     error = relative(found.allocation_error, found.amount_scale)
     yield shown(
         NASH,
@@ -159,13 +159,13 @@ def laws(found: Result) -> Iterator[Check]:
     text = f"the planner's is {found.optimal_welfare:.9g}"
     yield shown("welfare", found.welfare, text, group=group)
     if found.ratio is not None:
-        claimed = f"; claimed is {found.least_ratio:.6f}" if found.least_ratio is not None else ""
+        claimed = f"; the paper's bound is {found.least_ratio:.6f}" if found.least_ratio is not None else ""
         yield shown("welfare ratio", found.ratio, f"of the optimum{claimed}", group=group)
     closed = f"; closed: {', '.join(found.closed)}" if found.closed else ""
-    text = f"bought less supplied on an edge, by its units{closed}"
+    text = f"purchases minus supply on an edge, relative to its capacity{closed}"
     if found.imbalance is not None:  # else somebody is gone whose bids are not known
         yield measured(FEASIBILITY, found.imbalance, ROUNDING, text, group=group)
-        text = "sum of taxes, relative to the worth of all capacity"
+        text = "sum of taxes, relative to the value of total capacity"
         yield measured(TAXES, relative(found.tax_sum, found.tax_scale), ROUNDING, text, group=group)
-    text = "most that a player loses by taking part, likewise"
+    text = "largest loss from taking part, relative to the value of the smallest capacity"
     yield measured(RATIONALITY, found.loss, tolerance, text, group=group)

@@ -36,8 +36,8 @@ class ProportionalNetwork(Mechanism):
     protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.mechanisms.proportional.network:sending"}
     diagnostics = frozenset({"play_rounds"})
     deviations = NetworkMarketDeviations()
-    says = "a player's bid of money for an edge, or what the edge answers: the sum of all bids and its price"
-    measures: ClassVar[Mapping[str, str]] = {"ratio": "welfare, as a part of the optimum's"}
+    says = "a player's bid of money for an edge, or the edge's reply: the sum of all bids and its price"
+    measures: ClassVar[Mapping[str, str]] = {"ratio": "welfare as a fraction of the optimum"}
 
     def check(self, spec: Scenario) -> None:
         """The tolerance."""
@@ -66,7 +66,7 @@ class ProportionalNetwork(Mechanism):
         """Flows and supplies, the prices of edges, payments, and how far players are from rest."""
         yield _amounts(found.allocation, found.equilibrium)
         prices = {e: [price] for e, price in found.prices.items()}
-        yield Quantity("price", "prices", "Prices of edges", "money a unit", prices)
+        yield Quantity("price", "prices", "Prices of edges", "money per unit", prices)
         taxes = {i: [tax] for i, tax in found.taxes.items()}
         yield Quantity("tax", "taxes", "Payments", "money; negative: received", taxes, money=True)
         yield Quantity("residual", "residuals", "Residuals", "units", log=True)

@@ -12,36 +12,36 @@ from vicinal.topologies.values import ID_RULE, AgentId, Edge, Number, Parameter,
 One = Annotated[
     Annotated[Uniform, Tag("uniform")] | Annotated[Number, Tag("fixed")], Discriminator(which_distribution)
 ]
-NUMBER = "a finite number, or {uniform = [lo, hi]}, which is drawn"
+NUMBER = "a finite number, or {uniform = [lo, hi]} for a random one"
 
 
 class CurveSection(Section):
     """A valuation or a cost: a form and its numbers, or a class of the user's and its arguments."""
 
     form: str = Field(
-        description='"log" or "linear" of a valuation, "quadratic", "power" or "linear" of a cost, or '
+        description='"log" or "linear" for a valuation, "quadratic", "power" or "linear" for a cost, or '
         '"module:Class"'
     )
-    slope: One | None = Field(default=None, description=f"{NUMBER}: of linear and quadratic")
-    weight: One | None = Field(default=None, description=f"{NUMBER}: of log")
-    scale: One | None = Field(default=None, description=f"{NUMBER}: of log")
-    factor: One | None = Field(default=None, description=f"{NUMBER}: of power")
-    exponent: One | None = Field(default=None, description=f"{NUMBER}: of power")
+    slope: One | None = Field(default=None, description=f"{NUMBER}; used by linear and quadratic")
+    weight: One | None = Field(default=None, description=f"{NUMBER}; used by log")
+    scale: One | None = Field(default=None, description=f"{NUMBER}; used by log")
+    factor: One | None = Field(default=None, description=f"{NUMBER}; used by power")
+    exponent: One | None = Field(default=None, description=f"{NUMBER}; used by power")
     arguments: dict[str, Parameter] | None = Field(
-        default=None, description="a table of what the class is made of, with module:Class"
+        default=None, description="a table of constructor arguments, if form is module:Class"
     )
 
 
 class PlayerSection(Section):
     """One player: who has a valuation is a consumer, who has a cost a supplier."""
 
-    valuation: CurveSection | None = Field(default=None, description="a table with form, of a consumer")
-    cost: CurveSection | None = Field(default=None, description="a table with form, of a supplier")
+    valuation: CurveSection | None = Field(default=None, description="a table with form, for a consumer")
+    cost: CurveSection | None = Field(default=None, description="a table with form, for a supplier")
     capacity: float | None = Field(
         default=None,
         ge=1e-18,
         le=1e18,
-        description="the most that a supplier can supply, from 1e-18 to 1e18; without it 1",
+        description="the most that a supplier can supply, from 1e-18 to 1e18; by default 1",
     )
 
 
@@ -62,7 +62,7 @@ class MarketSection(Section):
     )
     players: dict[AgentId, PlayerSection] = Field(
         default_factory=dict,
-        description="a table of players, each with a valuation or a cost; instead of numbers and draws",
+        description="a table of players, each with a valuation or a cost; replaces randomly generated players",
     )
 
 
@@ -84,7 +84,7 @@ class MechanismSection(Section):
     )
     guarantee: bool = Field(
         default=False,
-        description="true or false: whether the worst-case part of the optimal welfare is claimed, which "
+        description="true or false: whether to require the worst-case welfare guarantee, which "
         "needs costs whose slope starts at 0 and is convex",
     )
 
@@ -98,9 +98,9 @@ class GossipSection(MechanismSection):
 class NetworkPlayerSection(PlayerSection):
     """One player: a consumer wants a way from a place to another, a supplier has capacity on an edge."""
 
-    source: AgentId | None = Field(default=None, description="a place, of a consumer")
-    sink: AgentId | None = Field(default=None, description="another place, of a consumer")
-    edge: AgentId | None = Field(default=None, description="an edge, of a supplier")
+    source: AgentId | None = Field(default=None, description="the node where a consumer's flow starts")
+    sink: AgentId | None = Field(default=None, description="the node where a consumer's flow ends")
+    edge: AgentId | None = Field(default=None, description="the edge that a supplier serves")
 
 
 class NetworkSection(Section):
@@ -108,7 +108,7 @@ class NetworkSection(Section):
 
     kind: str = Field(description="the name of an environment")
     edges: dict[AgentId, Edge] = Field(
-        description=f"a table of edges, each [from, to], two places; edges are agents, named by {ID_RULE}"
+        description=f"a table of edges, each [from, to], two nodes; edges are agents, named by {ID_RULE}"
     )
     players: dict[AgentId, NetworkPlayerSection] = Field(
         description="a table of players: consumers have valuation, source and sink, suppliers cost and edge"

@@ -78,21 +78,21 @@ class BandwidthSection(Section):
         description="a table: for every agent a list of the links that it needs, "
         "or a table of how much of each one job needs",
     )
-    draw: Draw | None = Field(default=None, description="a table with `agents` and `links`, how many")
+    draw: Draw | None = Field(default=None, description="a table with the numbers of `agents` and `links`")
     hosted: bool = Field(
         default=False,
-        description="true or false: whether the first of its users holds a link, and not an agent of its own",
+        description="true or false: whether each link is held by its first user instead of a separate agent",
     )
     informed: bool = Field(
-        default=False, description="true or false: whether every agent is told what all others need"
+        default=False, description="true or false: whether every agent knows the needs of all others"
     )
     opening: int | None = Field(
         default=None,
         ge=0,
-        description="a whole number >= 0, the seed of first bids; without it budgets are split evenly",
+        description="a whole number >= 0, the seed of the opening bids; by default budgets are split evenly",
     )
     seed: int | None = Field(
-        default=None, ge=0, description="a whole number >= 0; without it the scenario's seed"
+        default=None, ge=0, description="a whole number >= 0; by default the scenario's seed"
     )
 
     @model_validator(mode="after")
@@ -102,7 +102,7 @@ class BandwidthSection(Section):
                 if getattr(self, key) is None:
                     raise crossed(key, None, "a table, or environment.draw instead of links and needs")
             if self.seed is not None:
-                raise crossed("seed", self.seed, "no such key beside links that are given")
+                raise crossed("seed", self.seed, "no such key when environment.links is given")
         elif self.links is not None or self.needs is not None:
             raise crossed("draw", "a table", "no such table beside environment.links and environment.needs")
         return self
@@ -313,7 +313,7 @@ class Bandwidth(Environment):
 
 def _made(links: str, needs: Needs, holders: Mapping[str, str]) -> nx.DiGraph:
     if links == "ring":
-        expected = '"hub" (agents hear the links that they need) or "complete" (they hear all links)'
+        expected = '"hub" (agents are connected to the links that they need) or "complete" (to all links)'
         raise Invalid(Problem("topology.links", 'got "ring"', expected))
     graph: nx.Graph = nx.Graph()
     every = sorted(set(holders.values()))
@@ -334,11 +334,11 @@ def _made(links: str, needs: Needs, holders: Mapping[str, str]) -> nx.DiGraph:
 def _check(graph: nx.DiGraph, needs: Needs, holders: Mapping[str, str], *, directed: bool) -> None:
     if directed:
         raise Invalid(
-            Problem("topology", "has edges of one direction", "an undirected graph; bids are answered")
+            Problem("topology", "has directed edges", "an undirected graph, because links reply to bids")
         )
     there, wanted = set(graph), {*needs, *holders.values()}
     if strange := sorted(there ^ wanted):
-        got = "is no agent and no link" if strange[0] in there else "is not in the graph"
+        got = "is neither an agent nor a link" if strange[0] in there else "is not in the graph"
         raise Invalid(Problem("topology", f"{strange[0]} {got}", "every agent and every link that is needed"))
     for i, own in needs.items():
         for j in own:

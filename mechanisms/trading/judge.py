@@ -150,24 +150,30 @@ def laws(found: Result) -> Iterator[Check]:
     yield shown(
         "welfare", found.welfare, f"power mean of amounts; {found.optimal_welfare:.9g} at most", group=group
     )
-    text = "part of the welfare that is missing"
+    text = "relative shortfall from the optimal welfare"
     if found.proved:
-        yield measured(EFFICIENCY, found.missing, tolerance, f"{text}; tolerance as asked for", group=group)
+        yield measured(
+            EFFICIENCY, found.missing, tolerance, f"{text}; limited by stopping.tolerance", group=group
+        )
     else:
         yield _unproved(EFFICIENCY, found.missing, text, group)
     off = f"{found.allocation_error:.1e}"
     yield shown(
-        "amounts", found.allocation_error, "largest error, relative to the largest", value=off, group=group
+        "amounts",
+        found.allocation_error,
+        "largest error, relative to the largest amount",
+        value=off,
+        group=group,
     )
-    group = "what is promised"
+    group = "guarantees"
     flaw = (
         None
         if found.misreport <= SPENT
-        else f"an agent's amount is {found.misreport:.1e} off what its bids get"
+        else f"an agent's amount differs by {found.misreport:.1e} from the amount that its bids buy"
     )
-    text = "the most that anybody could gain by other bids, part of its amount"
+    text = "largest gain from other bids, relative to the agent's amount"
     if found.proved:
-        most, text = tolerance * (1.0 + SPENT), f"{text}; tolerance as asked for"
+        most, text = tolerance * (1.0 + SPENT), f"{text}; limited by stopping.tolerance"
         yield measured(DEVIATION, found.regret, most, text, flaw, group=group)
     else:
         yield _unproved(DEVIATION, found.regret, text, group)
@@ -175,30 +181,36 @@ def laws(found: Result) -> Iterator[Check]:
         FEASIBILITY,
         max(found.overshoot, 0.0),
         ROUNDING,
-        "largest excess over a supply, in any round; rounding",
+        "largest excess over a supply, in any round; only rounding is allowed",
         group=group,
     )
     yield measured(
-        "budgets", found.budget, SPENT, "largest |sum of what bids cost - 1|; rounding", group=group
+        "budgets",
+        found.budget,
+        SPENT,
+        "largest |sum of bid costs - 1|; only rounding is allowed",
+        group=group,
     )
     if found.numbers.get("declared_coefficients"):
         text = "with rho other than 0, costs depend on declared coefficients: false ones may pay"
         yield inapplicable("truthful-coefficients", text)
     links = f"{found.free_links} of {len(found.prices)}"
     yield shown(
-        "free links", found.free_links, "nobody pays for what is not scarce", value=links, group=group
+        "free links", found.free_links, "links that are not scarce cost nothing", value=links, group=group
     )
 
 
 def _unproved(name: str, number: float, text: str, group: str) -> Check:
-    return shown(name, number, f"{text}; nothing is proved in free mode", value=f"{number:.1e}", group=group)
+    return shown(
+        name, number, f"{text}; no guarantee in asynchronous mode", value=f"{number:.1e}", group=group
+    )
 
 
 def absent() -> Iterator[Check]:
     """What this mechanism has no law of."""
-    yield inapplicable(NASH, "prices need not be unique, nor are bids then; see best-deviation")
-    yield inapplicable(TAXES, "bids are of money that is worth nothing elsewhere; nobody pays anything")
-    yield inapplicable(RATIONALITY, "nobody pays anything, so nobody can lose by taking part")
+    yield inapplicable(NASH, "equilibrium prices and bids need not be unique; see best-deviation")
+    yield inapplicable(TAXES, "bids use artificial money, so there are no payments")
+    yield inapplicable(RATIONALITY, "there are no payments, so no agent can lose by taking part")
     yield inapplicable(
-        CONTRACTION, "no factor a round is proved, only that the dual program never gets worse"
+        CONTRACTION, "no factor per round is proved, only that the dual objective never increases"
     )

@@ -46,7 +46,7 @@ class TradingPost(Mechanism):
         "free": "vicinal.mechanisms.trading.freely:trading_freely",
     }
     deviations = TradingPostDeviations()
-    says = "bids of money for a link, or what whoever holds the link answers: its price"
+    says = "a bid for a link, or the link's price in reply"
     measures: ClassVar[Mapping[str, str]] = {
         "allocation_error": "largest difference to the optimum, relative to the largest amount there",
         "free_links": "links that cost nothing",
@@ -58,7 +58,7 @@ class TradingPost(Mechanism):
         if spec.synchrony.mode != "free":
             return
         response, relaxation = spec.mechanism.response, spec.mechanism.relaxation
-        why = 'because synchrony.mode = "free": longer steps go too far where bids answer old prices'
+        why = 'because synchrony.mode = "free": longer steps overshoot when bids respond to stale prices'
         if response not in ("auto", "price", "curvature"):
             raise Invalid(
                 Problem("mechanism.response", f"got {shown(response)}", f'"price" or "curvature", {why}')
@@ -120,7 +120,7 @@ class TradingPost(Mechanism):
             "link_price",
             "prices",
             "Price curves of links: q in q x^(1 - rho)",
-            "part of a budget",
+            "fraction of a budget",
             {j: [q] for j, q in found.prices.items()},
             of="link",
             read=drawn.link_prices,
@@ -129,12 +129,18 @@ class TradingPost(Mechanism):
             "load",
             "loads",
             "Loads of links",
-            "part of the supply",
+            "fraction of the supply",
             {j: [part] for j, part in found.used.items()},
             of="link",
             read=drawn.loads,
         )
-        yield Quantity("residual", "residuals", "What an agent could gain", "part of its amount", log=True)
+        yield Quantity(
+            "residual",
+            "residuals",
+            "Gain from the best deviation",
+            "fraction of the agent's amount",
+            log=True,
+        )
 
     def target(self, game: Game) -> Quantity:
         """The optimum."""

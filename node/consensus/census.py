@@ -115,7 +115,7 @@ class _Roll:
             numbers = [number.setdefault(r, len(number)) for r in ids]
             self._translated[id(ids)] = ids, np.array(numbers, dtype=np.intp)
             if len(number) > MOST_AGENTS:
-                raise ValueError(f"neighbour {src} tells of agents that make more than {MOST_AGENTS} in all")
+                raise ValueError(f"neighbour {src} reports agents that bring the total above {MOST_AGENTS}")
         own = np.zeros(len(number), dtype=bool)
         own[self._translated[id(ids)][1][_set_in(bits)]] = True
         return int.from_bytes(np.packbits(own, bitorder="little").tobytes(), "little")

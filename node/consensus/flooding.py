@@ -117,7 +117,7 @@ def exact_sum(values: Mapping[AgentId, Numbers]) -> Numbers:
 
 def _like(value: Any) -> Callable[[Any], bool]:
     if type(value) is not tuple or not all(type(v) is float and math.isfinite(v) for v in value):
-        raise ValueError(f"expected a tuple of finite floats, or a check of one's own, got {value!r:.100}")
+        raise ValueError(f"expected a tuple of finite floats, or a custom validator, got {value!r:.100}")
 
     return reals(len(value))
 

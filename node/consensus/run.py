@@ -221,7 +221,7 @@ def primitive_of(part: AgentConfig) -> tuple[str, tuple[float, ...]]:
         raise ValueError(f"expected a utility of family 'value', got {part.utility['family']!r}")
     values = tuple(float(v) for v in part.utility["value"])
     if primitive in AVERAGES and len(values) != 1:
-        raise ValueError(f"{primitive} averages one number an agent, got {len(values)}")
+        raise ValueError(f"{primitive} averages one number per agent, got {len(values)}")
     return primitive, values
 
 
@@ -287,7 +287,7 @@ def _trimmed(part: AgentConfig, x: float, diameter: int, facts: dict[str, float]
     limit = part.contract.get("stopping", {}).get("max_rounds")
     if limit is None:
         # A liar can hold up or hurry any rule that asks the agents.
-        raise ValueError("trimmed averaging leaves after stopping.max_rounds, which is missing")
+        raise ValueError("trimmed averaging stops after stopping.max_rounds, which is missing")
     liars = int(part.contract["f"])
     yield from degree_condition(part.agent, part.hears, liars, diameter)
     averaged: AverageResult = yield from trimmed(x, liars, None, limit, facts)

@@ -46,7 +46,9 @@ def consensus_freely(part: AgentConfig, resume: Any = None) -> Protocol:
     """
     primitive, values = primitive_of(part)
     if primitive not in FREE:
-        raise ValueError(f"{primitive} is right in rounds mode only; free mode has {', '.join(FREE)}")
+        raise ValueError(
+            f"{primitive} is correct in rounds mode only; asynchronous mode supports {', '.join(FREE)}"
+        )
 
     def surveyed() -> Protocol:
         routes = yield from survey(part.agent)

@@ -57,7 +57,7 @@ def survey(me: AgentId) -> Generator[Say, Heard, Routes]:
         if len(distance) + len(found) > MOST_AGENTS:
             most = max(heard.said, key=lambda j: len(heard.said[j][0]))
             raise ValueError(
-                f"neighbour {most} tells of {len(heard.said[most][0])} more agents in round {round_}: that "
+                f"neighbour {most} reports {len(heard.said[most][0])} more agents in round {round_}: that "
                 f"would be more than {MOST_AGENTS} in all"
             )
         for r, j in found.items():

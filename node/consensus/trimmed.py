@@ -48,7 +48,8 @@ def degree_condition(
     degree, weakest = least
     if liars > 0 and degree < 2 * liars + 1:
         raise NotRobust(
-            f"agent {me}: {liars} liars need a {2 * liars + 1}-robust graph, but agent {weakest} has only "
+            f"agent {me}: {liars} Byzantine agents need a {2 * liars + 1}-robust graph, "
+            f"but agent {weakest} has only "
             f"{degree} neighbours: the cut {{{weakest}}} | all others shows that it is not"
         )
 

@@ -89,7 +89,7 @@ def monopsony(figure: Any, runs: Sequence[MarketRun]) -> None:
         _line(axes, points, k, f"${name}$", **({"linestyle": "none"} if len(points) == 1 else {}))
     slopes = np.linspace(0.4, 1.2, 200)
     axes.plot(slopes, [_many(beta) for beta in slopes], color=GREY, linewidth=0.9, label=r"$R \to \infty$")
-    for height, text in ((PRINTED, f"{PRINTED:.4f}, printed"), (MONOPSONY, f"{MONOPSONY:.4f}, the least")):
+    for height, text in ((PRINTED, f"{PRINTED:.4f}, printed"), (MONOPSONY, f"{MONOPSONY:.4f}, minimum")):
         axes.axhline(height, color=GREY, linewidth=0.6, linestyle=(0, (1, 2)))
         axes.annotate(
             text,

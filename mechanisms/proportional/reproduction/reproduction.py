@@ -30,10 +30,10 @@ class Markets:
     def play(self, wish: ReproduceOptions) -> None:
         """Every market, in lockstep, one after the other; what is there is kept after each."""
         if wish.over is not None:
-            raise UserError(f"--over {wish.over}: no such run here; expected none")
+            raise UserError(f"--over {wish.over} is not supported: this reproduction runs only in lockstep")
         if wish.seeds is not None:
             raise UserError(
-                f"--seeds {wish.seeds}: the markets are those of the paper's proof; expected none"
+                f"--seeds {wish.seeds} is not supported: the markets are fixed by the paper's proof"
             )
         played: list[MarketRun] = []
         for case in cases(quick=wish.quick):

@@ -88,7 +88,7 @@ def _costs(runs: Sequence[MarketRun]) -> Iterator[Claim]:
     if linear := of(runs, "linear"):
         ours = ", ".join(f"{ratio:.3f}" for ratio in linear.values())
         near = all(abs(ratio - (1.0 - slope)) < 0.01 for slope, ratio in linear.items())
-        note = f"slopes {', '.join(f'{slope:g}' for slope in linear)}: the ratio is 1 less the slope"
+        note = f"slopes {', '.join(f'{slope:g}' for slope in linear)}: the ratio is 1 minus the slope"
         yield Claim("Section 3", "linear costs", "0", f"{ours} → 0", _verdict(near), note)
 
 

@@ -29,15 +29,15 @@ def lies(pairs: Sequence[Pair], path: Path) -> Path:
     with page(path, (6.4, 3.6)) as figure:
         axes = figure.subplots()
         axes.fill_between(at, truth, lie, color=ORANGE, alpha=0.15, linewidth=0)
-        axes.plot(at, lie, "s--", color=ORANGE, label="it claims the common link, too")
-        axes.plot(at, truth, "o-", color=BLUE, label="it says what it needs")
+        axes.plot(at, lie, "s--", color=ORANGE, label="also claims the common link")
+        axes.plot(at, truth, "o-", color=BLUE, label="truthful")
         for pair in pairs:
             if pair.rho == -math.inf:
                 axes.plot([0.0], [pair.amounts()[0]], "D", color=GREEN, label="maxmin, either way")
         named = {x: f"{rho:g}" for x, rho in zip(at, rhos, strict=True) if rho not in _CROWDED}
         axes.set_xticks([0.0, *named], ["−∞", *named.values()])
         axes.set_xlabel("ρ, the exponent of the welfare that is maximised")
-        axes.set_ylabel("what agent 4 can use")
+        axes.set_ylabel("amount of agent 4")
         axes.set_ylim(0.3, 0.55)
         axes.legend(frameon=False, loc="center right")
     return path
@@ -64,6 +64,6 @@ def curves(pairs: Sequence[Pair], path: Path) -> Path:
             axes.set_title(f"ρ = {pair.rho:g}")
             axes.set_xlabel("amount of the link")
             axes.set_ylim(-0.03, 1.1)
-        every[0].set_ylabel("part of a budget")
+        every[0].set_ylabel("fraction of a budget")
         every[0].legend(frameon=False, loc="upper left", bbox_to_anchor=(0.0, 0.88))
     return path

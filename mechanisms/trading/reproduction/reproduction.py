@@ -81,7 +81,9 @@ class Plaut:
 
         pairs = list(_pairs(where))
         if not pairs:
-            raise RecordError(f"{where}: no recorded runs; expected folders as rho-0-truth and rho-0-lie")
+            raise RecordError(
+                f"{where}: no recorded runs; expected folders such as rho-0-truth and rho-0-lie"
+            )
         claims = [*_lies(pairs), *_equilibria(pairs), _wasteful()]
         try:
             drawn = [
@@ -129,7 +131,7 @@ def _lies(pairs: list[Pair]) -> Iterator[Claim]:
         same = abs(truth - expected) <= PRINTED
         yield Claim(
             where,
-            "what agent 4 gets, all honest",
+            "amount of agent 4, all truthful",
             f"{expected:.4f}",
             f"{truth:.4f}",
             "same" if same else "differs",
@@ -159,8 +161,8 @@ def _equilibria(pairs: list[Pair]) -> Iterator[Claim]:
     where = "ATP(rho)"
     for claim, number, most in (
         ("agents end in an equilibrium: gain by other bids", regret, TOLERANCE),
-        ("it has the largest welfare: part that is missing", missing, TOLERANCE),
-        ("it is one of price curves q x^(1-rho): budgets off by", spent, ACCURACY),
+        ("it maximises welfare: relative shortfall", missing, TOLERANCE),
+        ("it has price curves q x^(1-rho): budget error", spent, ACCURACY),
     ):
         verdict: Verdict = "same" if number <= most else "differs"
         yield Claim(where, claim, "0", f"{max(number, 0.0):.1e}", verdict)
@@ -177,6 +179,6 @@ def _wasteful() -> Claim:
         "yes",
         "yes" if optimal else f"no: amounts 1 and {post.utilities(bids)['a2']:.3f}, the optimum has 1 and 9",
         "same" if optimal else "differs",
-        "" if optimal else "an agent that a link of its own caps may waste money on others' links (T2)",
+        "" if optimal else "an agent limited by an unshared link may waste money on shared links (T2)",
         known=True,
     )
