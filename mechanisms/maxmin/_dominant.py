@@ -1,4 +1,4 @@
-"""Dominant resource fairness by progressive filling, as a protocol and as a central computation.
+"""The protocol that computes dominant resource fairness by progressive filling.
 
 An agent's dominant share is the largest fraction of any one supply that it uses. All dominant shares rise
 together. When a link is full its users keep their shares, and the others continue.
@@ -26,29 +26,6 @@ TIE = 1e-13
 _SUPPLIES, _LINKS = many(row(TEXT, POSITIVE)), many(TEXT)
 # Link; the fraction of it used per unit of dominant share; the final dominant share, once there is one.
 _DEMANDS = many(row(TEXT, real(5e-324, 1.0), optional(real(0.0, 1.0))))
-
-
-def share_per_job(supplies: Mapping[str, float], demand: Mapping[str, float]) -> float:
-    """Return the dominant share that one job takes."""
-    return max((amount / supplies[link] for link, amount in demand.items()), default=0.0)
-
-
-def allocate(supplies: Mapping[str, float], demands: Mapping[str, Mapping[str, float]]) -> dict[str, float]:
-    """Return every agent's number of jobs, given what one of its jobs needs of each link."""
-    speed = {i: 1.0 / share_per_job(supplies, demand) for i, demand in demands.items() if demand}
-    jobs, left = dict.fromkeys(demands, 0.0), dict(supplies)
-    while speed:
-        drain: dict[str, float] = {}
-        for i, rate in speed.items():
-            for link, amount in demands[i].items():
-                drain[link] = drain.get(link, 0.0) + rate * amount
-        step, first = min((left[link] / rate, link) for link, rate in drain.items())
-        for link, rate in drain.items():
-            left[link] = max(left[link] - step * rate, 0.0)
-        for i, rate in speed.items():
-            jobs[i] += step * rate
-        speed = {i: rate for i, rate in speed.items() if first not in demands[i]}
-    return jobs
 
 
 def fill(

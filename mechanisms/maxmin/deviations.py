@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from vicinal.interface.deviations import DeviationModel
-from vicinal.mechanisms.maxmin._dominant import allocate
 from vicinal.mechanisms.maxmin.shares import by_dominance, by_witnesses
+from vicinal.mechanisms.trading._dominant_shares import allocate
 from vicinal.mechanisms.trading.optimum import links_of
 from vicinal.mechanisms.trading.strategies import Need, claimed
 

@@ -281,7 +281,7 @@ class Bandwidth(Environment):
 
         Agents that need nothing, or cannot reach all their links, do not count.
         """
-        from vicinal.mechanisms.maxmin._dominant import share_per_job
+        from vicinal.mechanisms.trading._dominant_shares import share_per_job
         from vicinal.mechanisms.trading.judge import power_mean
         from vicinal.mechanisms.trading.optimum import _demands, links_of
 

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.mechanisms.maxmin._dominant import allocate
+from vicinal.mechanisms.trading._dominant_shares import allocate
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
