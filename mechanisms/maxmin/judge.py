@@ -7,13 +7,9 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.interface._comparison import relative
 from vicinal.interface.checks import (
-    CONTRACTION,
     DEVIATION,
     EFFICIENCY,
     FEASIBILITY,
-    NASH,
-    RATIONALITY,
-    TAXES,
     Check,
     inapplicable,
     measured,
@@ -123,8 +119,7 @@ def laws(found: Result) -> Iterator[Check]:
 
 
 def absent() -> Iterator[Check]:
-    """What this mechanism has no law of."""
-    yield inapplicable(NASH, "agents report once and do not iterate towards an equilibrium")
-    yield inapplicable(TAXES, "there are no payments")
-    yield inapplicable(RATIONALITY, "there are no payments, so no agent can lose by taking part")
-    yield inapplicable(CONTRACTION, "the outcome is computed exactly by flooding, without an iteration")
+    """Yield the checks that ``Maxmin.not_applicable`` declares."""
+    from vicinal.mechanisms.maxmin.mechanism import Maxmin
+
+    yield from (inapplicable(name, why) for name, why in Maxmin.not_applicable.items())

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, Literal
 
 from pydantic import Field
 
+from vicinal.interface.checks import CONTRACTION, NASH, RATIONALITY, TAXES
 from vicinal.interface.errors import Invalid, Problem
 from vicinal.interface.mechanism import Mechanism, later
 from vicinal.interface.outcome import OutcomeSpec
@@ -45,6 +46,12 @@ class Maxmin(Mechanism):
     section: ClassVar[type[Section]] = MaxminMechanism
     protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.mechanisms.maxmin.agent:maxmin"}
     deviations = MaxminDeviations()
+    not_applicable: ClassVar[Mapping[str, str]] = {
+        NASH: "agents report once and do not iterate towards an equilibrium",
+        TAXES: "there are no payments",
+        RATIONALITY: "there are no payments, so no agent can lose by taking part",
+        CONTRACTION: "the outcome is computed exactly by flooding, without an iteration",
+    }
     says = "the links that the sender reports needing, or the smallest share that it has seen"
 
     def check(self, spec: Scenario) -> None:
@@ -65,13 +72,11 @@ class Maxmin(Mechanism):
     checks = later("vicinal.mechanisms.maxmin.judge:laws")
 
     def verify(self, evidence: RecordedRun) -> Iterator[Check]:
-        """Recompute the agents' results, judge again, and list the laws that do not apply."""
+        """Recompute the agents' results and evaluate the checks again."""
         from vicinal.mechanisms.maxmin._recompute import recompute
-        from vicinal.mechanisms.maxmin.judge import absent
 
         yield compare_fields(evidence.results, recompute(evidence))
         yield from self.checks(evidence.judged())
-        yield from absent()
 
     def silent(self, rules: Mapping[str, Any]) -> bool:
         """Nothing is approached step by step."""

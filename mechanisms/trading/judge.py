@@ -7,13 +7,9 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.interface._comparison import relative
 from vicinal.interface.checks import (
-    CONTRACTION,
     DEVIATION,
     EFFICIENCY,
     FEASIBILITY,
-    NASH,
-    RATIONALITY,
-    TAXES,
     Check,
     inapplicable,
     measured,
@@ -207,10 +203,7 @@ def _unproved(name: str, number: float, text: str, group: str) -> Check:
 
 
 def absent() -> Iterator[Check]:
-    """What this mechanism has no law of."""
-    yield inapplicable(NASH, "equilibrium prices and bids need not be unique; see best-deviation")
-    yield inapplicable(TAXES, "bids use artificial money, so there are no payments")
-    yield inapplicable(RATIONALITY, "there are no payments, so no agent can lose by taking part")
-    yield inapplicable(
-        CONTRACTION, "no factor per round is proved, only that the dual objective never increases"
-    )
+    """Yield the checks that ``TradingPost.not_applicable`` declares."""
+    from vicinal.mechanisms.trading.mechanism import TradingPost
+
+    yield from (inapplicable(name, why) for name, why in TradingPost.not_applicable.items())

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING, ClassVar
 
+from vicinal.interface.checks import CONTRACTION, NASH, RATIONALITY, TAXES
 from vicinal.interface.errors import Invalid, Problem, shown
 from vicinal.interface.legend import Quantity
 from vicinal.interface.mechanism import Mechanism, later
@@ -46,6 +47,12 @@ class TradingPost(Mechanism):
         "free": "vicinal.mechanisms.trading.freely:trading_freely",
     }
     deviations = TradingPostDeviations()
+    not_applicable: ClassVar[Mapping[str, str]] = {
+        NASH: "equilibrium prices and bids need not be unique; see best-deviation",
+        TAXES: "bids use artificial money, so there are no payments",
+        RATIONALITY: "there are no payments, so no agent can lose by taking part",
+        CONTRACTION: "no factor per round is proved, only that the dual objective never increases",
+    }
     says = "a bid for a link, or the link's price in reply"
     measures: ClassVar[Mapping[str, str]] = {
         "allocation_error": "largest difference to the optimum, relative to the largest amount there",
@@ -103,13 +110,11 @@ class TradingPost(Mechanism):
     checks = later("vicinal.mechanisms.trading.judge:laws")
 
     def verify(self, evidence: RecordedRun) -> Iterator[Check]:
-        """Recompute the agents' results, judge again, and list the laws that do not apply."""
+        """Recompute the agents' results and evaluate the checks again."""
         from vicinal.mechanisms.trading._recompute import recompute
-        from vicinal.mechanisms.trading.judge import absent
 
         yield compare_fields(evidence.results, recompute(evidence))
         yield from self.checks(evidence.judged())
-        yield from absent()
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
         """Amounts, price curves, loads of links, and what somebody could gain."""
