@@ -33,6 +33,7 @@ _AGAIN = (b"\x92", b"\x93")
 COUNT_LIMIT = 1 << 62
 _ARRAY = 1  # MessagePack extension code: ndim (u8), dims (u32 each), then the values
 _MAX_DIMS = 4
+_SEQUENCES = (tuple, list)
 _FLOAT = np.dtype("<f8")
 # Values in values: a body of ours has five levels. Python's own stack ends at some 300 of them, wherever the
 # reader stands on it: what is deeper is refused before anybody walks through it.
@@ -208,7 +209,7 @@ def finite(value: Any, nest: int = NEST_LIMIT) -> bool:
             if 0x7F not in highest and 0xFF not in highest:
                 return True  # otherwise one of them is not finite, or beyond 2^1009
         return bool(_every(np.isfinite(value), axis=None))
-    if kind is tuple:
+    if kind is tuple or isinstance(value, _SEQUENCES):
         # Most bodies are a few words and numbers in tuples: looked at here, not one call each.
         for item in value:
             kind = type(item)
@@ -218,11 +219,11 @@ def finite(value: Any, nest: int = NEST_LIMIT) -> bool:
             elif kind is not str and kind is not int and item is not None and not finite(item, nest - 1):
                 return False
         return True
-    if kind is float:
+    if isinstance(value, float):
         return math.isfinite(value)
-    if kind is dict:
+    if isinstance(value, dict):
         # MessagePack readers refuse other keys: whoever chooses them could make all of them collide.
-        if wrong := [key for key in value if type(key) is not str and type(key) is not bytes]:
+        if wrong := [key for key in value if not isinstance(key, str | bytes)]:
             raise TypeError(f"cannot encode a dict with the key {wrong[0]!r:.100}; expected str or bytes")
         return all(finite(item, nest - 1) for item in value.values())
     return True

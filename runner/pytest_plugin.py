@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+    from collections.abc import Awaitable, Callable, Mapping, Sequence
 
     from vicinal.broker.access import Grant
     from vicinal.broker.embedded import EmbeddedBroker, Server
@@ -41,33 +41,35 @@ def virtual_network() -> Callable[..., Network]:
     """
 
     def make(
-        edges: Iterable[tuple[str, str]],
+        edges: Any,
         protocol: Any,
         seed: int = 0,
         faults: Any = None,
         *,
         directed: bool = False,
         contract: Mapping[str, Any] | None = None,
-        private: Mapping[str, Mapping[str, Any]] | None = None,
+        private: Mapping[Any, Any] | None = None,
         synchrony: str = "rounds",
         tick: float | None = None,
         on_down: str = "wait",
         grace: float | None = None,
+        rules: Mapping[str, Any] | None = None,
         **how: Any,
     ) -> Network:
-        from vicinal.runner.testing import Network, parts_of
+        from vicinal.runner.testing import Network, _read_graph, parts_of
 
+        graph, ids = _read_graph(edges, directed)
         times = {"tick": tick, "grace": grace}
         parts = parts_of(
-            edges,
-            directed=directed,
+            graph,
+            rules=rules,
             contract=contract,
             private=private,
             synchrony=synchrony,
             on_down=on_down,
             **{key: value for key, value in times.items() if value is not None},
         )
-        return Network(parts, protocol, seed, faults, **how)
+        return Network(parts, protocol, seed, faults, ids=ids, **how)
 
     return make
 
@@ -85,7 +87,7 @@ def embedded_broker() -> Callable[..., EmbeddedBroker]:
 
 
 @pytest.fixture
-def process_network() -> Callable[..., Awaitable[dict[str, dict[str, Any]]]]:
+def process_network() -> Callable[..., Awaitable[dict[Any, dict[str, Any]]]]:
     """``await process_network(edges, "module:function", contract=..., private=..., hosts=None,
     synchrony="rounds", tick=...)``.
 
@@ -93,19 +95,21 @@ def process_network() -> Callable[..., Awaitable[dict[str, dict[str, Any]]]]:
     """
 
     async def play(
-        edges: Iterable[tuple[str, str]],
-        protocol: str,
+        edges: Any,
+        protocol: str | Callable[..., Any],
         *,
         directed: bool = False,
         contract: Mapping[str, Any] | None = None,
-        private: Mapping[str, Mapping[str, Any]] | None = None,
+        private: Mapping[Any, Any] | None = None,
         hosts: int | None = None,
         overrides: Sequence[str] = (),
         **how: Any,
-    ) -> dict[str, dict[str, Any]]:
-        from vicinal.runner.testing import parts_of, run_in_processes
+    ) -> dict[Any, dict[str, Any]]:
+        from vicinal.runner.testing import _read_graph, parts_of, run_in_processes
 
-        parts = parts_of(edges, directed=directed, contract=contract, private=private, **how)
-        return await run_in_processes(parts, protocol, hosts=hosts, overrides=overrides)
+        graph, ids = _read_graph(edges, directed)
+        parts = parts_of(graph, contract=contract, private=private, **how)
+        reports = await run_in_processes(parts, protocol, hosts=hosts, overrides=overrides)
+        return {node: reports[i] for node, i in ids.items() if i in reports}
 
     return play

@@ -6,6 +6,7 @@ and a snapshot (or None) that returns a generator; see docs/protocol.md.
 
 from __future__ import annotations
 
+import json
 import sys
 import tempfile
 from collections import Counter
@@ -18,17 +19,23 @@ from typing import TYPE_CHECKING, Any
 import networkx as nx
 
 from vicinal.broker import codec, topics
+from vicinal.interface._importable import find_root, name_object
+from vicinal.interface.errors import ScenarioError
 from vicinal.interface.game import Game
 from vicinal.node.driver.agent import SNAPSHOT_EVERY
 from vicinal.node.driver.liveness import GRACE
 from vicinal.node.driver.store import MemoryStore
 from vicinal.node.protocol import AgentConfig, AgentId, lockstep
+from vicinal.node.protocol._resumable import add_resume
+from vicinal.node.protocol.plain import plain
 from vicinal.runner.virtual.link_faults import fate_of, slowed
 from vicinal.runner.virtual.world import World
 from vicinal.topologies.faults import Faults, schedule
+from vicinal.topologies.files.naming import agent_ids
+from vicinal.topologies.from_python import _graph
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Hashable, Sequence
 
     from vicinal.broker.transport import OnMessage
     from vicinal.broker.virtual import Fate, VirtualClient
@@ -43,16 +50,34 @@ Edge = tuple[str, str]
 ProtocolOf = Callable[..., Any]
 
 
+def _read_graph(source: Any, directed: bool) -> tuple[nx.DiGraph, dict[Hashable, AgentId]]:
+    """Return any graph that ``vicinal.run`` takes as a directed graph, and the agent id of each node."""
+    try:
+        if directed and not isinstance(source, nx.Graph):
+            source = nx.DiGraph(source)
+        graph = _graph(source).to_directed()
+    except (ScenarioError, nx.NetworkXError):
+        raise ValueError(
+            f"edges: got {source!r:.100}; expected a networkx graph, a dict of neighbours or a list of edges"
+        ) from None
+    names = Counter(map(str, graph))
+    if twice := [name for name, count in names.items() if count > 1]:
+        raise ValueError(f"edges: two nodes are both named {twice[0]!r}; rename one of them")
+    ids = agent_ids(names)
+    return graph, {node: ids[str(node)] for node in graph}
+
+
 def parts_of(
-    edges: Iterable[Edge],
+    edges: Any,
     *,
     directed: bool = False,
     contract: Mapping[str, Any] | None = None,
-    private: Mapping[AgentId, Mapping[str, Any]] | None = None,
+    private: Mapping[Any, Any] | None = None,
     synchrony: str = "rounds",
     tick: float = TICK,
     on_down: str = "wait",
     grace: float = GRACE,
+    rules: Mapping[str, Any] | None = None,
 ) -> dict[AgentId, AgentConfig]:
     """Everybody's part, for a graph.
 
@@ -72,10 +97,16 @@ def parts_of(
         raise ValueError(f"on_down {on_down!r}: expected 'wait' or 'continue'")
     if synchrony not in ("rounds", "free"):
         raise ValueError(f"synchrony {synchrony!r}: expected 'rounds' or 'free'")
-    graph = nx.DiGraph(list(edges)) if directed else nx.Graph(list(edges)).to_directed()
-    own = {i: dict((private or {}).get(i, {})) for i in graph}
+    if rules is not None and contract is not None:
+        raise ValueError("rules and contract are two names for one argument; pass only rules")
+    graph, ids = _read_graph(edges, directed)
+    given = {} if private is None else private
+    inputs = {i: given.get(node, given.get(i, {})) for node, i in ids.items()}
+    own = {i: dict(value) if isinstance(value, Mapping) else value for i, value in inputs.items()}
+    game = Game(dict(rules or contract or {}), {i: {} for i in own}, nx.relabel_nodes(graph, ids))
     ticks = tick if synchrony == "free" else None
-    return Game(dict(contract or {}), own, graph).parts(RUN, tick=ticks, on_down=on_down, grace=grace)
+    configs = game.parts(RUN, tick=ticks, on_down=on_down, grace=grace)
+    return {i: replace(config, utility=own[i]) for i, config in configs.items()}
 
 
 @dataclass(frozen=True, slots=True)
@@ -186,7 +217,11 @@ class Network:
         fate: Fate | None = None,
         store: Callable[[AgentId], Store] | None = None,
         snapshot_every: int = SNAPSHOT_EVERY,
+        ids: Mapping[Hashable, AgentId] | None = None,
     ) -> None:
+        protocol = add_resume(protocol)
+        self.ids: dict[Hashable, AgentId] = {i: i for i in parts} if ids is None else dict(ids)
+        self._nodes: dict[AgentId, Any] = {i: node for node, i in self.ids.items()}
         self.parts, self.protocol, self.trace = dict(parts), protocol, Trace()
         table = Faults.model_validate(faults) if isinstance(faults, Mapping) else faults
         free = any(part.free for part in self.parts.values())
@@ -233,42 +268,51 @@ class Network:
         """
         self.world.run(self.now + limit, condition)
 
-    def run(self, limit: float = 10_000.0) -> dict[AgentId, Any]:
+    def run(self, limit: float = 10_000.0) -> dict[Any, Any]:
         """Until every agent has left; what their protocols returned.
 
         Raises:
             vicinal.broker.virtual.Stalled: if that takes longer than ``limit`` virtual seconds from now.
         """
         self.world.run(self.now + limit)
-        return {name: agent.result for name, agent in self.agents.items()}
+        return {self._nodes[name]: agent.result for name, agent in self.agents.items()}
 
     def call_later(self, seconds: float, action: Callable[[], None]) -> None:
         """Do something when so many seconds have passed."""
         self.world.network.call_later(seconds, action)
 
-    def kill(self, agent: AgentId, down: float = 1.0, *, forget: bool = False) -> None:
+    def kill(self, agent: Hashable, down: float = 1.0, *, forget: bool = False) -> None:
         """Kill an agent now; it comes back after ``down`` seconds, never if that is infinite, with its store
         or without."""
-        self.world.kill(agent, down, forget=forget)
+        self.world.kill(self._find_id(agent), down, forget=forget)
 
-    def leave(self, agent: AgentId) -> None:
+    def leave(self, agent: Hashable) -> None:
         """Let an agent leave for good."""
-        self.world.leave(agent)
+        self.world.leave(self._find_id(agent))
 
     def client(self, name: str, on_message: OnMessage = lambda topic, payload: None) -> VirtualClient:
         """A client that is none of the agents: to listen, or to disturb. Permissions do not bind it."""
         return self.world.network.connect(name, on_message)
 
-    def pause(self, agent: AgentId, seconds: float) -> None:
+    def pause(self, agent: Hashable, seconds: float) -> None:
         """Let an agent stand still."""
-        self.world.pause(agent, seconds)
+        self.world.pause(self._find_id(agent), seconds)
+
+    def _find_id(self, agent: Hashable) -> AgentId:
+        """Return the id of an agent that is given by its node or by its id."""
+        if agent in self.ids:
+            return self.ids[agent]
+        if agent not in self.parts:
+            raise ValueError(f"agent {agent!r} is not in the graph; expected one of {list(self.ids)!r:.200}")
+        return str(agent)
 
     def lockstep(self) -> lockstep.LockstepResult:
         """The sequential simulation of the same agents: what a run must equal, bit for bit."""
-        return lockstep.run(
+        ended = lockstep.run(
             {name: self.protocol(part, None) for name, part in self.parts.items()},
             {name: part.hears for name, part in self.parts.items()},
         )
+        return replace(ended, results={self._nodes[name]: result for name, result in ended.results.items()})
 
     def assert_equals_lockstep(self) -> None:
         """Every agent has returned what it returns in the sequential simulation, in the same round.
@@ -278,16 +322,23 @@ class Network:
         """
         expected = self.lockstep()
         for name in self.parts:
-            agent = self.agents[name]
-            assert agent.result == expected.results[name], (
-                f"{name} returned {agent.result!r}, in lockstep {expected.results[name]!r}"
-            )
+            agent, result = self.agents[name], expected.results[self._nodes[name]]
+            assert _equal(agent.result, result), f"{name} returned {agent.result!r}, in lockstep {result!r}"
             assert agent.round + 1 == expected.rounds, f"{name} ended in round {agent.round}"
+
+
+def _equal(first: Any, second: Any) -> bool:
+    """Compare two results exactly, including results that contain arrays."""
+    try:
+        return bool(first == second)
+    except ValueError:  # a comparison of arrays has no single truth value
+        one, other = (json.dumps(plain(x), default=lambda array: array.tolist()) for x in (first, second))
+        return one == other
 
 
 async def run_in_processes(
     parts: Mapping[AgentId, AgentConfig],
-    protocol: str,
+    protocol: str | ProtocolOf,
     *,
     hosts: int | None = None,
     overrides: Sequence[str] = (),
@@ -307,6 +358,9 @@ async def run_in_processes(
     from vicinal.runner.launch.launch import Settings, run_processes
     from vicinal.topologies import load_scenario
 
+    target = protocol if isinstance(protocol, str) else name_object(protocol)
+    root = None if isinstance(protocol, str) else find_root(target)
+    folders = sys.path if root is None or str(root) in sys.path else [*sys.path, str(root)]
     edges = [[i, j] for i, part in parts.items() for j in part.hears]
     topology = f"{{nodes={list(parts)}, edges={edges}, directed=true}}"
     # The scenario lends its sections broker and recovery; what is played comes from the parts.
@@ -318,8 +372,8 @@ async def run_in_processes(
             Path(directory),
             lambda agent, info: None,
             lambda text: None,
-            protocol=protocol,
-            import_path=tuple(sys.path),  # what this process can import, the agents can
+            protocol=target,
+            import_path=tuple(folders),
         )
         fresh = {name: replace(part, record_every=0) for name, part in parts.items()}
         reports, _, _ = await run_processes(loaded, fresh, RUN, settings)

@@ -5,8 +5,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from vicinal.broker import codec, topics
+from vicinal.node.driver._rejections import RejectionLog
 from vicinal.node.driver.store import ENTRY_LIMIT, StoredState
 from vicinal.node.protocol import Factory, Heard, Protocol, Say
+from vicinal.node.protocol._validation import find_rejection
 from vicinal.node.protocol.errors import AgentError, TooFew
 
 if TYPE_CHECKING:
@@ -106,6 +108,7 @@ class ProtocolInstance:
         self.result: Any = None
         self.finished = False
         self.stranded: str | None = None
+        self.rejections = RejectionLog()
         self.kept: list[Outgoing] = []
         self.remade: list[tuple[int, Mapping[str, float]]] = []
         self._agent, self._links, self._keeps = agent, links, 1 if free else 2
@@ -197,10 +200,15 @@ class ProtocolInstance:
         say = self.saying
         if say is None:
             return True
-        if heard and say.accepts is not None and not say.accepts(message.body, message.src):
-            return False
-        told, accepts_told = message.told, say.accepts_told
-        return told is None or accepts_told is None or accepts_told(told, message.src)
+        src = message.src
+        reason = find_rejection(say, self._agent, self.round, src, message.body) if heard else None
+        if reason is None and message.told is not None:
+            reason = find_rejection(say, self._agent, self.round, src, message.told, direct=True)
+        if reason is not None:
+            self.rejections.latest[src] = reason
+        elif self.rejections.latest:
+            self.rejections.clear(src)
+        return reason is None
 
     def _failed(self, error: Exception, said: Mapping[AgentId, Message] | None = None) -> AgentError:
         """The protocol is the user's code: whatever it raises or says wrongly ends this agent, named; so is

@@ -148,7 +148,8 @@ class RoundSynchroniser(Synchroniser):
         accepts = conversation.accepts
         for j in agent.hears:
             if not accepts(self._now[j]):
-                del self._now[j]
+                if self._now.pop(j).again:
+                    conversation.rejections.count_blocking(j, agent.clock())
                 agent.reject("body")
         return len(self._now) == len(agent.peers)
 

@@ -122,6 +122,10 @@ class TickSynchroniser(Synchroniser):
             elif message.round <= known.round:
                 return agent.reject("duplicate" if message.round == known.round else "overtaken")
         if not self._readable(message):
+            # Only a protocol that contains ``in_rounds`` is known to need messages from every neighbour.
+            # A restarted agent with a torn store rejects valid messages until a new epoch begins.
+            if agent.playing and not agent.incarnation and "rounds(" in agent.conversation.kind:
+                agent.conversation.rejections.count_blocking(src, agent.clock())
             return agent.reject("body")
         self._newest[src] = message
         self._unlogged.add(src)

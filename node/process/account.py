@@ -20,6 +20,7 @@ def progress(agent: Agent) -> dict[str, Any]:
         "free": agent.free,
         "record": agent.telemetry.latest,
         "waiting_for": agent.waiting_for()[:5],
+        "stalled_by": agent.conversation.rejections.stall,
         "suspects": agent.suspects(),
         "absent": dict(sorted(agent.neighbours.absent.items())),
         "not_durable": agent.memory.failure,
@@ -82,4 +83,4 @@ def describe(agent: Agent) -> dict[str, Any]:
 def result_of(result: Any) -> dict[str, Any]:
     """What a protocol returned, and among how many agents that was found."""
     told = None if result is None else plain(result)
-    return {"result": told, "component_size": None if told is None else told.get("agents")}
+    return {"result": told, "component_size": told.get("agents") if isinstance(told, dict) else None}

@@ -30,6 +30,7 @@ from vicinal.node.process.players import HostedDriver, HostGroup, SingleAgent
 from vicinal.node.process.switchboard import Dispatcher
 from vicinal.node.process.ticker import ticking
 from vicinal.node.protocol import Protocol
+from vicinal.node.protocol._resumable import add_resume
 from vicinal.node.protocol.errors import AgentError
 from vicinal.node.protocol.imports import PROTOCOL as PROTOCOL
 from vicinal.node.protocol.imports import extend_path, resolve
@@ -367,4 +368,4 @@ def _protocol(name: str) -> ProtocolOf:
         found: ProtocolOf = resolve(name)
     except ValueError as error:
         raise ValueError(f"protocol {error}") from error
-    return found
+    return add_resume(found)

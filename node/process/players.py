@@ -186,6 +186,7 @@ class HostGroup:
             "free": False,
             "record": self.telemetry[agent].latest if agent in self.telemetry else {},
             "waiting_for": [j for j in abroad if self._homes[j] in awaited][:5],
+            "stalled_by": driver.conversation.rejections.stall,
             "suspects": {j: suspects[home] for j in abroad if (home := self._homes[j]) in suspects},
             "absent": self._absent(agent),
             "not_durable": None,

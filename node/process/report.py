@@ -105,6 +105,7 @@ def _sound(what: str, content: Mapping[Any, Any], agent: str) -> bool:
                 _typed(content, _PROGRESS)
                 and content["state"] in _STATES
                 and content["round"] >= 0
+                and isinstance(content.get("stalled_by"), str | None)
                 and all(
                     type(name) is str and type(value) is float for name, value in content["record"].items()
                 )

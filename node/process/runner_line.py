@@ -18,6 +18,8 @@ import signal
 import traceback
 from typing import TYPE_CHECKING, Any
 
+import numpy as np
+
 from vicinal.node.process.host import Host
 from vicinal.node.protocol.errors import AgentError
 
@@ -39,7 +41,7 @@ async def _serve(control: socket.socket) -> int:
         # A runner that stands still must not make its agents grow; progress can be left out.
         full = writer.transport.get_write_buffer_size() > TELL_LIMIT and message["type"] == "progress"
         if not writer.is_closing() and not full:
-            writer.write(json.dumps(message).encode() + b"\n")
+            writer.write(json.dumps(message, default=_encode_numpy).encode() + b"\n")
 
     async def runner_has_gone() -> None:
         with contextlib.suppress(ConnectionError):  # gone all the same
@@ -99,6 +101,13 @@ async def _serve(control: socket.socket) -> int:
                 task.cancel()
                 await asyncio.gather(task, return_exceptions=True)
         writer.close()
+
+
+def _encode_numpy(value: object) -> Any:
+    """Convert a NumPy array or scalar in a protocol's result to JSON data."""
+    if isinstance(value, np.ndarray | np.generic):
+        return value.tolist()
+    raise TypeError(f"the result holds {value!r:.100}; expected numbers, arrays, text, lists or dicts")
 
 
 def main(control: socket.socket) -> int:

@@ -13,7 +13,8 @@ from collections.abc import Callable, Collection, Generator, Iterator, Mapping, 
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from vicinal.node.protocol.errors import Misaligned
+from vicinal.node.protocol._validation import as_received, find_rejection, show
+from vicinal.node.protocol.errors import AgentError, Misaligned
 from vicinal.node.protocol.part import AgentId
 from vicinal.node.protocol.protocol import Heard, Protocol, Say
 
@@ -77,7 +78,12 @@ def all_or_none(over: Flags, round_: int) -> bool:
     return bool(over.all())
 
 
-def one_by_one(protocols: Mapping[AgentId, Protocol], hears: Mapping[AgentId, Sequence[AgentId]]) -> Block:
+def one_by_one(
+    protocols: Mapping[AgentId, Protocol],
+    hears: Mapping[AgentId, Sequence[AgentId]],
+    *,
+    validate: bool = False,
+) -> Block:
     """Step protocols in turn, until all return in the same round.
 
     Args:
@@ -92,6 +98,7 @@ def one_by_one(protocols: Mapping[AgentId, Protocol], hears: Mapping[AgentId, Se
     spoke = dict.fromkeys(protocols, 0)  # in which round each has last been stepped
     changed = set(protocols)  # who says something else than in the round before
     says: dict[AgentId, Say] = {}
+    arriving: dict[AgentId, Any] = {}  # each member's broadcast as a receiver would decode it
     for i, _ in members:
         try:
             says[i] = next(protocols[i])
@@ -105,6 +112,9 @@ def one_by_one(protocols: Mapping[AgentId, Protocol], hears: Mapping[AgentId, Se
         private = {i: say.to for i, say in says.items() if say.to}
         outside = yield BlockMessages(kinds.pop(), says, private.keys())
         bodies = {i: say.body for i, say in says.items()}
+        if validate:
+            for i in sorted(changed):
+                arriving[i] = _transmit(says[i], bodies[i], i, round_)
         if outside:
             bodies.update((i, say.body) for i, say in outside.items())
             private.update((i, say.to) for i, say in outside.items() if say.to)
@@ -122,6 +132,8 @@ def one_by_one(protocols: Mapping[AgentId, Protocol], hears: Mapping[AgentId, Se
                 heard.told = {
                     j: told for j in neighbours if j in private and (told := private[j].get(i)) is not None
                 }
+            if validate:
+                _validate(say, i, round_, heard, arriving)
             spoke[i] = round_ + 1
             try:
                 following[i] = new = protocols[i].send(heard)
@@ -138,3 +150,28 @@ def one_by_one(protocols: Mapping[AgentId, Protocol], hears: Mapping[AgentId, Se
             return results
         round_ += 1
         says, changed = following, news
+
+
+def _transmit(say: Say, body: Any, sender: AgentId, round_: int) -> Any:
+    """Return a body as it would arrive over a network. Errors name the sender, the round and the body."""
+    try:
+        return as_received(body)
+    except (TypeError, ValueError) as error:
+        error.args = (f"{error}; the message is {show(body)}",)
+        error.add_note(f"agent {sender}, round {round_} ({say.kind})")
+        raise
+
+
+def _validate(
+    say: Say, receiver: AgentId, round_: int, heard: Heard, arriving: Mapping[AgentId, Any]
+) -> None:
+    """Raise AgentError if the receiver rejects a member's message. The driver validates all other senders."""
+    if say.accepts is not None:
+        for j in heard.said:
+            if j in arriving and (reason := find_rejection(say, receiver, round_, j, arriving[j])):
+                raise AgentError(reason)
+    for j, told in heard.told.items():
+        if j in arriving:
+            body = _transmit(say, told, j, round_)
+            if reason := find_rejection(say, receiver, round_, j, body, direct=True):
+                raise AgentError(reason)

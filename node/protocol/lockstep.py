@@ -61,7 +61,7 @@ def run(
         if observe is not None:
             observe(round_, spoken.says)
 
-    return play(one_by_one(protocols, hears), pass_on)
+    return play(one_by_one(protocols, hears, validate=True), pass_on)
 
 
 def play(block: Block, observe: Callable[[int, BlockMessages], None]) -> LockstepResult:

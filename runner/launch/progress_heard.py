@@ -103,6 +103,8 @@ class LaunchState:
                     if moved and not self.stalled:
                         self.moved = time.monotonic()
                     self.storms.heard(agent, info)
+                    if info.get("stalled_by"):
+                        self.fail(RunFailed(info["stalled_by"]))
                     if info["not_durable"] and not (before and before["not_durable"]):
                         self.warn(info["not_durable"])
                     self.lives.heard(agent, info)
@@ -184,6 +186,9 @@ class LaunchState:
 
 def who_waits(progress: Mapping[str, Mapping[str, Any]]) -> str:
     """Who waits for whom, in words, from where every agent stands."""
+    for info in progress.values():
+        if info.get("stalled_by"):
+            return str(info["stalled_by"])
     waiting = {agent: info["waiting_for"] for agent, info in progress.items() if info.get("waiting_for")}
     if not progress:
         return "no agent has been heard of"

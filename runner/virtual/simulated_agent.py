@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from vicinal.broker import topics
 from vicinal.broker.transport import Will
+from vicinal.broker.virtual import Stalled
 from vicinal.node.driver.states import GONE
 from vicinal.node.process.switchboard import Dispatcher
 
@@ -130,6 +131,8 @@ class Incarnation:
             watcher.delivered(now, self.agent.id, topic, payload)
             self._switchboard.deliver(topic, payload)
             watcher.stepped(now, self.agent)
+        if (stall := self.agent.conversation.rejections.stall) is not None:
+            raise Stalled(stall)
         self.wake()
 
     def wake(self) -> None:

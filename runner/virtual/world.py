@@ -129,7 +129,11 @@ class World:
         try:
             self.network.run(self.all_gone if until is None else until, limit)
         except Stalled as error:
-            raise Stalled(f"{error}; {self.waiting()}") from None
+            logs = [agent.conversation.rejections for agent in self.agents.values()]
+            if any(log.stall for log in logs):
+                raise
+            rejected = [reason for log in logs for reason in log.latest.values()]
+            raise Stalled("; ".join([str(error), self.waiting(), *rejected[:1]])) from None
 
     def all_gone(self) -> bool:
         """Whether every agent has left, but for those that are lost."""

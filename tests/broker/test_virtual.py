@@ -16,7 +16,7 @@ def listening(network, name, *topics, will=None):
 
 
 def drain(network):
-    with pytest.raises(Stalled, match="nothing is left"):
+    with pytest.raises(Stalled, match="no events are left"):
         network.run(lambda: False, 1e9)
 
 

@@ -102,7 +102,7 @@ def block_of(
         block: Block = resolve(f"vicinal.mechanisms.{module}:block")(parts)
         return block
     hears = {i: part.in_neighbours for i, part in parts.items()}
-    return one_by_one({i: protocol(part, None) for i, part in parts.items()}, hears)
+    return one_by_one({i: protocol(part, None) for i, part in parts.items()}, hears, validate=True)
 
 
 def longest(part: AgentConfig, agents: int) -> int | None:

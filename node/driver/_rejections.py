@@ -1,0 +1,44 @@
+"""Detect that an agent is stalled because its validator keeps rejecting a neighbour's messages.
+
+One rejection proves nothing: the message may be forged, and the genuine one then replaces it. The agent
+itself never gives up. It only reports the stall, and the runner ends the run.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from vicinal.node.protocol.part import AgentId
+
+# A stall is a series of at least COUNT rejections over at least SECONDS, with no valid message in between.
+COUNT, SECONDS = 5, 3.0
+
+
+class RejectionLog:
+    """The messages that one protocol instance has rejected since each neighbour's last valid message.
+
+    Attributes:
+        latest: neighbour -> description of the most recent rejection.
+        stall: description of the rejection that stalls the agent, or None.
+    """
+
+    __slots__ = ("_series", "latest", "stall")
+
+    def __init__(self) -> None:
+        self.latest: dict[AgentId, str] = {}
+        self.stall: str | None = None
+        self._series: dict[AgentId, tuple[float, int]] = {}
+
+    def clear(self, sender: AgentId) -> None:
+        """Forget a neighbour's rejections after a valid message from that neighbour."""
+        self.latest.pop(sender, None)
+        if self._series.pop(sender, None):
+            self.stall = None
+
+    def count_blocking(self, sender: AgentId, now: float) -> None:
+        """Record that the agent cannot proceed without the message that it has just rejected."""
+        since, count = self._series.get(sender, (now, 0))
+        self._series[sender] = since, count + 1
+        if count + 1 >= COUNT and now - since >= SECONDS:
+            self.stall = f"{self.latest[sender]}; {sender} has sent no valid message for {SECONDS:g} s"

@@ -1,0 +1,78 @@
+"""Run message validators, and describe rejected messages in the same way for every kind of run."""
+
+from __future__ import annotations
+
+import reprlib
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.broker import codec
+from vicinal.node.protocol.errors import AgentError
+
+if TYPE_CHECKING:
+    from vicinal.node.protocol.part import AgentId
+    from vicinal.node.protocol.protocol import Say
+
+_SHORT = reprlib.Repr()
+_SHORT.maxlevel, _SHORT.maxstring, _SHORT.maxother = 4, 70, 70
+
+
+def show(body: Any) -> str:
+    """Return a message body as one short line."""
+    return " ".join(_SHORT.repr(body).split())[:300]
+
+
+def find_rejection(
+    say: Say, receiver: AgentId, round_: int, sender: AgentId, body: Any, *, direct: bool = False
+) -> str | None:
+    """Validate a received body. Return a description of the rejection, or None if the body is valid.
+
+    Args:
+        say: the receiver's own message of this round, which holds its validators.
+        receiver, round_, sender: where the body was received, and from which agent.
+        body: the decoded body.
+        direct: whether the body was addressed to the receiver alone.
+    Raises:
+        AgentError: if the validator raises.
+    """
+    accepts, cause = say.accepts_told if direct else say.accepts, None
+    try:
+        if accepts is None or accepts(body, sender):
+            return None
+    except Exception as error:
+        cause = error
+    validator = f"agent {receiver}, round {round_} ({say.kind}): {'accepts_told' if direct else 'accepts'}"
+    message = f"the message {show(body)} from {sender}"
+    if cause is not None:
+        raise AgentError(f"{validator} raised {type(cause).__name__}: {cause}, on {message}") from cause
+    return f"{validator} rejected {message}"
+
+
+def as_received(body: Any) -> Any:
+    """Return a body as a receiver would decode it: lists become tuples, and NumPy floats become floats.
+
+    Raises:
+        TypeError, ValueError: if the body cannot be encoded, or holds a number that is not finite.
+    """
+    if _survives_encoding((body,), codec.NEST_LIMIT):
+        return body
+    return codec.decode(codec.encode(codec.Prefix("", "", 0), 0, 0, "", body)).body
+
+
+def _survives_encoding(items: tuple[Any, ...], depth: int) -> bool:
+    """Return True if the items certainly decode to themselves. This is faster than encoding them."""
+    for item in items:
+        kind = type(item)
+        if kind is float:
+            if item - item != 0.0:
+                return False
+        elif kind is tuple:
+            if not depth or not _survives_encoding(item, depth - 1):
+                return False
+        elif kind is np.ndarray:
+            if item.dtype.char != "d" or not codec.finite(item):
+                return False
+        elif not (kind is str or kind is int or item is None or kind is bool or kind is bytes):
+            return False
+    return True
