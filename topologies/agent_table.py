@@ -60,14 +60,14 @@ def read(table: Any, key: str) -> list[AgentRow]:
             twice = next(
                 name for name, more in zip(table.columns, table.columns.duplicated(), strict=True) if more
             )
-            raise Invalid(Problem(key, f"got the column {shown(twice)} twice", "columns that differ"))
+            raise Invalid(Problem(key, f"got the column {shown(twice)} twice", "distinct column names"))
         records, index = table.to_dict("records"), table.index.tolist()
     elif hasattr(table, "__arrow_c_stream__") or hasattr(table, "__dataframe__"):
         import pyarrow
 
         records, index = pyarrow.table(table).to_pylist(), None
     else:
-        expected = "a frame, the path of a CSV file, or a dict with a row an agent"
+        expected = "a frame, the path of a CSV file, or a dict with one row per agent"
         raise Invalid(Problem(key, f"got {type(table).__name__} {shown(table)}", expected))
     rows = [
         (
@@ -88,7 +88,7 @@ def _keep_labels(value: Any) -> Any:
     if hasattr(value, "iloc") and value.ndim == 1 and value.index.tolist() != list(range(len(value))):
         if not value.index.is_unique:
             raise Invalid(
-                Problem("Series", f"got the labels {shown(value.index.tolist())}", "labels that differ")
+                Problem("Series", f"got the labels {shown(value.index.tolist())}", "distinct labels")
             )
         return _keep_labels(value.to_dict())
     return plain(value)
@@ -126,17 +126,21 @@ def _of_file(path: Path, key: str) -> list[tuple[str, dict[str, Any]]]:
     try:
         (_, header), *lines = rows_of(decode(path.read_bytes()), blanks=False)[0]
     except OSError as error:
-        raise Invalid(Problem(key, f"{path}: {error.strerror}", "a CSV file with a row an agent")) from None
+        raise Invalid(
+            Problem(key, f"{path}: {error.strerror}", "a CSV file with one row per agent")
+        ) from None
     except (NotText, Unreadable) as error:
         raise Invalid(Problem(key, f"{path}: {error}", "a CSV file, saved as UTF-8")) from None
     except ValueError:  # not even a header
-        raise Invalid(Problem(key, f"{path}: is empty", "a header and a row an agent")) from None
+        raise Invalid(Problem(key, f"{path}: is empty", "a header and one row per agent")) from None
     if twice := [name for name, count in Counter(header).items() if name and count > 1]:
-        raise Invalid(Problem(key, f"{path}: got the column {shown(twice[0])} twice", "columns that differ"))
+        raise Invalid(
+            Problem(key, f"{path}: got the column {shown(twice[0])} twice", "distinct column names")
+        )
     try:
         point = decimal_point(cell for _, cells in lines for cell in cells if _NUMBER.match(cell))
     except ValueError as error:
-        expected = "numbers with a decimal point and without separators of thousands"
+        expected = "numbers with a decimal point and without thousands separators"
         raise Invalid(Problem(key, f"{path}: {error} can be read in two ways", expected)) from None
     rows = []
     for line, cells in lines:

@@ -124,8 +124,8 @@ def _check_origin(key: str, name: str, folder: Path) -> None:
     if own is not None and not (Path(found).is_file() and Path(found).read_bytes() == own.read_bytes()):
         raise invalid(
             key,
-            f"got {shown(name)}, and the module {top} that Python has is {found}, not {own}",
-            "a module name that nothing else has",
+            f"got {shown(name)}, but Python imports {top} from {found}, not {own}",
+            "a module name that is not already in use",
         )
 
 

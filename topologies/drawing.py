@@ -136,10 +136,10 @@ def _matrix(graph: nx.DiGraph, directed: bool, width: int) -> list[str]:
 def _neighbours(graph: nx.DiGraph, directed: bool, width: int) -> list[str]:
     longest = max(map(len, graph))
     if directed:
-        title, entries = "agent, whom it listens to, and by whom it is heard", []
+        title, entries = "agents and the direction of their messages", []
         for node in graph:
             hears, heard = sorted(graph.successors(node)), sorted(graph.predecessors(node))
-            entries.append(f"{node:<{longest}}  hears {' '.join(hears)}; heard by {' '.join(heard)}")
+            entries.append(f"{node:<{longest}}  receives from {' '.join(hears)}; sends to {' '.join(heard)}")
     else:
         title = "neighbours"
         entries = [f"{node:<{longest}}  {' '.join(sorted(graph[node]))}" for node in graph]

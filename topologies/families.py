@@ -107,7 +107,7 @@ class UtilityFamily(Section):
 
 
 def _agents(parameters: str) -> str:
-    return f"one table per agent with {parameters}, its name the agent's id ({ID_RULE})"
+    return f"one table per agent with {parameters}, named by the agent's id ({ID_RULE})"
 
 
 class QuadraticFamily(UtilityFamily):
@@ -159,10 +159,10 @@ class CustomFamily(UtilityFamily):
     )
     parameters: dict[str, Argument] | None = Field(
         default=None,
-        description="a table of the class's arguments: { uniform = [lo, hi] }, numbers, texts, lists of them",
+        description="a table of the class's arguments: { uniform = [lo, hi] }, numbers, strings, lists of them",
     )
     agents: dict[AgentId, dict[str, Plain]] | None = Field(
-        default=None, description=_agents("the class's arguments: numbers, texts, lists of them")
+        default=None, description=_agents("the class's arguments: numbers, strings, lists of them")
     )
 
 
@@ -171,7 +171,7 @@ class MixedFamily(UtilityFamily):
 
     family: Literal["mixed"] = Field(description='"mixed"')
     agents: dict[AgentId, dict[str, Any]] = Field(
-        description=_agents("family, class if that is custom, and what belongs to them")
+        description=_agents("family, its parameters, and class if the family is custom")
     )
 
 

@@ -42,7 +42,7 @@ def _some(value: tuple[Any, ...]) -> tuple[Any, ...]:
 Range = Annotated[tuple[float, float], BeforeValidator(_range)]
 Agents = Annotated[tuple[AgentId, ...], Field(strict=False), AfterValidator(_some)]
 Links = Annotated[tuple[Edge, ...], Field(strict=False), AfterValidator(_some)]
-At = Annotated[float, Field(ge=0, description="a number of seconds >= 0, since the agents were let go")]
+At = Annotated[float, Field(ge=0, description="a number of seconds >= 0, from the start of the run")]
 Lasting = Annotated[float, Field(gt=0, description="a number of seconds > 0")]
 Probability = Annotated[float, Field(ge=0, le=1, description="a probability in [0, 1]")]
 Seconds = Annotated[
@@ -52,7 +52,7 @@ Count = Annotated[int, Field(ge=0, le=10_000, description="a whole number from 0
 
 _KINDS = "crash, amnesia, pause, cut, partition, broker-kill, leave or join"
 _AGENTS = "a list of agent ids, at least one"
-_LINKS = "a list of pairs [i, j] of neighbours, at least one; what i says to j"
+_LINKS = "a list of pairs [i, j] of neighbours, at least one; each is the link from i to j"
 
 
 class Crash(Section):
@@ -189,13 +189,13 @@ class Faults(Section):
     reorder: Probability = 0.0
     delay: Seconds = None
     until: float | None = Field(
-        default=None, ge=0, description="a number of seconds >= 0; without it they never cease"
+        default=None, ge=0, description="a number of seconds >= 0; by default link faults never end"
     )
     slow: dict[AgentId, Annotated[float, Field(ge=1)]] = Field(
         default_factory=dict, description="a table: agent id -> how many times slower it is, >= 1"
     )
     link: Annotated[tuple[LinkFaults, ...], Field(strict=False)] = Field(
-        default=(), description="tables [[faults.link]] with `links` and what is different there"
+        default=(), description="tables [[faults.link]] with `links` and their fault rates"
     )
     event: Annotated[tuple[Annotated[AnyEvent, Field(discriminator="kind")], ...], Field(strict=False)] = (
         Field(default=(), description="tables [[faults.event]] with `kind` and `at`")

@@ -28,7 +28,7 @@ Agents = Annotated[int, Field(ge=2, le=262144, description="a number of agents, 
 # For generators whose work grows with the square of the number of agents.
 FewAgents = Annotated[int, Field(ge=2, le=4096, description="a number of agents, 2 to 4096")]
 Side = Annotated[int, Field(ge=1, le=256, description="a whole number from 1 to 256")]
-Seed = Annotated[int | None, Field(ge=0, description="a whole number >= 0; without it the scenario's seed")]
+Seed = Annotated[int | None, Field(ge=0, description="a whole number >= 0; by default the scenario's seed")]
 Probability = Annotated[float, Field(gt=0, le=1, description="a probability in (0, 1]")]
 
 
@@ -97,7 +97,9 @@ class ErdosRenyi(GraphGenerator):
         alone = self.agents * (1 - self.p) ** (self.agents - 1)
         if alone > HOPELESS:
             raise _wrong(
-                "p", self.p, f"more: this leaves {alone:.0f} of {self.agents} agents alone on average"
+                "p",
+                self.p,
+                f"a larger value: this leaves {alone:.0f} of {self.agents} agents isolated on average",
             )
         return _connected(lambda s: nx.gnp_random_graph(self.agents, self.p, seed=s), seed, "p", self.p)
 

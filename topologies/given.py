@@ -53,7 +53,7 @@ def put(
         Invalid: naming row and agent.
     """
     if kind.agent_table is None:
-        expected = f"none: environment.kind = {shown(kind.kind)} names no table for it (`wants`)"
+        expected = f"no utilities, because environment.kind = {shown(kind.kind)} declares no `agent_table`"
         raise Invalid(Problem("utilities", "given", expected))
     keys = kind.agent_table.split(".")
     if kind.takes_utilities and _is_section(utilities, nodes):
@@ -96,7 +96,7 @@ def _table_of(agent: str, row: AgentRow) -> Any:
     try:
         return nested(row.said) if isinstance(row.said, dict) else row.said
     except ValueError as error:
-        got = f"{row.place or agent}: {error} is a column and the beginning of others"
+        got = f"{row.place or agent}: {error} is both a column and a prefix of other columns"
         raise Invalid(Problem("utilities", got, "one of them")) from None
 
 
@@ -156,12 +156,12 @@ def _by_agent(rows: Sequence[AgentRow], nodes: Mapping[str, Hashable] | None) ->
             names = sorted(map(str, nodes.values()))
             near = listed(names) + did_you_mean(str(row.agent), names)
             raise Invalid(
-                Problem("utilities", f"{place}{row.agent!r} is no node of the graph", f"one of {near}")
+                Problem("utilities", f"{place}{row.agent!r} is not a node of the graph", f"one of {near}")
             )
         agent = known or str(row.agent)
         if agent in found:
-            got = f"{place}agent {row.agent!r} was there in {found[agent].place}"
-            raise Invalid(Problem("utilities", got, "a row an agent"))
+            got = f"{place}agent {row.agent!r} already appears in {found[agent].place}"
+            raise Invalid(Problem("utilities", got, "one row per agent"))
         found[agent] = row
     return found
 

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 Edges = list[tuple[str, str]]
 # What else there is for a file, whose owner may not be able to change it.
-_HINTS = {"topology.file": '; topology.component = "largest" takes its largest piece'}
+_HINTS = {"topology.file": '; topology.component = "largest" selects its largest component'}
 _BOTH_WAYS = {"topology.file": ", and topology.directed = false lets edges go both ways"}
 
 
@@ -74,7 +74,7 @@ def build_graph(
 
 def _check_nodes(nodes: list[str], key: str) -> None:
     problems = [
-        Problem(key, f"agent id {shown(node)} is given {times} times", "ids that differ")
+        Problem(key, f"agent id {shown(node)} is given {times} times", "distinct ids")
         for node, times in Counter(nodes).items()
         if times > 1
     ]
@@ -130,7 +130,7 @@ def _check_connected(graph: nx.DiGraph, directed: bool, key: str) -> None:
             raise invalid(
                 key,
                 f"no path between {first} and {{{listed(cut)}}}",
-                "a connected graph, all in one piece" + _HINTS.get(key, ""),
+                "a connected graph" + _HINTS.get(key, ""),
             )
         return
     listeners = nx.ancestors(graph, first) | {first}
@@ -139,7 +139,7 @@ def _check_connected(graph: nx.DiGraph, directed: bool, key: str) -> None:
         pair = (first, cut) if cut else (deaf[0], [first])
         raise invalid(
             key,
-            f"nothing that {{{listed(pair[1])}}} says ever reaches {pair[0]}",
+            f"messages from {{{listed(pair[1])}}} never reach {pair[0]}",
             "a strongly connected graph: from every agent to every other a path of edges i -> j, meaning "
             "i listens to j" + _HINTS.get(key, "") + _BOTH_WAYS.get(key, ""),
         )

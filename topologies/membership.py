@@ -61,22 +61,20 @@ def _problems(
         yield Problem(
             "topology.directed",
             "got true",
-            'false, because agents may be left behind: recovery.on_down = "continue", or a leave or crash '
-            "for good",
+            'false, because agents may be removed: recovery.on_down = "continue", a leave or a permanent '
+            "crash",
         )
     if leaving and "leave" not in can:
-        expected = (
-            f"nobody to leave or to die for good, because mechanism.name = {shown(spec.mechanism.name)}"
-        )
-        yield Problem("faults.event", f"{next(iter(leaving))} does", expected)
+        expected = f"no leave or permanent crash, because mechanism.name = {shown(spec.mechanism.name)}"
+        yield Problem("faults.event", f"{next(iter(leaving))} is removed permanently", expected)
     if goes_on and "silence" not in can:
         # It may be cut off, or dead: nobody can tell whether it still uses or does what was agreed.
-        instead = "; agents may leave for good" if "leave" in can else ""
+        instead = "; agents may leave permanently" if "leave" in can else ""
         yield Problem(
             "recovery.on_down",
             'got "continue"',
-            f'"wait", because mechanism.name = {shown(spec.mechanism.name)}: whoever is silent still takes '
-            f"part{instead}",
+            f'"wait", because mechanism.name = {shown(spec.mechanism.name)}: a silent agent may still be '
+            f"taking part{instead}",
         )
     late: dict[str, float] = {}
     for k, event in enumerate(events):
@@ -102,6 +100,8 @@ def _problems(
                         f"a time after {late[agent]:g} s, when it joins",
                     )
     if leaving and not set(agents) - set(leaving):
-        yield Problem("faults.event", "every agent leaves", "somebody to stay")
+        yield Problem("faults.event", "every agent leaves", "at least one agent to stay")
     if late and not set(agents) - set(late):
-        yield Problem("faults.event", "every agent joins late", "somebody to be there from the start")
+        yield Problem(
+            "faults.event", "every agent joins late", "at least one agent to be present from the start"
+        )

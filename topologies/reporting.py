@@ -76,7 +76,7 @@ def _problem(item: dict[str, Any], data: Mapping[str, Any]) -> Problem:
         got = "missing" if context["value"] is None else f"got {shown(context['value'])}"
         expected = context["expected"]
     elif keys == ("broker", "url"):
-        got = "got a text that is no broker URL"  # not repeated: it may hold a password
+        got = "got a string that is not a broker URL"  # not repeated: it may hold a password
     if isinstance(value, str) and "did you mean" not in expected:
         # Descriptions quote the words that a key may be.
         expected += did_you_mean(value, _QUOTED.findall(expected))

@@ -59,7 +59,7 @@ def _per_good(value: Any) -> float | tuple[float, ...]:
 Number = Annotated[float, PlainValidator(number)]
 AgentId = Annotated[str, PlainValidator(_agent_id)]
 Edge = Annotated[tuple[str, str], BeforeValidator(_edge)]
-Seed = Annotated[int | None, Field(ge=0, description="a whole number >= 0; without it the scenario's seed")]
+Seed = Annotated[int | None, Field(ge=0, description="a whole number >= 0; by default the scenario's seed")]
 PerGood = Annotated[float | tuple[float, ...], PlainValidator(_per_good)]
 
 

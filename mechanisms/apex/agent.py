@@ -80,7 +80,7 @@ def deciding(decision: Decision, resume: Any = None) -> Generator[Say, Heard, Ap
     if resume is None:
         tree = yield from tree_sum(decision.part.agent, ())
         if tree.agents < 2:
-            raise TooFew("nobody else is left in its part of the network; a decision needs 2 agents")
+            raise TooFew("no other agent is left in its component; a decision needs 2 agents")
         known, inner = (yield from decision.set_up(tree)), None
     else:
         tree, known, inner = ConvergecastResult.unpack(resume[0]), resume[1], resume[2]

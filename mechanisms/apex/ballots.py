@@ -138,7 +138,7 @@ def _match(
         raise Invalid(Problem(KEY, f"{where}: no agent {strange[0]} in the topology", near))
     named = {known[name]: (name, list(scores)) for name, scores in found.table}
     if missing := [i for i in agents if i not in named]:
-        raise Invalid(Problem(KEY, f"{where}: nothing for {listed(missing)}", "a row for every agent"))
+        raise Invalid(Problem(KEY, f"{where}: no row for {listed(missing)}", "a row for every agent"))
     if twice := [name for name in names if named[known[name]][0] != name]:
         raise Invalid(Problem(KEY, f"{where}: two rows for {twice[0]}", "one row for every agent"))
     return {i: named[i] for i in agents}
@@ -152,7 +152,7 @@ def _deal(
     places = found.categories or width
     if not isinstance(ranks, str) and len(ranks) != places:
         raise Invalid(
-            Problem("environment.ranks", f"got {len(ranks)} numbers", f"{places}, one for each place")
+            Problem("environment.ranks", f"got {len(ranks)} numbers", f"{places}, one for each rank")
         )
     if found.table:
         every = [list(row) for _, row in found.table]
@@ -203,7 +203,7 @@ def _orders(path: Path, text: str) -> Ballots:
     voters, told = sum(count for count, _ in orders), said.get("NUMBER VOTERS")
     if told is not None and told != voters:
         raise Invalid(
-            Problem(KEY, f"{path.name}: {voters} voters, but NUMBER VOTERS: {told}", "a whole file")
+            Problem(KEY, f"{path.name}: {voters} voters, but NUMBER VOTERS: {told}", "a complete file")
         )
     count = said["NUMBER ALTERNATIVES"]
     unique = tuple(names.get(k, f"{k}") or f"{k}" for k in range(1, count + 1))
@@ -217,13 +217,13 @@ def _orders(path: Path, text: str) -> Ballots:
 def _order(path: Path, number: int, line: str, count: int, categories: int) -> tuple[int, Order]:
     many, colon, rest = line.partition(":")
     if not colon or not many.strip().isdigit() or int(many) < 1:
-        raise _wrong(path, number, line, "how many voters, a colon, and what they like, the best first")
+        raise _wrong(path, number, line, "a number of voters, a colon, and their ranking, best first")
     places: list[tuple[int, ...]] = []
     at = 0
     while at < len(rest.rstrip()):
         found = _PLACES.match(rest, at)
         if found is None:
-            raise _wrong(path, number, line, "numbers of alternatives, and those of one place in braces")
+            raise _wrong(path, number, line, "numbers of alternatives, with ties in braces")
         inside = found[1] if found[1] is not None else found[2]
         places.append(tuple(int(part) - 1 for part in inside.split(",") if part.strip()))
         at = found.end()
@@ -234,13 +234,15 @@ def _order(path: Path, number: int, line: str, count: int, categories: int) -> t
         raise _wrong(path, number, line, "every alternative at most once")
     if path.suffix.lower() == CATEGORIES:
         if not categories >= 2 or len(places) != categories:
-            raise _wrong(path, number, line, f"{categories or 'at least 2'} categories, as the head says")
+            raise _wrong(
+                path, number, line, f"{categories or 'at least 2'} categories, as declared in the header"
+            )
     else:
         complete, shared = ORDERS[path.suffix.lower()]
         if complete and len(every) < count:
-            raise _wrong(path, number, line, f"all {count} alternatives in a file {path.suffix.lower()}")
+            raise _wrong(path, number, line, f"all {count} alternatives in a {path.suffix.lower()} file")
         if not shared and any(len(place) != 1 for place in places):
-            raise _wrong(path, number, line, f"no shared places in a file {path.suffix.lower()}")
+            raise _wrong(path, number, line, f"no ties in a {path.suffix.lower()} file")
     return int(many), tuple(places)
 
 

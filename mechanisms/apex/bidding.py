@@ -162,7 +162,8 @@ def bidder(name: str) -> Bidder:
     kind: Any = resolve(name)
     if not (isinstance(kind, type) and issubclass(kind, Bidder)):
         raise ValueError(
-            f"{name!r} is none; expected a class derived from vicinal.mechanisms.apex.bidding.Bidder"
+            f"{name!r} is not a bidding rule; expected a class derived from "
+            "vicinal.mechanisms.apex.bidding.Bidder"
         )
     return kind()
 

@@ -67,7 +67,7 @@ class Alternatives(Environment):
 
     def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
         """The scores."""
-        return "[environment.scores]  private; how much an agent likes each alternative", {
+        return "[environment.scores]  private; each agent's score for each alternative", {
             "scores": own["scores"]
         }
 
@@ -147,9 +147,11 @@ def rows_of(
         for i in sorted(set(scores) - set(agents))
     ]
     if missing := [i for i in agents if i not in scores]:
-        problems.append(Problem(key, f"nothing for {listed(missing)}", "a list of scores for every agent"))
+        problems.append(Problem(key, f"no scores for {listed(missing)}", "a list of scores for every agent"))
     problems += [
-        Problem(f"{key}.{i}", f"got {len(row)} numbers", f"{width}, one for each that it may get")
+        Problem(
+            f"{key}.{i}", f"got {len(row)} numbers", f"{width}, one for each alternative, item or partner"
+        )
         for i, row in scores.items()
         if len(row) != width
     ]
@@ -212,7 +214,7 @@ class Items(Environment):
 
     def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
         """The scores."""
-        return "[environment.scores]  told to all before the first bid", {"scores": own["scores"]}
+        return "[environment.scores]  sent to all agents before the first bid", {"scores": own["scores"]}
 
     def legend(self, game: Game) -> Legend:
         """The items' names."""
@@ -243,7 +245,9 @@ class Partners(Environment):
                 raise Invalid(Problem(f"environment.{key}", f"no agent {unknown[0]} in the topology", near))
         sides = [sorted(set(one)), [i for i in agents if i not in one]]
         if not sides[1]:
-            raise Invalid(Problem("environment.side", "names all agents", "some on the other side, too"))
+            raise Invalid(
+                Problem("environment.side", "names all agents", "at least one agent on the other side")
+            )
         rows: dict[str, list[float]] = {}
         for k, side in enumerate(sides):
             theirs = scores if not given else {i: scores[i] for i in given if i in side}
@@ -279,7 +283,8 @@ class Partners(Environment):
         """The scores."""
         shown: dict[str, Any] = {key: own[key] for key in ("scores", "alone") if key in own}
         return (
-            "[environment.scores]  of the other side, ids ascending; told to all before the first bid",
+            "[environment.scores]  for the other side, by ascending id; sent to all agents before the "
+            "first bid",
             shown,
         )
 

@@ -231,10 +231,11 @@ def _certificate_law(found: Result, group: str) -> Check:
     flaw = None
     if found.bound > limit:
         flaw = (
-            f"agent {max(found.bounds, key=found.bounds.get)} might have gained {found.bound:.2g} a round, "
-            f"more than {limit:.2g}; raise mechanism.rounds, and leave cap, eta and rule at their defaults"
+            f"agent {max(found.bounds, key=found.bounds.get)} might have gained {found.bound:.2g} per "
+            f"round, more than {limit:.2g}; raise mechanism.rounds, and leave cap, eta and rule at their "
+            "defaults"
         )
-    text = "the bound, against a limit fixed before the run"
+    text = "the bound, compared with a limit fixed before the run"
     return measured(_CERTIFICATE, found.bound, limit, text, flaw, group=group)
 
 
@@ -254,34 +255,39 @@ def _misreported(played: Sequence[Replay]) -> dict[str, Any]:
 def laws(found: Result) -> Iterator[Check]:
     """What is promised: the same outcome everywhere, within every budget, and no lie that beats a
     certificate."""
-    group = "what was decided"
-    text = f"of {found.optimal_welfare:.6g} at most" if found.optimal_welfare is not None else ""
+    group = "outcome"
+    text = f"the optimum is {found.optimal_welfare:.6g}" if found.optimal_welfare is not None else ""
     yield shown(
-        "welfare", found.welfare, f"sum of utilities, 1 being everybody's favourite; {text}", group=group
+        "welfare", found.welfare, f"sum of utilities, where each agent's favourite is 1; {text}", group=group
     )
     yield shown("least utility", found.least_utility, f"mean {found.utility:.6g}", group=group)
     if found.delta is not None:
-        text = f"most utility that anybody misses at common prices times {found.price_scale:.3g}; second half"
+        text = (
+            f"largest utility shortfall at market prices scaled by {found.price_scale:.3g}, in the second "
+            "half of the run"
+        )
         yield shown("delta", found.delta, text, group=group)
-        text = "tokens an agent by which the lottery misses the best for mean bids"
+        text = "gap to the optimal assignment for the mean bids, in tokens per agent"
         yield shown("support", found.support, text, group=group)
-    group = "certificate: a round, in units of one's favourite"
-    yield shown("regret", found.regret, "largest: by other bids on the same preferences", group=group)
-    yield shown("bound", found.bound, "largest: by anything, while the others bid as they did", group=group)
+    group = "certificate: possible gain per round, where an agent's favourite is 1"
+    yield shown("regret", found.regret, "largest gain from other bids on the true preferences", group=group)
+    yield shown(
+        "bound", found.bound, "largest gain from any deviation, with the other bids fixed", group=group
+    )
     current = "max_gain" in found.numbers  # a result stored by version 0.1 keeps the laws that it had
     if current:
         yield _certificate_law(found, group)
     if found.excess is not None:
         text = (
-            f"how far any of {found.tried} false reports gains more than its agent's certificate (the best "
-            f"gains {found.gain:.2g}); rounding"
+            f"largest excess over the certificate among {found.tried} misreports (the best gains "
+            f"{found.gain:.2g}); only rounding is allowed"
         )
         yield measured(DEVIATION, found.excess, ROUNDING, text, group=group)
-    group = "what is promised"
-    text = "largest part spent beyond a budget"
+    group = "guarantees"
+    text = "largest overspending, as a fraction of the budget"
     yield measured(BUDGET, max(0.0, found.overspent), OVERSPENT, text, group=group)
     yield measured(
-        FEASIBILITY, found.off_simplex, ROUNDING, "how far a lottery is from being one", group=group
+        FEASIBILITY, found.off_simplex, ROUNDING, "largest error in a lottery's sign or sum", group=group
     )
     if found.numbers.get("inequality") is not None:
         text = "largest difference between the chances of identical agents"
@@ -289,7 +295,7 @@ def laws(found: Result) -> Iterator[Check]:
         yield measured(_EQUAL_TREATMENT, found.inequality, _EQUAL_CHANCES, text, unequal, group=group)
     flaw = None if found.alarm is None else told(found.alarm)
     if found.differing is None:
-        why = "some agents are gone, and nobody else knows their bids"
+        why = "some agents did not report, so their bids are unknown"
         yield (
             unchecked(AGREEMENT, why)
             if flaw is None
@@ -298,10 +304,10 @@ def laws(found: Result) -> Iterator[Check]:
         return
     if flaw is None and found.differing:
         flaw = f"the mark of {listed(found.differing)} is not the hash of the reported bids"
-    text = "agents whose hash of all sums is not that of the bids; none may"
+    text = "number of agents whose hash of all sums does not match the reported bids"
     yield measured(AGREEMENT, float(len(found.differing)), 0.0, text, flaw, group=group)
     compared = "any reported field" if current else "lotteries, spending and certificates"
-    text = f"largest difference of {compared} from the same bids played again; rounding"
+    text = f"largest difference of {compared} from a replay of the bids; only rounding is allowed"
     yield measured(REPORTS, found.mistaken, ROUNDING, text, found.numbers.get("mistake"), group=group)
 
 
@@ -310,7 +316,8 @@ def told(alarm: Sequence[Any]) -> str:
     round_, kind, one, other = alarm
     if kind == FALSE:
         return (
-            f"agent {one} altered the sum of round {round_}, by what it told {other} and what it holds itself"
+            f"agent {one} altered the sum of round {round_}: the sum it sent to {other} differs from its "
+            "own copy"
         )
     if kind == ALTERED:
         return f"agents {one} and {other} disagree on what one sent the other in round {round_}"

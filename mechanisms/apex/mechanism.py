@@ -46,7 +46,7 @@ class ApexMechanism(Mechanism):
 
     outcome = OutcomeSpec(payment=None, extra=(Column("drawn"), Column("spent")))
     again: ClassVar[str]
-    stop_text: ClassVar[str] = "played every round"
+    stop_text: ClassVar[str] = "completed all rounds"
     outcome_keys = Mechanism.outcome_keys | {
         "drawn_names",
         "regrets",
@@ -59,9 +59,9 @@ class ApexMechanism(Mechanism):
     agreed = ("play_rounds", "beta")
     says = "sums of bids, in tokens, on their way up or down a spanning tree"
     measures: ClassVar[Mapping[str, str]] = {
-        "regret": "largest, a round, by other bids on the same preferences",
-        "bound": "largest certificate: by anything, while the others bid as they did",
-        "least_utility": "of the agent that has least; 1 is its favourite",
+        "regret": "largest gain per round from other bids on the true preferences",
+        "bound": "largest certificate: the gain from any deviation, with the other bids fixed",
+        "least_utility": "utility of the worst-off agent, where its favourite is 1",
     }
 
     def classes(self, spec: Scenario) -> Mapping[str, str]:
@@ -72,7 +72,7 @@ class ApexMechanism(Mechanism):
         """Whether sums can travel on it."""
         if directed:
             expected = "an undirected graph; sums travel both ways on a spanning tree"
-            raise Invalid(Problem("topology", "has edges of one direction", expected))
+            raise Invalid(Problem("topology", "is directed", expected))
         try:
             bidder(spec.mechanism.rule)
         except ValueError as error:
@@ -109,7 +109,7 @@ class ApexMechanism(Mechanism):
             return None
         return Precheck(
             facts={"indifferent": listed(inert)},
-            remark=f"{listed(inert)}: equal scores for everything, so no influence, and nothing to pay",
+            remark=f"{listed(inert)}: all scores are equal, so these agents have no influence and pay nothing",
         )
 
     def judge(self, run: FinishedRun) -> dict[str, Any]:
@@ -137,22 +137,22 @@ class ApexMechanism(Mechanism):
         yield Quantity(
             "certificate",
             "certificates",
-            "Certificates: what an agent could have gained at most",
-            "a round; 1 is a favourite",
+            "Certificates: upper bounds on the gain from deviating",
+            "utility per round (favourite = 1)",
             {i: [bound] for i, bound in found.bounds.items()},
             log=True,
             relative=False,
-            distance="largest certificate: a possible gain a round",
+            distance="largest certificate: possible gain per round",
             read=progress.of_votes if "alternatives" in self.environments else progress.of_places,
         )
         yield from self.outcomes(found)
         yield Quantity("bid", "bids", "Bids", "tokens for a favourite")
-        yield Quantity("charge", "charges", "Charges", "tokens a round")
+        yield Quantity("charge", "charges", "Charges", "tokens per round")
 
     def outcomes(self, found: Result) -> Iterator[Quantity]:
         """What agents had round by round."""
         utilities = {i: [utility] for i, utility in found.utilities.items()}
-        yield Quantity("utility", "utilities", "Utilities", "1 is a favourite", utilities)
+        yield Quantity("utility", "utilities", "Utilities", "utility (favourite = 1)", utilities)
 
 
 class Voting(ApexMechanism):
@@ -212,7 +212,7 @@ class ItemAllocation(ApexMechanism):
         """Whether sums can travel on it, and everybody's wishes."""
         super().check_graph(spec, graph, directed)
         if len(graph) > MOST_PLACES:
-            expected = f"at most {MOST_PLACES}: everybody's wishes travel in one message"
+            expected = f"at most {MOST_PLACES}, because all preferences must fit in one message"
             raise Invalid(Problem("topology", f"got {len(graph)} agents", expected))
 
     def workloads(self) -> Mapping[str, Workload]:

@@ -81,7 +81,7 @@ class ScoresSection(Section):
 
     scores: Scores = Field(
         default=Uniform(uniform=(0.0, 1.0)),
-        description="{ uniform = [lo, hi] }, or for every agent id a list of numbers, one for each of them",
+        description="{ uniform = [lo, hi] }, or for every agent id a list of numbers, one per alternative or item",
     )
     file: str | None = Field(
         default=None,
@@ -90,7 +90,7 @@ class ScoresSection(Section):
     )
     ranks: Annotated[str | tuple[float, ...], PlainValidator(_ranks)] = Field(
         default="linear",
-        description='"linear", "harmonic" or a list of numbers, one a place, the best first',
+        description='"linear", "harmonic" or a list of numbers, one per rank, best first',
     )
     columns: Annotated[tuple[str, ...], Field(strict=False, min_length=2)] | None = Field(
         default=None, description="a list of at least 2 headers: the columns of a .csv file that hold scores"
@@ -111,7 +111,11 @@ class ScoresSection(Section):
                 raise crossed(key, getattr(self, key), "no such key without environment.file")
         for key in ("scores", "alternatives", "items", "common"):
             if self.file is not None and key in self.model_fields_set:
-                raise crossed(key, getattr(self, key), "no such key beside environment.file, which has them")
+                raise crossed(
+                    key,
+                    getattr(self, key),
+                    "no such key beside environment.file, which provides the names and scores",
+                )
         return self
 
 
@@ -121,7 +125,7 @@ class AlternativesEnvironment(ScoresSection):
     kind: Literal["alternatives"] = Field(description="the name of an environment")
     alternatives: Annotated[tuple[str, ...], PlainValidator(_names)] = Field(
         default=("1", "2", "3"),
-        description=f"how many there are, 2 to {MOST_ALTERNATIVES}, or a list of their names, all different",
+        description=f"the number of alternatives, 2 to {MOST_ALTERNATIVES}, or a list of distinct names",
     )
 
 
@@ -131,18 +135,18 @@ class ItemsEnvironment(ScoresSection):
     kind: Literal["items"] = Field(description="the name of an environment")
     items: Annotated[tuple[str, ...], PlainValidator(_names)] | None = Field(
         default=None,
-        description="a list of their names, all different; without it 1, 2, ..., one for each score",
+        description="a list of distinct item names; by default 1, 2, ..., one for each score",
     )
     capacities: Annotated[int | list[int] | dict[str, int], PlainValidator(_capacities)] | None = Field(
         default=None,
-        description="how many agents an item takes: a whole number >= 1 for all items, a list with one for "
-        "each, or a table by name; without it 1",
+        description="how many agents an item takes: a whole number >= 1 for all items, a list with one for each, "
+        "or a table by name; by default 1",
     )
     common: float = Field(
         default=0.0,
         ge=0,
         le=1,
-        description="a number from 0 to 1: the part of drawn scores that all have alike",
+        description="a number from 0 to 1: the weight of the common term in random scores",
     )
 
 
@@ -152,7 +156,7 @@ class PartnersEnvironment(Section):
     kind: Literal["partners"] = Field(description="the name of an environment")
     side: Annotated[tuple[AgentId, ...], Field(strict=False, min_length=1)] | None = Field(
         default=None,
-        description="a list of the agent ids of one side; without it the first half",
+        description="a list of the agent ids of one side; by default the first half",
     )
     scores: Scores = Field(
         default=Uniform(uniform=(0.0, 1.0)),
@@ -161,13 +165,13 @@ class PartnersEnvironment(Section):
     )
     alone: dict[AgentId, Number] = Field(
         default_factory=dict,
-        description="agent ids, each with the score of having nobody; without it that of the least liked",
+        description="a table of each agent's score for staying unmatched; by default its lowest score",
     )
     common: float = Field(
         default=0.0,
         ge=0,
         le=1,
-        description="a number from 0 to 1: the part of drawn scores that all of a side have alike",
+        description="a number from 0 to 1: the weight of a side's common term in random scores",
     )
 
     @classmethod
@@ -182,29 +186,31 @@ class ApexSection(Section):
     rounds: int = Field(
         default=1000, ge=1, le=1_000_000, description="a whole number of rounds, 1 to 1000000"
     )
-    budget: float = Field(default=1.0, gt=0, description="a number of tokens a round, > 0")
+    budget: float = Field(default=1.0, gt=0, description="a number of tokens per round, > 0")
     cap: float | None = Field(
-        default=None, gt=0, description="the highest bid, a number > 0; without it derived from the budget"
+        default=None, gt=0, description="the highest bid, a number > 0; by default derived from the budget"
     )
     max_gain: float | None = Field(
         default=None,
         gt=0,
         lt=1,
-        description="the largest certificate that passes, between 0 and 1; without it set by the rounds",
+        description="the largest certificate that passes, between 0 and 1; by default set by the rounds",
     )
     rule: str = Field(
         pattern=NAMED,
         description=RULE,
     )
-    eta: float | None = Field(default=None, gt=0, description="a number > 0; without it that of the rule")
+    eta: float | None = Field(
+        default=None, gt=0, description="a number > 0: the step size; by default set by the rule"
+    )
     start: float | None = Field(
-        default=None, gt=0, description="a number > 0; without it one that suits the budget"
+        default=None, gt=0, description="a number > 0: the first bid; by default derived from the budget"
     )
     lag: int = Field(
         default=1,
         ge=1,
         le=10_000,
-        description="a whole number >= 1: rounds until a charge counts for the next bid",
+        description="a whole number >= 1: the delay, in rounds, before a charge affects the bids",
     )
 
     @model_validator(mode="after")
@@ -230,14 +236,14 @@ class VotingMechanism(ApexSection):
     beta: float | None = Field(
         default=None,
         gt=0,
-        description="a number > 0, the weight of the entropy; without it a quarter of the voters, 1 to 25",
+        description="a number > 0, the weight of the entropy; by default a quarter of the voters, 1 to 25",
     )
     lag: int | None = Field(  # type: ignore[assignment]
         default=None,
         ge=1,
         le=10_000,
-        description="a whole number >= 1: rounds until a charge counts for the next bid; without it 1, of "
-        "more than 100 voters 20",
+        description="a whole number >= 1: the delay, in rounds, before a charge affects the bids; by default 1, "
+        "or 20 with more than 100 voters",
     )
 
 
@@ -247,7 +253,7 @@ class PlacesMechanism(ApexSection):
     legacy_defaults: ClassVar[dict[str, float]] = {"cap": 50.0}
 
     regulariser: Literal["entropy", "log", "inv"] | None = Field(
-        default=None, description='"entropy", "log" or "inv"; without it every round has one assignment'
+        default=None, description='"entropy", "log" or "inv"; by default every round has one assignment'
     )
     beta: float | None = Field(default=None, gt=0, description="a number > 0, the weight of the regulariser")
 

@@ -81,7 +81,7 @@ def decided(
         if len(said := {getattr(result, name) for result in results.values()}) > 1:
             yield f"agents differ in {name}: {sorted(said)}"
     if first.alarm is not None:
-        yield f"an alarm where nobody lied: {first.alarm}"
+        yield f"an alarm although all agents were honest: {first.alarm}"
     yield from kept(parts, results, records)
 
 

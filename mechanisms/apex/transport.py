@@ -45,7 +45,7 @@ def solve(weights: Batch, kind: str, beta: float) -> tuple[Batch, Batch]:
     x, _, value = _at(weights, a, b, kind, beta)
     off = max(float(np.abs(x.sum(axis=axis) - 1.0).max()) for axis in (1, 2))
     if not off <= ACCURATE:
-        raise ArithmeticError(f"rows and columns are {off:.2g} off; expected at most {ACCURATE}")
+        raise ArithmeticError(f"row and column sums differ from 1 by {off:.2g}; expected at most {ACCURATE}")
     return x, value
 
 

@@ -136,7 +136,7 @@ def play(
                 break
         if opened.broken:
             who, how = next(iter(opened.broken.items()))
-            raise ValueError(f"stage {stage + 1}: agent {who} {how}; expected an action of every player")
+            raise ValueError(f"stage {stage + 1}: agent {who} {how}; expected an action from every player")
         profile = _profile(opened.values, game, stage, known)
         after = public.after(game, tuple(map(np.array, pi)), gamma, profile, terms.unexpected)
         kind = state.kind
@@ -229,8 +229,8 @@ def _profile(values: Mapping[AgentId, Any], game: TypedGame, stage: int, known: 
         action, theirs = values[i]
         if theirs != known:
             raise ValueError(
-                f"stage {stage + 1}: the public beliefs of agent {i} have the fingerprint {theirs}; expected "
-                f"{known}, as everybody's"
+                f"stage {stage + 1}: the public beliefs of agent {i} have the fingerprint {theirs}; "
+                f"expected {known}, as computed locally"
             )
         if not 0 <= action < actions:
             raise ValueError(

@@ -36,11 +36,9 @@ class DynamicGameDeviations(DeviationModel):
         _, players = setting(game)
         everything = reach.reach(solver(game.rules, players).book())
         if everything is None:
-            raise UserError(
-                f"play can come to more than {reach.MOST} beliefs; expected fewer environment.stages"
-            )
+            raise UserError(f"the game can reach more than {reach.MOST} beliefs; reduce environment.stages")
         if strangers := [i for i in agents if i not in players]:
-            raise UserError(f"--agent {strangers[0]}: only passes on what players say; expected a player")
+            raise UserError(f"--agent {strangers[0]}: this agent only relays messages; choose a player")
         whole = everything
 
         def held(agent: str) -> Payoff:

@@ -83,14 +83,14 @@ class ExplicitGame(Environment):
 
     def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
         """The type."""
-        kind = {"type": own["name"]} if "type" in own else {"passes on": "what players say"}
-        return "[environment.players]  private: the first type", kind
+        kind = {"type": own["name"]} if "type" in own else {"passes on": "the players' messages"}
+        return "[environment.players]  private: the initial type", kind
 
     def legend(self, game: Game) -> Legend:
         """Who plays, and who passes on what players say."""
         from vicinal.interface.legend import Legend
 
-        others = "passes on what players say"
+        others = "relay"
         return Legend(roles={i: "player" if "type" in own else others for i, own in game.private.items()})
 
 
@@ -153,8 +153,8 @@ class ContributionGame(ExplicitGame):
 
     def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
         """The cost."""
-        kind = {"cost": own["cost"]} if "cost" in own else {"passes on": "what players say"}
-        return "[environment.types]  private: what contributing costs", kind
+        kind = {"cost": own["cost"]} if "cost" in own else {"passes on": "the players' messages"}
+        return "[environment.types]  private: the cost of contributing", kind
 
 
 def _mechanism(spec: Scenario) -> dict[str, Any]:

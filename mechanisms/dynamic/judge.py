@@ -144,16 +144,16 @@ def _drift(typed: Any, pi: Any, gamma: Any, unexpected: str) -> float:
 def laws(found: Result) -> Iterator[Check]:
     """What is promised: an equilibrium, at every belief and of all strategies; and what came of it."""
     most = found.allowed * found.scale
-    flaw = None if found.same_table else "agents played by other tables than the game has"
+    flaw = None if found.same_table else "the agents' policy tables differ from the recomputed ones"
     yield measured(
         EQUILIBRIUM,
         max(found.residual, found.bellman),
         most,
-        "largest regret of any type at any grid point, and error of a value, solved again",
+        "largest regret or Bellman error of any type at any grid point, recomputed",
         flaw,
     )
     if found.gain is None:
-        yield unchecked(DEVIATION, "play can come to too many beliefs to look for the best strategy in all")
+        yield unchecked(DEVIATION, "too many beliefs are reachable to search for the best strategy")
     elif most < found.gain <= found.approximate + most and found.approximate:
         reason = (
             f"no exact equilibrium: the best strategy gains this much, more than {most:.1e}, because values "
@@ -161,28 +161,30 @@ def laws(found: Result) -> Iterator[Check]:
         )
         yield Check(DEVIATION, "does not apply", found.gain, None, reason)
     else:
-        reason = "what the best of all strategies would gain in expectation, by type; others keep to theirs"
+        reason = "largest expected gain of any type from its best unilateral deviation"
         yield measured(DEVIATION, found.gain, most, reason)
     yield measured(
         BELIEFS,
         max(found.wrong, found.drift),
         1e-12,
-        "largest error of a public belief, computed again from the actions, and of its mean; rounding",
+        "largest error of a public belief or of its expected update, recomputed from the actions",
     )
     yield measured(
         PLAY,
         float(found.astray),
         0.0,
-        "stages in which somebody did not act as prescribed; none may",
+        "number of stages in which a player did not act as prescribed",
         "; ".join(found.numbers.get("misreported", ())[:3]) or None,
     )
-    yield inapplicable(EFFICIENCY, "an equilibrium of private types; none is promised to be efficient")
-    yield inapplicable(TAXES, "nobody pays anybody")
-    yield inapplicable(RATIONALITY, "nobody can stay away from a common good")
-    yield inapplicable(CONTRACTION, "values are solved by a recursion that is no contraction")
-    yield shown("welfare", found.welfare, "discounted rewards of all")
+    yield inapplicable(EFFICIENCY, "an equilibrium with private types need not be efficient")
+    yield inapplicable(TAXES, "the game has no payments")
+    yield inapplicable(RATIONALITY, "players cannot opt out of the game")
+    yield inapplicable(CONTRACTION, "the value recursion is not a contraction")
+    yield shown("welfare", found.welfare, "sum of discounted rewards")
     if found.optimal_welfare is not None:
-        yield shown("optimal welfare", found.optimal_welfare, "of a planner who knows all types")
+        yield shown("optimal welfare", found.optimal_welfare, "for a central planner that knows all types")
     yield shown(
-        "belief error", found.learned, "largest distance of a last belief from the truth; none is promised"
+        "belief error",
+        found.learned,
+        "largest distance of a final belief from the true type; not guaranteed to be small",
     )

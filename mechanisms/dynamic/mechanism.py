@@ -45,10 +45,10 @@ class DynamicGame(Mechanism):
     # Whoever is silent may come back, and two games under one seal would give the first action away.
     leaving = frozenset({"leave"})
     deviations = DynamicGameDeviations()
-    says = "what players have done, under seal at first and then opened, and passed on by everybody"
+    says = "the players' actions, first committed and then revealed, relayed by all agents"
     measures: ClassVar[Mapping[str, str]] = {
-        "gain": "what the best of all strategies would gain, in expectation",
-        "learned": "the largest distance of a last belief from the truth",
+        "gain": "expected gain from the best unilateral deviation",
+        "learned": "largest distance of a final belief from the true type",
     }
 
     def rules(self, spec: Scenario) -> Rules:
@@ -78,13 +78,11 @@ class DynamicGame(Mechanism):
             many = len(game.get("players", list(graph)))
             types, actions = [len(game["costs"])] * many, [2] * many
         if spec.mechanism.unexpected == "intuitive2" and ({*types, *actions} - {2} or _moving(rules)):
-            expected = '"keep": the other rule is one for two types that last and two actions'
+            expected = '"keep", because "intuitive2" needs two constant types and two actions'
             raise Invalid(Problem("mechanism.unexpected", 'got "intuitive2"', expected))
         patterns = math.prod((2**a - 1) ** k for k, a in zip(types, actions, strict=True))
         if patterns > MOST_PATTERNS:
-            got = (
-                f"{len(types)} players with their types and actions have {patterns:,} patterns of what to mix"
-            )
+            got = f"{len(types)} players with their types and actions have {patterns:,} support patterns"
             expected = f"at most {MOST_PATTERNS:,}: fewer players, types or actions"
             raise Invalid(Problem("environment", got, expected))
         points = math.prod(math.comb(rules["grid"] + k - 1, k - 1) for k in types)

@@ -41,15 +41,13 @@ PMF = "a list of numbers >= 0 whose sum is 1, one for every type"
 class HorizonSection(Section):
     """What every game over time has."""
 
-    delta: float = Field(
-        default=0.9, ge=0, lt=1, description="a number in [0, 1): what the next stage counts"
-    )
+    delta: float = Field(default=0.9, ge=0, lt=1, description="a number in [0, 1): the discount factor")
     stages: int = Field(
-        default=10, ge=1, le=200, description="a whole number from 1 to 200: stages that are played"
+        default=10, ge=1, le=200, description="a whole number from 1 to 200: the number of stages to play"
     )
     endless: bool = Field(
         default=False,
-        description="true or false: whether the game goes on after these stages, and agents play accordingly",
+        description="true or false: whether agents play as if the game continued forever",
     )
 
 
@@ -60,32 +58,32 @@ class ContributionEnvironment(HorizonSection):
     kind: Literal["contribution"] = Field(description="the name of an environment")
     costs: Annotated[tuple[Number, ...], Field(strict=False, min_length=2, max_length=4)] = Field(
         default=(1.2, 0.2),
-        description="a list of 2 to 4 numbers, falling: what contributing may cost an agent",
+        description="a decreasing list of 2 to 4 numbers: the possible costs of contributing",
     )
-    prior: Pmf | None = Field(default=None, description=f"{PMF}; without it all are alike")
+    prior: Pmf | None = Field(default=None, description=f"{PMF}; by default uniform")
     priors: dict[AgentId, Pmf] = Field(
-        default_factory=dict, description=f"a table of agents that have another prior, each {PMF}"
+        default_factory=dict, description=f"a table of priors for individual agents, each {PMF}"
     )
     players: Names | None = Field(
-        default=None, description="a list of at least two agent ids; without it all play. The others pass on"
+        default=None, description="a list of at least two agent ids, by default all; other agents only relay"
     )
     types: dict[AgentId, Number] = Field(
         default_factory=dict,
-        description="a table of players and their costs, out of environment.costs; the others' are drawn",
+        description="a table of players and their costs, from environment.costs; other costs are sampled",
     )
 
     @model_validator(mode="after")
     def _ordered(self) -> ContributionEnvironment:
         if any(b >= a for a, b in zip(self.costs, self.costs[1:], strict=False)):
-            raise crossed("costs", list(self.costs), "falling numbers, the highest cost first")
+            raise crossed("costs", list(self.costs), "decreasing numbers, the highest cost first")
         return self
 
 
 class Player(Section):
     """One agent of a game that is spelt out."""
 
-    types: Names = Field(description="a list of names, at least one: what the agent may be")
-    actions: Names = Field(description="a list of names, at least one: what it may do")
+    types: Names = Field(description="a list of names, at least one: the possible types")
+    actions: Names = Field(description="a list of names, at least one: the possible actions")
     prior: Pmf = Field(description=PMF)
     rewards: Nested = Field(
         description="nested lists of finite numbers: by the types of all players, ids ascending, then by "
@@ -93,11 +91,11 @@ class Player(Section):
     )
     moves: Nested | None = Field(
         default=None,
-        description="nested lists: by the actions of all players, then by its own type, a pmf over its next "
-        "one; without it types last",
+        description="nested lists of transition probabilities: by the actions of all players, the current type "
+        "and the next type; by default types are constant",
     )
     type: AgentId | None = Field(
-        default=None, description="one of its types; without it one is drawn by the prior"
+        default=None, description="one of the player's types; by default sampled from the prior"
     )
 
 
@@ -124,24 +122,24 @@ class DynamicMechanism(Section):
     )
     unexpected: Literal["keep", "intuitive2"] | None = Field(
         default=None,
-        description='"keep" or "intuitive2": what an action says of a type that nobody expected; without it '
+        description='"keep" or "intuitive2": the belief update after an action of probability 0; by default '
         '"intuitive2" for contributions with two costs, else "keep"',
     )
     tolerance: float = Field(
         default=1e-6,
         ge=1e-9,
         le=1e-2,
-        description="a number from 1e-9 to 0.01: what a type may regret at most",
+        description="a number from 1e-9 to 0.01: the largest regret allowed",
     )
     sweeps: int = Field(
-        default=1000, ge=1, le=100_000, description="a whole number >= 1: sweeps at most, of an endless game"
+        default=1000, ge=1, le=100_000, description="a whole number >= 1: the sweep limit for an endless game"
     )
     refine: int | None = Field(
         default=None,
         ge=0,
         le=20,
-        description="a whole number from 0 to 20: how often the grid is refined at most where play can go; "
-        "without it 10, of an endless game 0",
+        description="a whole number from 0 to 20: the limit on grid refinements at reachable beliefs; by default "
+        "10, or 0 for an endless game",
     )
     unguaranteed: bool = Field(
         default=False,

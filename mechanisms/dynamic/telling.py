@@ -69,7 +69,7 @@ def tell(
             end = newest + diameter if last else end
         round_ += 1
     if len(tables) != many:
-        raise ValueError(f"agent {teller} told {len(tables)} tables; expected {many}")
+        raise ValueError(f"agent {teller} sent {len(tables)} tables; expected {many}")
     return PolicyBook(game, terms, more, tuple(tables)), sweeps
 
 

@@ -28,11 +28,9 @@ def playing(rules: Mapping[str, Any], agents: Sequence[AgentId]) -> tuple[AgentI
     named = game.get("agents", game.get("players"))
     players = tuple(sorted(i for i in agents if named is None or i in named))
     if "agents" in game and (gone := sorted(set(named) - set(players))):
-        raise TooFew(f"{', '.join(gone)} left: the game is not defined without")
+        raise TooFew(f"{', '.join(gone)} left: the game is not defined without all its players")
     if len(players) < 2:
-        raise TooFew(
-            f"{len(players)} of the players left in its part of the network; the game needs at least 2"
-        )
+        raise TooFew(f"{len(players)} of the players left in its component; the game needs at least 2")
     return players
 
 
@@ -46,7 +44,7 @@ def doubtful(book: PolicyBook, found: PolicyVerification) -> str | None:
     if found.bellman > most:
         return (
             f"the recursion has not converged: after {book.terms.sweeps} sweeps values are still "
-            f"{found.bellman:.3g} off what the prescriptions are worth, and the largest residual is "
+            f"{found.bellman:.3g} away from those of the prescriptions, and the largest residual is "
             f"{found.residual:.3g}, at the beliefs {where}; expected at most {most:g}"
         )
     if found.residual > most:

@@ -108,7 +108,7 @@ def agreeing(
         BadTaxes, TooFew: at every agent in the same round.
     """
     if len(routes.agents) < 2:
-        raise TooFew("1 left in its part of the network; taxes that others get need at least 2 agents")
+        raise TooFew("1 left in its component; redistributing taxes needs at least 2 agents")
     setting, beliefs, agents = setting_of(part.rules), beliefs_of(part.rules), len(routes.agents)
     first, size = routes.agents[0], solver.size(len(setting.types), agents)
     table: tuple[float, ...] | None = solver.solve(setting, beliefs, agents) if part.agent == first else None

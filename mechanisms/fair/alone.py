@@ -128,5 +128,5 @@ def fault(setting: SharingProblem, beliefs: Beliefs, agents: int, table: Table) 
     if off > BALANCED * most * agents:
         return f"taxes that add up to {off:.6g}; expected 0"
     if (left := room(setting, beliefs, agents, table)) <= 0.0:
-        return f"taxes by which some lie pays {-left:.6g} more than the truth"
+        return f"taxes under which a misreport pays {-left:.6g} more than the truth"
     return None

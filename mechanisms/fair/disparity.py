@@ -40,5 +40,5 @@ def gini(values: Sequence[float], *, corrected: bool = False) -> float:
 def _mean(values: Sequence[float]) -> float:
     mean = math.fsum(values) / len(values) if values else 0.0
     if not mean > 0.0:
-        raise ValueError(f"a mean of {mean:g}; expected values with a positive one")
+        raise ValueError(f"a mean of {mean:g}; expected a positive mean")
     return mean

@@ -61,7 +61,9 @@ class Choice:
             ValueError: if none make the truth best.
         """
         if not self.truthful:
-            raise ValueError(f"no taxes make the truth best: Delta = {self.room:.6g}, expected >= 0")
+            raise ValueError(
+                f"no taxes make truthful reporting optimal: Delta = {self.room:.6g}, expected >= 0"
+            )
         more = 0.5 * (self.least + self.most) if strict else self.most
         low = min(self.worth[LOW][LOW], self.worth[HIGH][HIGH] - more)
         return low, low + more

@@ -163,7 +163,7 @@ def _given(environment: Any, agents: Sequence[str]) -> list[int]:
     ]
     if missing := [i for i in agents if i not in given]:
         problems.append(
-            Problem("environment.values", f"nothing for {listed(missing)}", "a type for every agent")
+            Problem("environment.values", f"no type for {listed(missing)}", "a type for every agent")
         )
     if problems:
         raise Invalid(*problems)

@@ -55,10 +55,10 @@ def _room(setting: SharingProblem, beliefs: Beliefs, agents: int) -> float:
     if room < -ROUNDING * max(worth(setting, beliefs, agents)):
         pairs = [(bounds[k][j] + bounds[j][k], k, j) for k in range(len(bounds)) for j in range(k)]
         missing, k, j = min(pairs)
-        who = f"types {setting.types[j]:g} and {setting.types[k]:g}: one of them would rather be the other"
+        who = f"types {setting.types[j]:g} and {setting.types[k]:g}: one of them gains by reporting the other"
         if missing >= 0.0:
-            who = "more than two types: each would rather be the next"
-        raise NotTruthful(f"no taxes make the truth best on average for {who}")
+            who = "a cycle of more than two types, each gaining by reporting the next"
+        raise NotTruthful(f"no taxes make truthful reporting optimal in expectation for {who}")
     return room
 
 
@@ -101,8 +101,8 @@ def most(setting: SharingProblem, beliefs: Beliefs, counts: Counts, *, afterward
     shares = allocate(setting, counts)
     if rent > (poorest := _poorest(setting, agents)):
         raise NotTruthful(
-            f"the high type is owed {rent:.6g}, more than its share may be worth, {poorest:.6g}: no taxes "
-            ">= 0 of this form"
+            f"the high type's information rent, {rent:.6g}, exceeds the lowest value of its share, "
+            f"{poorest:.6g}, so taxes of this form would be negative"
         )
     return setting.value(shares[LOW], LOW), setting.value(shares[HIGH], HIGH) - rent
 

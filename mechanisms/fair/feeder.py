@@ -180,9 +180,9 @@ def read(code: str, time: str | None) -> Feeder:
     try:
         import simbench
     except ImportError:
-        raise SystemExit("SimBench is missing; expected it: pip install 'vicinal[feeder]'") from None
+        raise SystemExit("SimBench is missing; install it with: pip install 'vicinal[feeder]'") from None
     if code not in simbench.collect_all_simbench_codes():
-        raise SystemExit(f"{code}: no grid of SimBench; expected one like 1-LV-rural2--0-sw")
+        raise SystemExit(f"{code}: not a SimBench grid; expected a code like 1-LV-rural2--0-sw")
     net = simbench.get_simbench_net(code)
     profiles = net.profiles["load"]
     names = _agent_ids(list(net.load.name))
@@ -213,11 +213,15 @@ def read(code: str, time: str | None) -> Feeder:
 
 def main() -> None:
     """Print the scenario."""
-    parser = argparse.ArgumentParser(description="Print a scenario made of a grid of SimBench.")
-    parser.add_argument("grid", help="its code, like 1-LV-rural2--0-sw")
-    parser.add_argument("--at", metavar="TIME", help="a quarter of an hour (default: that of the peak)")
-    parser.add_argument("--part", type=float, default=0.7, help="of what is wanted, to deliver (default 0.7)")
-    parser.add_argument("--eps", type=float, default=0.5, help="over the highest valuation (default 0.5)")
+    parser = argparse.ArgumentParser(description="Print a scenario built from a SimBench grid.")
+    parser.add_argument("grid", help="the grid's code, such as 1-LV-rural2--0-sw")
+    parser.add_argument("--at", metavar="TIME", help="the quarter hour to use (default: peak load)")
+    parser.add_argument(
+        "--part", type=float, default=0.7, help="fraction of the demand to supply (default 0.7)"
+    )
+    parser.add_argument(
+        "--eps", type=float, default=0.5, help="fairness, in units of 1 / highest valuation (default 0.5)"
+    )
     given = parser.parse_args()
     if not 0.0 < given.part <= 1.0:
         parser.error(f"--part {given.part:g}: expected a number in (0, 1]")

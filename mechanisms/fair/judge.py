@@ -102,13 +102,13 @@ def _eps_max(game: Game) -> float | None:
 def _compulsory(rules: Rules) -> str:
     """Why somebody may lose by taking part."""
     if rules["mechanism"] == "clarke" and rules["minimum"] > 0.0:
-        return "whoever is there has to be supplied with the minimum, and pays for it"
+        return "every agent must receive the minimum and pay for it"
     if rules["mechanism"] == "fair-bayesian" and rules["taxes"] in ("balanced", "unique"):
-        return "what some are paid, others pay"
+        return "subsidies to some agents are paid by the others"
     if rules["mechanism"] == "fair-bayesian" and rules["taxes"] == "least":
-        return "taxes pay for the supply, whatever shares are worth"
+        return "taxes cover the supply cost regardless of the value of the shares"
     if rules["mechanism"] == "fair-bayesian" and rules["rationality"] == "interim":
-        return "only on average over what the others may be"
+        return "it holds only in expectation over the other agents' types"
     return ""
 
 
@@ -199,29 +199,34 @@ def laws(found: Result) -> Iterator[Check]:
     yield _efficiency(found)
     text = "largest distance from the share that the rule prescribes, relative to the largest possible share"
     yield measured(_PRESCRIBED, relative(found.allocation_error, found.amount_scale), EXACT, text)
-    average = ", on average over what the others may be" if found.mechanism == "fair-bayesian" else ""
-    text = f"most that another report would pay an agent{average}, relative to what the shares are worth"
-    yield measured(DEVIATION, found.gain, EXACT, f"{text}; rounding")
-    text = "most that an agent has lost by taking part, relative to what the shares are worth"
+    average = ", in expectation over the other agents' types" if found.mechanism == "fair-bayesian" else ""
+    text = f"largest gain from a misreport{average}, relative to the value of a share"
+    yield measured(DEVIATION, found.gain, EXACT, f"{text}; only rounding is allowed")
+    text = "largest loss from taking part, relative to the value of a share"
     if found.compulsory:
         yield _not_promised(RATIONALITY, found.loss, text, found.compulsory)
     else:
-        yield measured(RATIONALITY, found.loss, EXACT, f"{text}; rounding")
+        yield measured(RATIONALITY, found.loss, EXACT, f"{text}; only rounding is allowed")
     if found.balanced:
-        text = "sum of taxes, relative to what changes hands or what a share is worth; rounding"
+        text = "sum of taxes, relative to total transfers or the value of a share; only rounding is allowed"
         yield measured(TAXES, relative(found.tax_sum, found.tax_scale), EXACT, text)
     if found.minimum_holds:
-        text = "given beyond the capacity, or short of the minimum, relative to the largest possible share"
-        yield measured(FEASIBILITY, relative(found.excess, found.amount_scale), EXACT, f"{text}; rounding")
+        text = "violation of the capacity or the minimum, relative to the largest possible share"
+        yield measured(
+            FEASIBILITY,
+            relative(found.excess, found.amount_scale),
+            EXACT,
+            f"{text}; only rounding is allowed",
+        )
     else:
-        text = "short of the minimum, in units"
-        yield _not_promised(FEASIBILITY, found.excess, text, "households take what they want")
+        text = "shortfall below the minimum, in units of the good"
+        yield _not_promised(FEASIBILITY, found.excess, text, "households choose their own amounts")
     yield from _disparity(found)
 
 
 def _not_promised(name: str, number: float | None, text: str, why: str, value: str = "") -> Check:
     """Return a law that the mechanism does not guarantee, with the number that the run reached."""
-    return Check(name, "does not apply", number, None, f"{text}; not promised: {why}", value=value)
+    return Check(name, "does not apply", number, None, f"{text}; not guaranteed: {why}", value=value)
 
 
 def _efficiency(found: Result) -> Check:
@@ -240,9 +245,9 @@ def _efficiency(found: Result) -> Check:
 
 
 def _disparity(found: Result) -> Iterator[Check]:
-    group = "how equal, and at what price"
+    group = "equality and its cost"
     if found.gini is not None:
-        text = "of what the shares are worth; "
+        text = "of the agents' valuations; "
         yield shown(
             "Gini index", found.gini, f"{text}{found.efficient_gini:.4f} if shared efficiently", group=group
         )
@@ -252,11 +257,11 @@ def _disparity(found: Result) -> Iterator[Check]:
     yield shown(
         "peak",
         found.peak,
-        f"what all get together; {found.efficient_peak:.6g} if shared efficiently",
+        f"total allocation; {found.efficient_peak:.6g} if shared efficiently",
         group=group,
     )
     text = f"valuations less the cost of supply; {found.optimal_welfare:.6g} if shared efficiently"
     if not found.minimum_holds:
-        text += " with the minimum for everybody"
+        text += " with the minimum for every agent"
     yield shown("welfare", found.welfare, text, group=group)
-    yield shown("taxes", found.tax_sum, f"in all; supply costs {found.supply_cost:.6g}", group=group)
+    yield shown("taxes", found.tax_sum, f"total; supply costs {found.supply_cost:.6g}", group=group)

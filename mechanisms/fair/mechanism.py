@@ -34,10 +34,10 @@ class FairSharingMechanism(Mechanism):
     agreed = ("counts", "play_rounds")
     protocols: ClassVar[Mapping[str, str]] = {"rounds": SHARING}
     deviations = FairSharingDeviations(SHARING)
-    says = "reports of types, under seal at first and then opened, and passed on by everybody"
+    says = "type reports, first committed and then revealed, relayed by all agents"
     measures: ClassVar[Mapping[str, str]] = {
-        "gini": "Gini index of what everybody's share is worth to it",
-        "peak": "what all get together",
+        "gini": "Gini index of the agents' valuations of their shares",
+        "peak": "total allocation",
     }
 
     def rules(self, spec: Scenario) -> Rules:
@@ -64,7 +64,7 @@ class FairSharingMechanism(Mechanism):
             "units of the good",
             found.allocation,
             found.due,
-            target="the share due",
+            target="the prescribed share",
             share=True,
         )
         taxes = {i: [tax] for i, tax in found.taxes.items()}
@@ -90,7 +90,7 @@ def _known(targets: Mapping[str, Sequence[float]]) -> Quantity:
         targets=targets,
         target="all agents",
         relative=False,
-        distance="reports not opened yet",
+        distance="reports not yet revealed",
     )
 
 
@@ -101,7 +101,7 @@ class Fair(FairSharingMechanism):
     section: ClassVar[type[Section]] = sections.FairMechanism
     measures: ClassVar[Mapping[str, str]] = {
         **FairSharingMechanism.measures,
-        "eps_max": "the most fairness under which the truth can be best; null without a limit",
+        "eps_max": "largest eps at which truthful reporting can be dominant; null if unlimited",
     }
 
     def check(self, spec: Scenario) -> None:
@@ -130,13 +130,12 @@ class Bayesian(FairSharingMechanism):
         able = environment.weather is None and (len(environment.types) == 2 or taxes == "unique")
         if taxes != "balanced" and not able:
             expected = (
-                '"balanced"; others are there without environment.weather, and but "unique" for two types'
+                '"balanced". The other taxes need independent types (no environment.weather), and all '
+                'except "unique" need exactly two types'
             )
             raise Invalid(Problem("mechanism.taxes", f'got "{taxes}"', expected))
         if spec.mechanism.nudge and (environment.valuation == "linear" or environment.weather is not None):
-            expected = (
-                "no such key; nudges are there for independent types and valuations that are not linear"
-            )
+            expected = "no such key, because nudges need independent types and nonlinear valuations"
             raise Invalid(Problem("mechanism.nudge", f"got {spec.mechanism.nudge:g}", expected))
 
     def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
@@ -145,7 +144,7 @@ class Bayesian(FairSharingMechanism):
         if spec.mechanism.taxes == "unique" and numbers > alone.MOST:
             got = f'got "unique" for {len(graph)} agents of {len(spec.environment.types)} types'
             expected = (
-                f"fewer agents: a table of {numbers:,} taxes is too large, at most {alone.MOST:,} are not"
+                f"fewer agents: the table would have {numbers:,} taxes, and the limit is {alone.MOST:,}"
             )
             raise Invalid(Problem("mechanism.taxes", got, expected))
 

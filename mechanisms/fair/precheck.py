@@ -37,15 +37,15 @@ def dominant(game: Game) -> Precheck:
     high = witness(setting, agents)
     if high is not None:
         return Precheck(
-            refuse=f"mechanism.eps: got {setting.eps:g}: not implementable: no taxes make the truth best for "
-            f"agent {min(game.private)} where {high} of the other {agents - 1} are of the high type; expected at "
-            f"most eps_max = {limit:.6g}"
+            refuse=f"mechanism.eps: got {setting.eps:g}: not implementable: no taxes make truthful reporting "
+            f"optimal for agent {min(game.private)} where {high} of the other {agents - 1} are of the "
+            f"high type; expected at most eps_max = {limit:.6g}"
         )
     facts: dict[str, Any] = {"eps": setting.eps}
     if limit is None:
-        facts["eps_max"] = "none: however fair the shares, some taxes make the truth best"
+        facts["eps_max"] = "none: truthful taxes exist for every eps"
     else:
-        facts["eps_max"] = f"{limit:.6g}  (up to it some taxes make the truth best, whatever others report)"
+        facts["eps_max"] = f"{limit:.6g}  (up to this eps, taxes can make truthful reporting dominant)"
     return Precheck("how fair the shares can be", facts)
 
 
@@ -65,35 +65,36 @@ def bayesian(game: Game, *, thorough: bool = False) -> Precheck:
             rounding = tables.BALANCED * tables.largest(setting, agents)
             if solver is alone and abs(room) <= rounding:
                 return Precheck(
-                    refuse='mechanism.taxes: got "unique", but some lie pays as much as the truth under any '
-                    'such taxes, as when both reports get the same share; expected "balanced"'
+                    refuse='mechanism.taxes: got "unique", but a misreport pays as much as the truth under '
+                    'any such taxes, as when both reports get the same share; expected "balanced"'
                 )
             if room < -rounding:
-                only = ", and nothing else an equilibrium" if solver is alone else " on average"
-                raise NotTruthful(f"no taxes make the truth best{only}")
+                only = " and the only equilibrium" if solver is alone else " on average"
+                raise NotTruthful(f"no taxes make truthful reporting optimal{only}")
     except ImportError:
         return Precheck(
             refuse="mechanism.taxes: one agent has to solve a linear program for them, and SciPy is missing; "
-            "expected it: pip install 'vicinal[taxes]'"
+            "install it with: pip install 'vicinal[taxes]'"
         )
     except (NotTruthful, Unsolved) as error:
         return Precheck(refuse=f"mechanism.eps: got {setting.eps:g}: not implementable: {error}")
     facts: dict[str, Any] = {
         "eps": setting.eps,
-        "room": f"{room:.6g}  (money by which every lie loses at least, on average, if taxes are balanced)",
+        "room": f"{room:.6g}  (smallest expected loss from a misreport under balanced taxes)",
     }
     if game.rules["taxes"] == "unique":
-        facts["room"] = f"{room:.6g}  (money by which every lie that matters loses; the truth alone is left)"
+        facts["room"] = f"{room:.6g}  (smallest loss from a misreport in the iterated elimination)"
     nudge = game.rules["nudge"]
     if (nudge or thorough) and game.rules["taxes"] == "balanced" and beliefs.independent:
         limit = bound(setting_of(game.rules), beliefs, agents)
         if nudge and not nudge < limit:
             return Precheck(
-                refuse=f"mechanism.nudge: got {nudge:g}; expected less than {limit:.6g}: from there on a lie "
-                "may pay with the nudge that suits it, or be an equilibrium"
+                refuse=f"mechanism.nudge: got {nudge:g}; expected less than {limit:.6g}: with a larger nudge, "
+                "a misreport may be profitable or form an equilibrium"
             )
         facts["nudge"] = (
-            f"{nudge:g}  (below {limit:.6g} the truth alone is an equilibrium, if nudges are continuous)"
+            f"{nudge:g}  (below {limit:.6g} truthful reporting is the only equilibrium, if nudges are "
+            "continuous)"
         )
     if thorough:
         with_supplier, without = (
@@ -102,7 +103,7 @@ def bayesian(game: Game, *, thorough: bool = False) -> Precheck:
         holds = "holds" if max(with_supplier, without) > 0.0 else "fails"
         facts["(A2)"] = f"{holds}: H = {without:.6g}, {with_supplier:.6g} with the supplier"
         facts["(B)"] = _identified(setting, beliefs, agents)
-    return Precheck("whether the truth can be best on average", facts, {"room": room})
+    return Precheck("Bayesian incentive compatibility", facts, {"room": room})
 
 
 def _identified(setting: SharingProblem, beliefs: Beliefs, agents: int) -> str:

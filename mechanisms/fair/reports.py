@@ -77,11 +77,13 @@ def reporting(
     if opened.broken:
         agent, fault = next(iter(opened.broken.items()))
         more = (
-            f" (and {len(opened.broken) - 1} others were not bound either)" if len(opened.broken) > 1 else ""
+            f" (and {len(opened.broken) - 1} others also broke their commitments)"
+            if len(opened.broken) > 1
+            else ""
         )
         asked = f" and a nudge of at most {most:g}" if most else ""
         raise BrokenSeal(
-            f"agent {agent} {fault}{more}; expected one type of {types}{asked}, sealed and opened"
+            f"agent {agent} {fault}{more}; expected one type of {types}{asked}, committed and revealed"
         )
     kinds = {i: value[0] if most else value for i, value in opened.values.items()}
     said = [*kinds.values()]
@@ -124,6 +126,6 @@ def settling(
     for j, theirs in heard.messages.items():
         if theirs != own:
             raise Disagreement(
-                f"agent {part.agent} and its neighbour {j} computed different shares from the same reports; "
-                "expected the same in millionths"
+                f"agent {part.agent} and its neighbour {j} computed different shares from the same "
+                "reports; expected agreement to six decimals"
             )

@@ -46,7 +46,7 @@ class TypesEnvironment(Section):
     types: Numbers = Field(description="a list of at least two numbers > 0, each larger than the one before")
     prior: Numbers | None = Field(
         default=None,
-        description="a probability > 0 for each type, summing to 1; without it all types are equally likely",
+        description="a probability > 0 for each type, summing to 1; by default all types are equally likely",
     )
     weather: Annotated[tuple[CommonStateSection, ...], Field(strict=False)] | None = Field(
         default=None,
@@ -55,11 +55,11 @@ class TypesEnvironment(Section):
     )
     counts: Annotated[tuple[int, ...], Field(strict=False)] | None = Field(
         default=None,
-        description="for each type how many agents are of it, summing to the number of agents; without it "
-        "types are drawn from the prior",
+        description="the number of agents of each type, summing to the number of agents; by default types are "
+        "sampled from the prior",
     )
     values: dict[AgentId, Number] | None = Field(
-        default=None, description="for every agent id one of environment.types; without it they are drawn"
+        default=None, description="for every agent id one of environment.types; by default they are sampled"
     )
     cost: float = Field(default=0.0, ge=0, description='a finite number >= 0, with valuation = "grid"')
     minimum: float = Field(default=0.0, ge=0, description='a finite number >= 0, with valuation = "grid"')
@@ -67,7 +67,7 @@ class TypesEnvironment(Section):
         default=1.0, gt=0, description='a finite number > 0, with valuation = "linear" or "corn"'
     )
     seed: int | None = Field(
-        default=None, ge=0, description="a whole number >= 0; without it the scenario's seed"
+        default=None, ge=0, description="a whole number >= 0; by default the scenario's seed"
     )
 
     @field_validator("types")
@@ -134,8 +134,8 @@ class BayesianMechanism(Section):
     eps: float = Field(default=0.0, ge=0, description="a finite number >= 0")
     taxes: Literal["balanced", "unique", "least", "most"] = Field(
         default="balanced",
-        description='"balanced", for few agents of independent types "unique", or for two independent types '
-        '"least" or "most"',
+        description='"balanced", "unique" (few agents with independent types), or "least" or "most" (two '
+        "independent types)",
     )
     nudge: float = Field(
         default=0.0,

@@ -87,14 +87,14 @@ def fault(setting: SharingProblem, beliefs: Beliefs, agents: int, table: Table) 
     if len(table) != len(at):
         return f"{len(table)} taxes; expected {len(at)}"
     if (size := max(map(abs, table))) > most * (1.0 + BALANCED):
-        return f"a tax of {size:.6g}; expected at most {most:.6g}, what a share can be worth"
+        return f"a tax of {size:.6g}; expected at most {most:.6g}, the largest value of a share"
     for n in {n for n, _ in at}:
         total = math.fsum(m * table[at[n, k]] for k, m in enumerate(n) if m)
         if abs(total) > BALANCED * most * agents:
             return f"taxes that add up to {total:.6g} where {n} report each type; expected 0"
 
     if (left := room(setting, beliefs, agents, table)) < -BALANCED * most:
-        return f"taxes by which some lie pays {-left:.6g} more than the truth"
+        return f"taxes under which a misreport pays {-left:.6g} more than the truth"
     return None
 
 

@@ -59,8 +59,8 @@ def dominant(rules: Mapping[str, Any], counts: Counts) -> SharingRule:
     setting, agents, strict = setting_of(rules), sum(counts), rules["taxes"] == "strict"
     if (high := witness(setting, agents)) is not None:
         raise TooFew(
-            f"{agents} left in its part of the network: at eps = {setting.eps:g} no taxes make the truth "
-            f"best where {high} others are of the high type"
+            f"{agents} left in its component: at eps = {setting.eps:g} no taxes make truthful reporting "
+            f"optimal when {high} others are of the high type"
         )
     taxes = [
         choice(setting, agents, counts[HIGH] - (k == HIGH)).taxes(strict=strict)[k] if counts[k] else 0.0
@@ -103,11 +103,11 @@ def bayesian(rules: Mapping[str, Any], counts: Counts, table: Table = ()) -> Sha
     """
     agents = sum(counts)
     if agents < 2:
-        raise TooFew("1 left in its part of the network; taxes that others get need at least 2 agents")
+        raise TooFew("1 left in its component; redistributing taxes needs at least 2 agents")
     try:
         taxes = expected_taxes(rules, counts, table)
     except expected.NotTruthful as error:
-        raise TooFew(f"{agents} left in its part of the network: {error}") from None
+        raise TooFew(f"{agents} left in its component: {error}") from None
     shares = allocate(shared_setting(rules, agents), counts)
     return SharingRule(shares, tuple(t if n else 0.0 for t, n in zip(taxes, counts, strict=True)))
 

@@ -79,8 +79,8 @@ def _only_tabs(lines: Sequence[tuple[int, str]]) -> None:
             return
     k, line = lines[0]
     raise Unreadable(
-        f"line {k}: {line[:40]!r} can be two names and a number or, between tabs, two names; "
-        "quotation marks around names that hold blanks make it clear"
+        f"line {k}: {line[:40]!r} can be two names and a number or, between tabs, two names; quote names "
+        "that contain spaces"
     )
 
 

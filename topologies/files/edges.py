@@ -110,9 +110,9 @@ def read_edges(rows: Rows, columns: Columns) -> GraphData:
     if columns.row > 0:
         sheet.notes.append(f"{counted(columns.row, 'row')} above the header left out")
     if text:
-        sheet.notes.append(f"text behind two names is not read, first in line {text}")
+        sheet.notes.append(f"text after the first two names is ignored, first in line {text}")
     if fourth:
-        sheet.capacity_notes.append(f"columns behind the third are not read, first in line {fourth}")
+        sheet.capacity_notes.append(f"columns after the third are ignored, first in line {fourth}")
     if alone:
         sheet.check()
         for node, k in alone.items():

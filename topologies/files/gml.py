@@ -51,7 +51,7 @@ def _parse(text: str) -> Table:
             continue
         if token == "]":
             if key is not None or len(stack) == 1:
-                raise Unreadable(f"line {_line(text, match)}: a closing bracket that fits nothing")
+                raise Unreadable(f"line {_line(text, match)}: an unmatched closing bracket")
             stack.pop()
         elif key is None:
             if token[0] in '["':
@@ -66,7 +66,7 @@ def _parse(text: str) -> Table:
             if token == "[":
                 stack.append(value)
                 if len(stack) > DEEPEST:
-                    raise Unreadable(f"line {_line(text, match)}: more than {DEEPEST} brackets in each other")
+                    raise Unreadable(f"line {_line(text, match)}: more than {DEEPEST} nested brackets")
     if len(stack) > 1 or key is not None:
         raise Unreadable("it ends in the middle of a table")
     return top

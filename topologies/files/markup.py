@@ -33,8 +33,8 @@ def read(text: str) -> GraphData:
         if name == "network":
             return _sndlib(events)
     except ParseError as error:
-        raise Unreadable(f"no well-formed XML: {error}") from None
-    raise Unreadable(f"<{name}> is neither GraphML nor GEXF nor a network of SNDlib")
+        raise Unreadable(f"malformed XML: {error}") from None
+    raise Unreadable(f"<{name}> is not a GraphML, GEXF or SNDlib root element")
 
 
 def _events(text: str) -> Iterator[tuple[str, Element, list[Element]]]:
@@ -48,7 +48,7 @@ def _events(text: str) -> Iterator[tuple[str, Element, list[Element]]]:
                 yield event, element, path
                 path.append(element)
                 if len(path) > DEEPEST:
-                    raise Unreadable(f"more than {DEEPEST} elements in each other")
+                    raise Unreadable(f"more than {DEEPEST} nested elements")
             else:
                 path.pop()
                 yield event, element, path
@@ -162,7 +162,7 @@ def _gexf(events: Iterator[tuple[str, Element, list[Element]]]) -> GraphData:
             element.clear()
     for what, seen in (("nodes", len(sheet.nodes)), ("edges", len(sheet.links))):
         if counts.get(what, str(seen)) != str(seen) and not groups:
-            sheet.notes.append(f"the file says that it has {counts[what]} {what}, and there are {seen}")
+            sheet.notes.append(f"the file declares {counts[what]} {what} but contains {seen}")
     sheet.without_groups(groups)
     return sheet
 

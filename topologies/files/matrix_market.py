@@ -22,7 +22,9 @@ def read(text: str) -> GraphData:
         case ["%%matrixmarket", "matrix", ("coordinate" | "array") as layout, _, symmetry]:
             half, skew = symmetry != "general", symmetry == "skew-symmetric"
         case _:
-            raise Unreadable("line 1 does not say %%MatrixMarket matrix, coordinate or array, and the rest")
+            raise Unreadable(
+                "line 1 is not a header of the form %%MatrixMarket matrix coordinate|array FIELD SYMMETRY"
+            )
     rows = [
         (k, line.split())
         for k, line in enumerate(lines[1:], 2)
@@ -34,9 +36,9 @@ def read(text: str) -> GraphData:
     try:
         n, columns, *rest = map(int, size)
     except ValueError:
-        raise Unreadable(f"line {k}: {' '.join(size)[:40]!r} is no size") from None
+        raise Unreadable(f"line {k}: {' '.join(size)[:40]!r} is not a matrix size") from None
     if n != columns:
-        raise Unreadable(f"line {k}: a matrix of {n} x {columns}; that of a graph is square")
+        raise Unreadable(f"line {k}: a matrix of {n} x {columns}; an adjacency matrix must be square")
     not_too_many(n)
     if layout == "array":
         expected = n * n if not half else n * (n - 1) // 2 if skew else n * (n + 1) // 2
@@ -46,11 +48,11 @@ def read(text: str) -> GraphData:
     else:
         expected, there = (rest[0] if rest else -1), len(entries)
     if there != expected:
-        raise Unreadable(f"line {k}: the number of its entries is {expected} here, and {there} are there")
+        raise Unreadable(f"line {k}: the file declares {expected} entries but contains {there}")
     sheet = GraphData(nodes=dict.fromkeys(map(str, range(1, n + 1))))
     for k, words in entries:
         if len(words) < 2 or words[0] not in sheet.nodes or words[1] not in sheet.nodes:
-            raise Unreadable(f"line {k}: {' '.join(words)[:40]!r} is no entry of this matrix")
+            raise Unreadable(f"line {k}: {' '.join(words)[:40]!r} is not an entry of this matrix")
         if len(words) == 2 or any(word.strip("+-0.eE") for word in words[2:]):
             sheet.links.append(FileEdge(words[0], words[1], words[2] if len(words) > 2 else None, None, k))
     sheet.both_named = not half and mirrored(sheet.links)

@@ -20,9 +20,9 @@ def read(text: str) -> GraphData:
     try:
         data = json.loads(text)
     except RecursionError:
-        raise Unreadable("no graph: brackets in brackets without end") from None
+        raise Unreadable("the JSON is nested too deeply") from None
     except ValueError as error:
-        raise Unreadable(f"no JSON: {error}") from None
+        raise Unreadable(f"invalid JSON: {error}") from None
     if not isinstance(data, dict):
         raise Unreadable(f"a {type(data).__name__} where an object with nodes and links belongs")
     directed = bool(data["directed"]) if data.get("directed") is not None else None
@@ -61,7 +61,7 @@ def _node_link(data: Mapping[str, Any], directed: bool | None) -> GraphData:
     for link, (a, b) in zip(links, ends, strict=True):
         if a not in sheet.nodes or b not in sheet.nodes:
             stranger = a if a not in sheet.nodes else b
-            raise Unreadable(f"edge {(a, b)} ends at {stranger!r}, which is no node")
+            raise Unreadable(f"edge {(a, b)} ends at {stranger!r}, which is not a node")
         sheet.links.append(FileEdge(a, b, _capacity(link)))
     return sheet
 
@@ -84,7 +84,7 @@ def _adjacency(data: Mapping[str, Any], directed: bool | None) -> GraphData:
         sheet.add(_scalar(_of(node, "id")), _label(node))
     for a, row in zip(sheet.nodes, rows, strict=True):
         if not isinstance(row, list):
-            raise Unreadable(f"the neighbours of {a!r} are no list")
+            raise Unreadable(f"the neighbours of {a!r} are not a list")
         sheet.links += [FileEdge(a, _scalar(_of(other, "id")), _capacity(other)) for other in row]
     return sheet
 
@@ -121,7 +121,7 @@ def _tree(data: Mapping[str, Any]) -> GraphData:
             sheet.links.append(FileEdge(parent, name))
         children = node.get("children") or []
         if not isinstance(children, list) or not all(isinstance(child, dict) for child in children):
-            raise Unreadable(f"the children of {name!r} are no list of objects")
+            raise Unreadable(f"the children of {name!r} are not a list of objects")
         waiting += [(name, child) for child in reversed(children)]
     return sheet
 

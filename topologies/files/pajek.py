@@ -39,7 +39,7 @@ def read(text: str) -> GraphData:
             case "matrix":
                 one_way, rows = True, _matrix(sheet, rows, line)
             case _:
-                raise Unreadable(f"line {line}: *{section}, which is no section that is read")
+                raise Unreadable(f"line {line}: unsupported section *{section}")
         for k, words in rows:
             if len(words) < 2:
                 raise Unreadable(f"line {k}: one vertex, where an edge needs two")

@@ -115,7 +115,7 @@ def _declared(data: bytes) -> str | None:
     try:
         return codecs.lookup(match[1].decode("ascii")).name
     except LookupError:
-        raise Unreadable(f"line 1: nobody knows the encoding {match[1].decode()}") from None
+        raise Unreadable(f"line 1: unknown encoding {match[1].decode()}") from None
 
 
 def _reader(text: str, suffix: str, kind: str | None) -> Callable[[str], GraphData]:

@@ -16,13 +16,14 @@ class FromFile(Section):
 
     file: str | None = Field(default=None, min_length=1, description="the path of a graph file")
     format: Format | None = Field(
-        default=None, description=f"one of {', '.join(get_args(Format))}; without it the file itself decides"
+        default=None, description=f"one of {', '.join(get_args(Format))}; by default detected from the file"
     )
     encoding: str | None = Field(
         default=None,
         min_length=1,
-        description='an encoding, as "cp1252"; without it a byte-order mark says which, or it is UTF-8',
+        description='an encoding such as "cp1252"; by default given by the byte-order mark, or UTF-8',
     )
     names: Names | None = Field(
-        default=None, description='"ids" or "labels": what nodes are called by; without it as the format does'
+        default=None,
+        description='"ids" or "labels": the source of node names; the default depends on the format',
     )

@@ -100,7 +100,7 @@ class GraphData:
         for a, b in (*ends, *((demand.source, demand.target) for demand in self.demands.values())):
             if a not in self.nodes or b not in self.nodes:
                 stranger = b if a in self.nodes else a
-                raise Unreadable(f"the edge {a} -- {b} ends at {stranger!r}, which is no node")
+                raise Unreadable(f"the edge {a} -- {b} ends at {stranger!r}, which is not a node")
 
     def without_groups(self, groups: set[str]) -> None:
         """Leave out groups that only hold other nodes together: those that no edge touches."""

@@ -30,7 +30,7 @@ def read(text: str) -> GraphData:
         if not section:
             head = _SECTION.match(line)
             if head is None:
-                raise Unreadable(f"line {k}: {line[:40]!r} where a section begins, as NODES (")
+                raise Unreadable(f"line {k}: {line[:40]!r} is not a section header such as NODES (")
             section = head[1]
         elif line == ")":
             section = ""
@@ -45,7 +45,7 @@ def read(text: str) -> GraphData:
                 case [name, "(", a, b, ")", unit, value, *_] if section == "DEMANDS":
                     sheet.demands[name] = demand_of(a, b, value, unit)
                 case _:
-                    raise Unreadable(f"line {k}: {line[:40]!r} is no line of {section}")
+                    raise Unreadable(f"line {k}: {line[:40]!r} is not a valid line of {section}")
     if section:
         raise Unreadable(f"it ends in the middle of {section}")
     carries.tell(sheet)
@@ -84,7 +84,7 @@ class Capacities:
             there = [capacity for capacity in installed if float(capacity) > 0]
             offered = sorted((c for c in modules if float(c) > 0), key=float)
         except ValueError as error:
-            raise Unreadable(f"a capacity is no number: {error}") from None
+            raise Unreadable(f"a capacity is not a number: {error}") from None
         if not there and offered:
             self._bought += 1
         return next(iter([*there, *offered]), None)
@@ -93,4 +93,4 @@ class Capacities:
         """Say in the sheet how often a module was taken."""
         if self._bought:
             links = counted(self._bought, "link")
-            sheet.capacity_notes.append(f"nothing is installed on {links}, whose smallest module counts")
+            sheet.capacity_notes.append(f"no capacity is installed on {links}; the smallest module is used")

@@ -28,7 +28,7 @@ def read(text: str, form: Form | None = None, *, blanks: bool = False) -> GraphD
         raise Unreadable(f"more than {MOST_EDGES} edges")
     rows, separator = rows_of(text, blanks=blanks)
     if not rows:
-        raise Unreadable("no line in it that is neither empty nor a comment")
+        raise Unreadable("the file has only empty lines and comments")
     if form is None and is_matrix(rows):
         form = "matrix"
     columns = columns_of(rows) if form in (None, "edges") else Columns()
@@ -61,8 +61,8 @@ def _list(rows: Rows) -> Form:
     if len({len(cells) for cells in filled}) == 1:
         return "edges"
     raise Unreadable(
-        f"line {rows[0][0]}: numbers behind the first two can be weights or neighbours; "
-        'format = "edges" or "adjacency" says which'
+        f"line {rows[0][0]}: numbers after the first two can be weights or neighbours; set format = "
+        '"edges" or "adjacency"'
     )
 
 
@@ -115,7 +115,7 @@ def read_matrix(rows: Rows) -> GraphData:
             raise Unreadable(f"line {k}: {len(cells)} columns, and {len(names)} rows")
         for b, cell in zip(columns, cells, strict=False):
             if cell not in _MARKS and not NUMBER.match(cell):
-                raise Unreadable(f"line {k}: {cell!r} between {a!r} and {b!r} is no number")
+                raise Unreadable(f"line {k}: {cell!r} between {a!r} and {b!r} is not a number")
             if _filled(cell):
                 sheet.links.append(FileEdge(a, b, cell, None, k))
     sheet.both_named = mirrored(sheet.links)

@@ -54,6 +54,6 @@ def draw(rows: list[dict[str, Any]], path: Path) -> None:
         axes.grid(axis="y", color=FAINT, linewidth=0.6)
         axes.set_axisbelow(True)
         axes.set_xlabel("rounds")
-        axes.set_ylabel("utility that somebody misses (1 is a favourite)")
+        axes.set_ylabel("largest utility shortfall (favourite = 1)")
         axes.set_title("Items: distance from a competitive equilibrium with equal incomes")
         axes.legend(frameon=False, loc="upper right")

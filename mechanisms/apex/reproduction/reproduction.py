@@ -40,7 +40,7 @@ class Apex:
     def play(self, wish: ReproduceOptions) -> None:
         """Every run; what it comes to is kept in one file."""
         if wish.over is not None:
-            raise UserError("--over: this reproduction is stepped; expected no --over")
+            raise UserError("--over is not supported: this reproduction runs only in lockstep")
         every = cases(list(seeds_of(wish.seeds or "0")), quick=wish.quick)
         # The longest first, so that none of them is left alone at the end.
         every.sort(key=lambda case: -case.agents * case.rounds)
@@ -57,7 +57,9 @@ class Apex:
             rows: Rows = json.loads((where / MEASURED).read_text(encoding="utf-8"))
             claims = [*_examples(rows), *_theorem(rows), *_deltas(rows), *_regrets(rows)]
         except (ValueError, TypeError, KeyError) as error:
-            raise RecordError(f"{where / MEASURED}: {error!r}; expected what a run leaves") from error
+            raise RecordError(
+                f"{where / MEASURED}: {error!r}; expected a file written by vicinal reproduce"
+            ) from error
         try:
             from vicinal.mechanisms.apex.reproduction.figure import draw
 
@@ -77,7 +79,7 @@ def _measured(every: list[ApexCase], jobs: int) -> Iterator[dict[str, float]]:
         try:
             yield from pool.map(measure, every)
         except BrokenProcessPool:
-            raise RunFailed("a process that played was killed; expected all to end by themselves") from None
+            raise RunFailed("a worker process was killed; run the reproduction again") from None
 
 
 def _judged(good: bool) -> Verdict:
@@ -95,7 +97,7 @@ def _examples(rows: Rows) -> Iterator[Claim]:
         x = found["chance"]
         yield Claim(
             where,
-            "what all like nearly best wins over two camps",
+            "a compromise wins between two opposed groups",
             "above 0.99",
             f"{x:.4f}",
             _judged(x > 0.99),
@@ -104,15 +106,15 @@ def _examples(rows: Rows) -> Iterator[Claim]:
         missed, third = found["missed"], found["third"]
         yield Claim(
             where,
-            "an equilibrium that VCG prices do not carry",
+            "an equilibrium that VCG prices do not support",
             "there is one",
-            f"{missed:.1g} missed",
+            f"error {missed:.1g}",
             _judged(missed < 1e-9),
             "Prices (1.1, 0.9, 2, 0) for utilities (11, 9, 14, 0) and (0, 0, 10, 0)",
         )
         yield Claim(
             where,
-            "agents find the one that they do carry",
+            "agents find the equilibrium with VCG prices",
             "0.15 of the third item",
             f"{third:.3f}",
             _judged(abs(third - 0.15) < 0.01),
@@ -121,7 +123,7 @@ def _examples(rows: Rows) -> Iterator[Claim]:
         spread = found["spread"]
         yield Claim(
             where,
-            "equal wishes end with equal utilities",
+            "equal preferences give equal utilities",
             "0",
             f"{spread:.4f} apart",
             _judged(spread <= 0.005),
@@ -131,21 +133,21 @@ def _examples(rows: Rows) -> Iterator[Claim]:
         good = abs(x - 0.5) < 0.01 and abs(bid - 2.0) < 0.1
         yield Claim(
             where,
-            "two pairs that want the same take turns, at bids of twice the budget",
+            "two competing pairs take turns, at bids of twice the budget",
             "1/2 and 2",
             f"{x:.3f} and {bid:.2f}",
             _judged(good),
-            "The paper has bids of 1 and charges of 1/2: so it is for a budget of 1/2 a round",
+            "The paper's bids of 1 and charges of 1/2 correspond to a budget of 1/2 per round",
         )
     for found in _found(rows, "assortative"):
         low, high = found["low"], found["high"]
         yield Claim(
             where,
-            "common ranks on both sides: everybody has 1/2",
+            "a common ranking on both sides gives every agent 1/2",
             "1/2",
             f"{low:.3f} to {high:.3f}",
             _judged(low > 0.48 and high < 0.52),
-            "Not each pair with equal chance: that is one of many equilibria",
+            "Pairs need not be equally likely: that is only one of many equilibria",
         )
 
 
@@ -160,7 +162,7 @@ def _theorem(rows: Rows) -> Iterator[Claim]:
             "all",
             f"{len(good)} of {len(found)}, exact to {worst:.0e}",
             _judged(len(good) == len(found)),
-            "Found by Newton's method from where the agents ended; one that is not found refutes nothing",
+            "Found by Newton's method from the end of a run; a failed search does not refute the theorem",
         )
 
 
@@ -174,12 +176,12 @@ def _regrets(rows: Rows) -> Iterator[Claim]:
     for (agents, alternatives, beta, rounds), most in REGRETS.items():
         found = [one["regret"] for one in _found(rows, "regret", agents=agents, rounds=rounds, beta=beta)]
         text = f"{agents} agents, {alternatives} alternatives, {rounds} rounds"
-        yield _against("Votes: largest regret a round", text, most, found)
+        yield _against("Votes: largest regret per round", text, most, found)
 
 
 def _against(where: str, text: str, most: float, found: list[float]) -> Claim:
     if not found:
-        return Claim(where, text, f"{most:g}", "", "open", "Not played: leave out --quick")
+        return Claim(where, text, f"{most:g}", "", "open", "Skipped: run without --quick")
     middle = statistics.median(found)
-    note = "Of a central prototype, one instance each; as small or smaller is the same"
+    note = "Reference: one instance of a centralised prototype; smaller values also count as the same"
     return Claim(where, text, f"{most:g}", f"{middle:.4f}", _judged(middle <= SLACK * most), note)

@@ -42,8 +42,10 @@ def draw_all(games: Mapping[float, SolvedGame], where: Path) -> list[Path]:
             axes.set_xticks(ticks, [f"{k / (points - 1):g}" for k in ticks])
             axes.set_yticks(ticks, [f"{k / (points - 1):g}" for k in ticks])
             axes.set_title(f"Figure {number}: δ = {delta:g}", fontsize=10)
-            axes.set_xlabel("π₁: the agent is believed expensive")
+            axes.set_xlabel("π₁: belief that the agent's cost is high")
             axes.spines[:].set_visible(False)
-        panels[0].set_ylabel("π₂: the other one is")
-        sheet.colorbar(image, ax=list(panels), shrink=0.8, label="contributes, with low cost")
+        panels[0].set_ylabel("π₂: belief that the other's cost is high")
+        sheet.colorbar(
+            image, ax=list(panels), shrink=0.8, label="probability that the low-cost type contributes"
+        )
     return [path]

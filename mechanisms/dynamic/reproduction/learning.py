@@ -31,7 +31,7 @@ def learned(book: PolicyBook, prior: Beliefs, types: tuple[int, ...], rounds: in
     moves: list[list[tuple[int, float]]] = []
     while len(moves) < len(order):
         if len(order) > MOST:
-            raise ValueError(f"play comes to more than {MOST} beliefs from {prior}")
+            raise ValueError(f"more than {MOST} beliefs are reachable from {prior}")
         pi = order[len(moves)]
         flat, _ = book.prescribed(0, pi)
         gamma = tuple(g[:, :, 0] for g in split(game, flat[None]))

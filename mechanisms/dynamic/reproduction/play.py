@@ -90,7 +90,7 @@ def solve(delta: float, unexpected: str) -> SolvedGame:
     seconds = time.process_time() - began
     ended = lockstep.run({i: play(part) for i, part in parts.items()}, LINKS)
     if {result.table for result in ended.results.values()} != {book.mark}:
-        raise RecordError(f"delta = {delta:g}: agents do not play by the tables that were solved")
+        raise RecordError(f"delta = {delta:g}: the agents' policy tables differ from the solver's")
     found = book.verify()
     theta = book.tables[0].theta.reshape(POINTS, POINTS, 8)
     values = book.tables[0].values.reshape(POINTS, POINTS, 4)

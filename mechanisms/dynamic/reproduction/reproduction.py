@@ -21,18 +21,18 @@ if TYPE_CHECKING:
 
 TABLES = "games.json"
 OTHER = (
-    "another equilibrium than the thesis shows: an agent of high cost never contributes, whichever action is "
-    "tried first"
+    "a different equilibrium from the one in the thesis: an agent of high cost never contributes, "
+    "whichever action is tried first"
 )
 BOUNDS = (
-    "cannot hold: at the beliefs (1, 1) nobody is believed to contribute, so a high cost is worth 0, and at "
-    "(1, 0) the other one contributes for ever, so any cost is worth 1"
+    "the range cannot hold: at the beliefs (1, 1) no agent is expected to contribute, so the high-cost "
+    "type has value 0, and at (1, 0) the other agent always contributes, so both types have value 1"
 )
 POOLING = (
-    "both types of an agent wait there, and a contribution would tell nothing: so the low cost contributes, "
-    "and is then revealed by it. All else here has the rule intuitive2"
+    "if both types wait, contributing reveals nothing, so the low-cost type contributes, which then "
+    "reveals it. All other rows use the rule intuitive2"
 )
-ONCE = "once one agent is known to have the low cost the other one waits, whatever its own, and tells nothing"
+ONCE = "once one agent is known to have the low cost, both types of the other wait and reveal nothing"
 
 
 class Chapter6:
@@ -41,7 +41,7 @@ class Chapter6:
     def play(self, wish: ReproduceOptions) -> None:
         """Solve and play every game; the one without a solution takes longest."""
         if wish.over or wish.seeds:
-            raise UserError("chapter6 has neither seeds nor a broker; expected no --seeds and no --over")
+            raise UserError("chapter6 has neither seeds nor a broker; remove --seeds and --over")
         games = []
         for delta, unexpected in GAMES:
             if wish.quick and unexpected == KEEP:

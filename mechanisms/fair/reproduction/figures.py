@@ -41,13 +41,13 @@ def _figure_16(axes: Any, points: Sequence[FairnessPoint]) -> None:
         x, y = zip(*curve, strict=True)
         axes.plot(x, y, color=colour, linestyle=dashes, marker="o", markersize=3)
         _name(axes, x[0], y[0], f"{high} of 50 of the high type", colour, (8, -13 if high == 39 else 5))
-    _frame(axes, "Gini index of what shares are worth, 50 agents, linear valuations", "Gini index")
+    _frame(axes, "Gini index of utilities, 50 agents, linear valuations", "Gini index")
 
 
 def _figure_17(axes: Any, rooms: Sequence[Room]) -> None:
     x = [r.eps for r in rooms]
     curves = (
-        ([r.room for r in rooms], "A: what incentives leave free", BLUE, "solid", 6, 6),
+        ([r.room for r in rooms], "A: slack in the incentive constraints", BLUE, "solid", 6, 6),
         ([r.with_supplier for r in rooms], "H, with the supplier", GREEN, DASHES[2], 12, -42),
         ([r.alone for r in rooms], "H, without the supplier", ORANGE, DASHES[1], 12, 6),
     )
@@ -57,7 +57,7 @@ def _figure_17(axes: Any, rooms: Sequence[Room]) -> None:
         axes.plot(x, y, color=colour, linestyle=dashes)
         at = min(at, len(x) - 1)
         _name(axes, x[at], y[at], text, colour, (6, up))
-    _frame(axes, "Incentives on average, and the condition that suffices for them; 100 households", "money")
+    _frame(axes, "Bayesian incentives and their sufficient condition, 100 households", "money")
 
 
 def _figure_18(axes: Any, points: Sequence[FairnessPoint]) -> None:
@@ -75,7 +75,7 @@ def _figure_18(axes: Any, points: Sequence[FairnessPoint]) -> None:
     at = len(x) // 3
     _name(axes, x[at], index[at], "Gini index", BLUE, (6, 6))
     _name(other, x[at], spread[at], "sigma", ORANGE, (6, 6))
-    _frame(axes, "Disparity of what power is worth to 100 households, ten of the high type", "Gini index, %")
+    _frame(axes, "Disparity of utilities among 100 households, ten of the high type", "Gini index, %")
 
 
 def _frame(axes: Any, title: str, what: str) -> None:

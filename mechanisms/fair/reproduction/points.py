@@ -113,7 +113,9 @@ def play(mechanism: str, rules: Rules, agents: int, high: int, eps: float) -> Fa
     for i, result in found.results.items():
         came_to[own[i]["kind"]].add((result.allocation[0], result.tax))
     if any(len(every) != 1 for every in came_to.values()):
-        raise RunFailed(f"{mechanism}, eps = {eps:g}: agents of one type came to different shares: {came_to}")
+        raise RunFailed(
+            f"{mechanism}, eps = {eps:g}: agents of one type received different shares: {came_to}"
+        )
     (low,), (top,) = came_to[0], came_to[1]
     return FairnessPoint(mechanism, rules["valuation"], agents, high, eps, (low[0], top[0]), (low[1], top[1]))
 

@@ -27,14 +27,14 @@ class Chapter5:
     def play(self, wish: ReproduceOptions) -> None:
         """Every point of the figures, and the curves that need no play."""
         if wish.seeds is not None:
-            raise UserError(f"--seeds {wish.seeds}: nothing is drawn in chapter 5; expected no such option")
+            raise UserError(f"--seeds {wish.seeds} is not supported: chapter 5 uses no random numbers")
         if wish.over is not None:
-            raise UserError(f"--over {wish.over}: chapter 5 is played in lockstep; expected no such option")
+            raise UserError(f"--over {wish.over} is not supported: chapter 5 runs only in lockstep")
         found, cases = [], points.wanted(quick=wish.quick)
         for k, case in enumerate(cases, 1):
             found.append(points.play(*case))
             if not wish.quiet and (k % 10 == 0 or k == len(cases)):
-                wish.told(f"played {k} of {len(cases)}")
+                wish.told(f"finished {k} of {len(cases)}")
         rooms = list(points.rooms(quick=wish.quick))
         directory.write_json(wish.out / FILE, points.plain(found, rooms))
 
@@ -45,7 +45,7 @@ class Chapter5:
             claims = judge(found, rooms)
         except (ValueError, TypeError, KeyError) as error:
             raise RecordError(
-                f"{where / FILE}: {error!r}; expected what vicinal reproduce has left"
+                f"{where / FILE}: {error!r}; expected a file written by vicinal reproduce"
             ) from error
         try:
             return claims, figures.draw_all(found, rooms, where)

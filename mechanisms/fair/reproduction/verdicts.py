@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
     from vicinal.mechanisms.fair.reproduction.points import FairnessPoint, Room
 
-CUT = "some printed digits are cut and not rounded: equal if within one unit of the last"
+CUT = "some published values are truncated, so one unit in the last digit is allowed"
 PAGE = "docs/errata.md"
 
 
@@ -66,7 +66,7 @@ def _figure_16(points: Sequence[FairnessPoint]) -> Iterator[Claim]:
         f"{formula:.4f}",
         f"{limit:.4f}",
         "differs" if fails else "same",
-        f"at the printed one some agent would lie, whatever the taxes: {PAGE}",
+        f"no taxes are truthful at the published value: {PAGE}",
         known=True,
     )
     for high in HIGHS:
@@ -89,11 +89,13 @@ def _figure_17(rooms: Sequence[Room]) -> Iterator[Claim]:
         "0.025, 0.2",
         f"{together:.4f}, 0.2",
         "differs" if together > 0.1 else "same",
-        f"the supplier's cost belongs into the sum, and closes the gap: {PAGE}",
+        f"the supplier's cost belongs in the sum, and closes the gap: {PAGE}",
         known=True,
     )
     room = max(r.eps for r in rooms if r.room > 0.0)
-    yield printed("Fig. 17", "A > 0 up to", "0.2", room, f"from there on types do not matter: {PAGE}")
+    yield printed(
+        "Fig. 17", "A > 0 up to", "0.2", room, f"beyond this value the shares do not depend on types: {PAGE}"
+    )
 
 
 def _figure_18(points: Sequence[FairnessPoint]) -> Iterator[Claim]:
@@ -115,7 +117,7 @@ def _taxes() -> Iterator[Claim]:
         for t in (clarke(GRID, n).taxes,)
     )
     yield printed("section 7", "sigma of VCG taxes, mean", "6", spread)
-    many = f"the printed program has many solutions, and sigma hangs on which one is taken: {PAGE}"
+    many = f"the printed program has many solutions, and sigma depends on which one is taken: {PAGE}"
     for eps, published in ((0.0, "0.51"), (0.025, "0.26"), (0.2, "0.026")):
         low, high = least(grid.at(eps), BELIEFS, HOUSEHOLDS, 0.0)
         ours = deviation([high] * LIKELY + [low] * (HOUSEHOLDS - LIKELY))
@@ -125,5 +127,5 @@ def _taxes() -> Iterator[Claim]:
         )
     taxes = posted(GRID, (HOUSEHOLDS - LIKELY, LIKELY)).taxes
     ours = deviation([taxes[1]] * LIKELY + [taxes[0]] * (HOUSEHOLDS - LIKELY))
-    note = f"0.597 is the spread of what households get at that price: {PAGE}"
+    note = f"0.597 is the standard deviation of the allocations at that price: {PAGE}"
     yield Claim("section 7", "sigma of peak-price taxes", "0.59", f"{ours:.2f}", "differs", note, known=True)
