@@ -145,7 +145,7 @@ def play_together(
         residual = crowd.residual(reply, said, view)
         if not (residual < DIVERGED).all():
             worst = int(np.argmin(residual < DIVERGED))
-            diverged = Diverged(f"the largest step to be taken is {residual[worst]:g}")
+            diverged = Diverged(f"the residual has grown to {residual[worst]:g}")
             diverged.add_note(f"agent {members[worst]}, round {round_ - 1} of play")
             raise diverged
         quiet = residual <= rest.threshold

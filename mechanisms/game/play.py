@@ -153,7 +153,7 @@ def repeated_play(
             residual = contract.residual(respond(rounds, view), message, view)
             largest = 2.0 * residual
         if not largest < DIVERGED:
-            raise Diverged(f"the largest step to be taken is {largest:g}")
+            raise Diverged(f"the residual has grown to {largest:g}")
         # The size is asked for only where it matters: here, and at rest.
         quiet = largest <= rest.threshold or largest <= ROUNDING * contract.size(reply)
         if quiet and beliefs is not profile:

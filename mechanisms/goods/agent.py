@@ -167,7 +167,7 @@ def prepare(part: AgentConfig, utility: Utility) -> Generator[Say, Heard, GoodsS
     if maxima and n > 1 and derive(maxima, rules, n).search:
         return GoodsSetup(routes, _NO_CERTIFICATE, maxima)
     if n < 3:
-        raise TooFew(f"{n} left in its part of the network; the contract needs at least 3 agents")
+        raise TooFew(f"{n} left in its connected component; the contract needs at least 3 agents")
     certificate = yield from agree(routes, rules, utility)
     return GoodsSetup(routes, certificate, maxima)
 

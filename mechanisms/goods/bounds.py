@@ -43,9 +43,9 @@ def bounded(environment: PrivateGoodsSection, own: Mapping[str, PrivateInput]) -
         try:
             separable = build(utility).separable
         except ValueError as error:
-            raise Invalid(Problem("environment.floor", f"agent {i}: {error}", "bounds that fit")) from None
+            raise Invalid(Problem("environment.floor", f"agent {i}: {error}", "valid bounds")) from None
         if not separable:
-            expected = "goods of which each has a worth of its own, or no floor and ceiling"
+            expected = "separable utilities, or no floors and ceilings"
             raise Invalid(Problem("utilities", f"goods depend on each other for agent {i}", expected))
     for k, capacity in enumerate(environment.capacities):
         low = math.fsum(u["floor"][k] if "floor" in u else -math.inf for u in found.values())

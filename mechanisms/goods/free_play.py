@@ -41,7 +41,7 @@ def allocate_freely(part: AgentConfig, resume: Any = None) -> Protocol:
     rules = part.rules
     if rules["learning"] != "cournot":
         # Beliefs that are averages over ticks would depend on who ticks how fast.
-        raise ValueError(f"learning dynamics {rules['learning']!r}: free mode plays 'cournot' only")
+        raise ValueError(f"learning dynamics {rules['learning']!r}: free mode supports only 'cournot'")
     utility = utility_of(part)
 
     limit = rules["stopping"].get("max_rounds")
@@ -128,7 +128,7 @@ def free_play(
         residual = contract.residual(reply, message, view)
         size = contract.size(reply)
         if not size < DIVERGED:
-            raise Diverged(f"the largest number to be said is {size:g}, the residual {residual:g}")
+            raise Diverged(f"the next message has size {size:g} and residual {residual:g}")
         quiet = contract.size(reply - anchor) <= max(threshold / 2.0, ROUNDING * size)
         if not quiet:
             anchor = reply

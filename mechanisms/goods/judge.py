@@ -128,7 +128,7 @@ def _of_bounds(
 def laws(found: Result) -> Iterator[Check]:
     """The allocation is as accurate as was promised, and taxes add up to zero as accurately."""
     group, tolerance = "outcome against the central optimum", found.tolerance
-    word = "promised" if found.guaranteed else "nothing promised, asked for"
+    word = "tolerance" if found.guaranteed else "no guarantee, requested"
     off, text = found.allocation_error, f"relative to the largest; {word} {tolerance:.1e}"
     if found.guaranteed:
         yield measured(EFFICIENCY, off, tolerance, text, value=f"{off:.1e} off", group=group)
@@ -138,12 +138,12 @@ def laws(found: Result) -> Iterator[Check]:
         text = "largest relative error in marginal values, prices and totals"
         yield measured("optimality", violation, tolerance, text, group=group)
     yield from _shares(found)
-    against = f"of an agent's own price; relative to the highest, {_highest(found):.6g}"
+    against = f"largest error of a personal price, relative to the highest, {_highest(found):.6g}"
     if found.multiplier:
         against = f"relative to the multiplier {', '.join(f'{x:.6g}' for x in found.multiplier)}"
     yield shown("price", found.price_error, against, value=f"{found.price_error:.1e} off", group=group)
     imbalance = _imbalance(found)
-    value, text = f"{found.tax_sum:.1e}", f"sum of taxes; {imbalance:.1e} of what changes hands"
+    value, text = f"{found.tax_sum:.1e}", f"sum of taxes; {imbalance:.1e} of total payments"
     if found.guaranteed and not any(part.unheard for part in found.components):
         yield measured(TAXES, imbalance, tolerance, text, value=value, group=group)
     else:
@@ -168,7 +168,7 @@ def _shares(found: Result) -> Iterator[Check]:
         text = f"of {who}{others}; see environment.floor"
         yield shown("negative share", x, text, value=f"{x:.6g}", group=group)
     if (beyond := found.numbers.get("beyond_bounds")) is not None:
-        text = "of a share beyond its floor or ceiling, relative to the largest"
+        text = "largest violation of a floor or ceiling, relative to the largest share"
         yield measured("bounds", beyond, found.tolerance, text, group=group)
 
 
@@ -190,7 +190,7 @@ def undetermined(game: Game) -> str | None:
         return None
     return (
         f"no guarantee: at the optimum every share of good {free.index(0)} is at its floor or ceiling; "
-        'best responses may go on for ever; expected mechanism.solver = "auto"'
+        'best responses may never converge; expected mechanism.solver = "auto"'
     )
 
 
@@ -207,24 +207,24 @@ def _certificate(found: Result) -> Iterator[Check]:
     for name, value in found.parameters.items():
         yield shown(name, value, group=group)
     if found.guaranteed and "beyond_bounds" in found.numbers:
-        text = "no bound on the rounds, as shares have floors or ceilings; the end is proved"
+        text = "no bound on the rounds, as shares have floors or ceilings; the final accuracy is proved"
         yield shown(CONTRACTION, bound, text, group=group)
     elif found.guaranteed:
         yield measured(
             CONTRACTION,
             bound,
             1.0,
-            f"bound on the factor a round, {found.norm}",
+            f"bound on the factor per round, {found.norm}",
             value=f"{bound:.9g}",
             group=group,
         )
     else:
         yield shown(CONTRACTION, bound, f"not below 1, {found.norm}: no guarantee", group=group)
     if (radius := found.numbers.get("spectral_radius")) is not None:
-        yield shown("spectral radius", radius, "of the Jacobian; no norm bound", group=group)
+        yield shown("spectral radius", radius, "of the Jacobian; not a norm bound", group=group)
     if found.observed_rate is not None:
         yield shown(
-            "observed rate", found.observed_rate, "a round", value=f"{found.observed_rate:.6g}", group=group
+            "observed rate", found.observed_rate, "per round", value=f"{found.observed_rate:.6g}", group=group
         )
 
 

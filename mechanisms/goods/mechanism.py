@@ -69,17 +69,13 @@ class GoodsMechanism(Mechanism):
         _settings.check_solver(spec)
         problem = None
         if spec.synchrony.mode == "free" and spec.learning.dynamics != "cournot":
-            expected = (
-                '"cournot", because synchrony.mode = "free": averages over ticks hang on who ticks how fast'
-            )
+            expected = '"cournot", because synchrony.mode = "free": averages would depend on tick rates'
             problem = Problem("learning.dynamics", f"got {shown(spec.learning.dynamics)}", expected)
         elif spec.stopping.rule != "counters":
-            expected = (
-                '"counters"; windows measure the spread of estimates of one thing, which allocations are not'
-            )
+            expected = '"counters"; the window rule applies only to estimates of one common value'
             problem = Problem("stopping.rule", f"got {shown(spec.stopping.rule)}", expected)
         elif spec.stopping.tolerance < FINEST:
-            expected = f"at least {FINEST:.2g}: in double precision agents compute nothing more exactly"
+            expected = f"at least {FINEST:.2g}: double precision cannot resolve less"
             problem = Problem("stopping.tolerance", f"got {spec.stopping.tolerance}", expected)
         elif (
             _settings.solver_of(spec) is None
@@ -100,7 +96,7 @@ class GoodsMechanism(Mechanism):
             ("synchrony.mode", spec.synchrony.mode, "rounds"),
         ):
             if got != wanted:
-                why = "shares have a floor or ceiling: only the last messages, all of one round, prove them"
+                why = "shares have a floor or ceiling: accuracy is proved only for best response in rounds"
                 raise Invalid(Problem(key, f"got {shown(got)}", f"{shown(wanted)}, because {why}"))
 
     judge = later("vicinal.mechanisms.goods.judge:judge")
@@ -115,7 +111,7 @@ class GoodsMechanism(Mechanism):
             "price",
             "prices",
             "Prices",
-            "money a unit",
+            "money per unit",
             found.prices,
             found.optimal_prices,
             each="good" if private else "feature",

@@ -52,9 +52,11 @@ class ContractionEstimate:
         )
         radius = self.spectral_radius
         if radius is not None:
-            text += f". The spectral radius of the whole Jacobian is {radius:.9g}, which is no norm bound: "
             text += (
-                "best response to the last round converges in the end, at about that factor a round"
+                f". The spectral radius of the whole Jacobian is {radius:.9g}, which is not a norm bound: "
+            )
+            text += (
+                "best response to the last round eventually converges, by about that factor per round"
                 if radius < 1
                 else "play diverges"
             )
@@ -104,7 +106,7 @@ def forecast(game: Game, *, thorough: bool = False) -> Precheck | None:
         "guaranteed": agreed.guaranteed,
     }
     if radius is not None:
-        facts["spectral_radius"] = f"{radius}  (of the Jacobian; no norm bound)"
+        facts["spectral_radius"] = f"{radius}  (of the Jacobian; not a norm bound)"
     return Precheck(facts=facts, kept={"spectral_radius": radius}, doubt=doubt)
 
 

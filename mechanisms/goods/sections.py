@@ -24,7 +24,7 @@ class PrivateGoodsSection(Section):
     )
     eta: float | None = Field(default=None, gt=1, description=ETA)
     floor: PerGood | None = Field(default=None, description=f"{NUMBERS}; without it shares may be negative")
-    ceiling: PerGood | None = Field(default=None, description=f"{NUMBERS}; without it there is none")
+    ceiling: PerGood | None = Field(default=None, description=f"{NUMBERS}; by default there is no ceiling")
     floors: dict[AgentId, PerGood] | None = Field(
         default=None, description=f"a table: agent id = its floor, {NUMBERS}"
     )
@@ -79,7 +79,7 @@ class GoodsMechanismSection(Section):
     solver: _Solver | None = Field(default=None, description=_SOLVERS)
     unguaranteed: bool = Field(
         default=False,
-        description="true or false: whether agents play although no bound proves that play converges",
+        description="true or false: whether to run even if convergence is not proved",
     )
 
     @model_validator(mode="after")

@@ -195,7 +195,7 @@ def scalable_freely(part: AgentConfig, resume: Any = None) -> Protocol:
     rules = part.rules
     if rules["learning"] != "cournot":
         # Beliefs that are averages over ticks would depend on who ticks how fast.
-        raise ValueError(f"learning dynamics {rules['learning']!r}: free mode plays 'cournot' only")
+        raise ValueError(f"learning dynamics {rules['learning']!r}: free mode supports only 'cournot'")
     utility = utility_of(part)
 
     def work(ground: SummarySetup, state: Any) -> Protocol:
@@ -249,7 +249,7 @@ def prepare(part: AgentConfig, utility: Utility) -> Generator[Say, Heard, Summar
     least = 2 if rules["variant"] == "anchored" else 3
     if tree.agents < least:
         raise TooFew(
-            f"{tree.agents} left in its part of the network; the contract needs at least {least} agents"
+            f"{tree.agents} left in its connected component; the contract needs at least {least} agents"
         )
     place = yield from roles(part.agent, tree)
     split = len(own.maxima)

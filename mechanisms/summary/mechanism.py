@@ -49,7 +49,7 @@ class SummaryMechanism(Section):
     solver: _Solver | None = Field(default=None, description=_SOLVERS)
     unguaranteed: bool = Field(
         default=False,
-        description="true or false: whether agents play although no bound proves that play converges",
+        description="true or false: whether to run even if convergence is not proved",
     )
 
     @model_validator(mode="after")
@@ -86,7 +86,7 @@ class TreeSummary(GoodsMechanism):
         cap = spec.mechanism.cap
         if directed:
             expected = "an undirected graph; the spanning tree carries sums both ways on every edge"
-            raise invalid("topology", "has edges of one direction", expected)
+            raise invalid("topology", "has one-way edges", expected)
         if cap is not None and cap * len(graph) < 1:
             got, least = f"got {shown(cap)} for {len(graph)} agents", 1 / len(graph)
             expected = f"at least 1/N = {least:.6g}: the weights have to sum to 1"

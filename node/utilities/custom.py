@@ -91,7 +91,7 @@ class Custom:
         except Exception as error:
             # The user's code: whatever it raises is the reason.
             raise ValueError(
-                f"{name}: {type(error).__name__}: {error}; expected a class that can be made of the "
+                f"{name}: {type(error).__name__}: {error}; expected a class that accepts the "
                 f"arguments {', '.join(parameters) or '(none)'}"
             ) from error
         return cls(user, goods, name)

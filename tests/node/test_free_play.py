@@ -165,7 +165,7 @@ def test_an_agent_says_its_opening_until_all_neighbours_were_heard_and_is_at_res
 def test_play_that_grows_without_bound_is_named():
     g = free_play(LocalGame(Affine(0.0, {"a": 1e60}), ConvergenceTest(0.2), {}), 1)
     next(g)
-    with pytest.raises(Diverged, match="the largest number to be said is 1e\\+120"):
+    with pytest.raises(Diverged, match="the next message has size 1e\\+120"):
         g.send(Heard({"a": np.array([[1e60]])}))
 
 
@@ -229,5 +229,5 @@ def test_a_snapshot_of_a_whole_run_gives_the_same_say_and_the_same_life_after_it
 def test_a_dynamics_that_averages_is_refused():
     graph = GRAPHS["tree"]
     given = parts(graph, thesis(graph, 1), {**rules(7), "learning": "fictitious"})
-    with pytest.raises(ValueError, match="free mode plays 'cournot' only"):
+    with pytest.raises(ValueError, match="free mode supports only 'cournot'"):
         allocate_freely(given["n00"])

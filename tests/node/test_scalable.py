@@ -353,7 +353,7 @@ def test_a_snapshot_of_a_free_run_gives_the_same_say_and_the_same_life_after_it(
 
 def test_free_mode_refuses_dynamics_that_average():
     part = parts(GRAPHS["tree"], {**rules(), "learning": "fictitious"})["n00"]
-    with pytest.raises(ValueError, match="free mode plays 'cournot' only"):
+    with pytest.raises(ValueError, match="free mode supports only 'cournot'"):
         scalable_freely(part)
 
 

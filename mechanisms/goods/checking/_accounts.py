@@ -49,7 +49,7 @@ def read(
         return messages, allocation, {i: float(result["tax"]) for i, result in results.items()}
     except (KeyError, TypeError, ValueError) as error:
         raise UserError(
-            f"{evidence.directory}: the accounts are not those of an allocation: {error}"
+            f"{evidence.directory}: the final reports do not describe an allocation: {error}"
         ) from None
 
 

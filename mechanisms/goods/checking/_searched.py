@@ -141,7 +141,7 @@ class _SearchedRun:
         outside = "no public good" if self.first.public else "a free equal share"
         reason = f"largest relative loss against {outside} ({agent})"
         if excluded := len(self.utilities) - len(losses):
-            reason += f"; not promised to {excluded} agents whose bounds exclude that share"
+            reason += f"; not guaranteed for {excluded} agents whose bounds exclude that share"
         return measured(checks.RATIONALITY, worst, self.limit, reason)
 
     def efficiency(self) -> Check:

@@ -77,7 +77,7 @@ class _Case:
         try:
             self.rebuilt: RebuiltContracts = rebuild(evidence.loaded.game())
         except ValueError as error:
-            raise UserError(f"{evidence.loaded.path}: agents would refuse to play: {error}") from None
+            raise UserError(f"{evidence.loaded.path}: the agents would refuse to run: {error}") from None
         self.messages, self.allocation, self.taxes = _accounts.read(evidence, self.rebuilt.contracts)
         self.environment = environment_of(self.rules, evidence.loaded.utilities)
         self.utilities: dict[str, Utility] = self.environment.utilities
@@ -91,7 +91,7 @@ class _Case:
         self.largest, self.promised = _accuracy(completed, len(self.agents), largest)
         self.scale = scale_of(completed, len(self.agents))
         self.asked = float(self.rules["stopping"]["tolerance"])
-        self.word = "promised" if self.rebuilt.guaranteed else "asked for, and guaranteed by nothing"
+        self.word = "guaranteed accuracy" if self.rebuilt.guaranteed else "requested (unproved) accuracy"
 
     def lines(self) -> Iterator[Check]:
         # In free mode an agent computed its outcome from messages of earlier ticks than the stored ones.
@@ -138,9 +138,9 @@ class _Case:
             EFFICIENCY,
             missed,
             self.promised + off / size,
-            f"largest |x - x*| relative to the largest |x*|, x* by cvxpy and Clarabel; {self.promised:.3g} "
-            "is "
-            f"{self.word}, {off / size:.1e} the solver may be off; welfare {short:.1e} short of the optimum",
+            f"largest |x - x*| relative to the largest |x*|, x* by cvxpy and Clarabel; "
+            f"{self.word} {self.promised:.3g}, solver error at most {off / size:.1e}; "
+            f"welfare {short:.1e} below the optimum",
         )
 
     def _without_a_program(self, why: str) -> Check:
@@ -157,11 +157,9 @@ class _Case:
                 EFFICIENCY,
                 off / self.largest,
                 self.promised,
-                f"{why}; by the gradients it declares x is off so far",
+                f"{why}; error of x according to the utilities' gradients",
             )
-        reason = (
-            f"{why}; by its gradients and the curvature it declares x is within {bound:.1e} of the optimum"
-        )
+        reason = f"{why}; the gradients and declared curvature put x within {bound:.1e} of the optimum"
         return unchecked(EFFICIENCY, reason, bound, self.promised)
 
     # -- the game ------------------------------------------------------------------------------------
@@ -171,7 +169,7 @@ class _Case:
         rebuilt = self.rebuilt
         if self.rules.get("bounded"):
             return unchecked(
-                NASH, "with floors and ceilings allocations are proved accurate, and messages are not"
+                NASH, "with floors or ceilings the accuracy is proved for allocations, not for messages"
             )
         equilibrium = rebuilt.nash(self.optimum)
         distance = rebuilt.size({i: self.messages[i] - equilibrium[i] for i in self.agents})
@@ -181,9 +179,8 @@ class _Case:
             NASH,
             distance,
             tolerance,
-            f"distance of all last messages from the Nash message in closed form, {rebuilt.norm}; that is "
-            "how far "
-            f"they can be when all residuals are at most {rebuilt.threshold:.2e}, the agents' threshold",
+            f"distance of the final messages from the closed-form Nash message in the {rebuilt.norm}; "
+            f"the limit follows from the agents' residual threshold {rebuilt.threshold:.2e}",
         )
 
     def deviation(self) -> Check:
@@ -211,7 +208,7 @@ class _Case:
             gain = (best.payoff - has) / best.scale
             if gain > worst:
                 worst = gain
-                words = f"{i} has {has:.9g} and would have {best.payoff - has:.1e} more by {best.how}"
+                words = f"{i} has payoff {has:.9g} and would gain {best.payoff - has:.1e} by {best.how}"
             if flaw is None and -gain > tolerance:
                 flaw = (
                     f"agent {i} reports a payoff of {has:.9g}, {has - best.payoff:.1e} more than the best "
@@ -222,7 +219,7 @@ class _Case:
             DEVIATION,
             worst,
             tolerance,
-            f"largest gain relative to what payoffs are sums of: {words}; best responses in closed form and "
+            f"largest gain relative to the terms of the payoff: {words}; best responses in closed form and "
             f"{tried:,} messages searched, sizes {SIZES[0]:g} to {SIZES[-1]:g}, for {whom}; "
             f"{self._why_gain()}",
             flaw,
@@ -242,26 +239,26 @@ class _Case:
 
     def _why_gain(self) -> str:
         if self.evidence.free:
-            return "in free mode last messages are of different ticks, apart by the accuracy promised"
+            return "the limit allows for final messages from different ticks in asynchronous mode"
         if self.rules.get("bounded"):
-            return "allowed: a share may pass its bound by the accuracy promised"
-        return "allowed: rounding, and what a residual within the threshold leaves"
+            return "the limit allows a share to exceed its bound by the run's tolerance"
+        return "the limit allows for rounding and for a residual within the threshold"
 
     # -- money and goods -----------------------------------------------------------------------------
 
     def feasibility(self) -> Check:
         """What is handed out is what there is; of a public good, all have the same."""
         ends = [np.array([self.allocation[i] for i in self.agents])]
-        told = "before, nothing is promised"
+        told = "not guaranteed before convergence"
         if self.evidence.free:
-            where = "at the end (in free mode ticks of different agents are not of one moment)"
+            where = "at the end (asynchronous mode has no common rounds)"
         elif missing := self.evidence.missing_rounds():
             where = f"at the end; {missing}"
         else:
             restful, worst = self._restful()
             ends += restful
             where = f"at the end and in {len(restful)} recorded rounds in which all had converged"
-            told = f"before, nothing is promised, and it was up to {worst:.2g}"
+            told = f"not guaranteed before convergence, when it reached {worst:.2g}"
         off = max(self._infeasibility(x) for x in ends)
         if self.private:
             what = "|sum x - c| relative to the largest capacity"
@@ -273,7 +270,7 @@ class _Case:
             FEASIBILITY,
             off,
             tolerance,
-            f"largest {what}, {where}; {told}; each share is as accurate as {self.word}",
+            f"largest {what}, {where}; {told}; the limit follows from the {self.word}",
         )
 
     def _restful(self) -> tuple[list[Matrix], float]:
@@ -319,9 +316,8 @@ class _Case:
             TAXES,
             worst,
             self.promised,
-            f"|sum of taxes| ({told:.2e}) relative to what is paid in all, at the end and in the last "
-            "recorded "
-            f"round; strong balance is a law of the equilibrium only, which is as near as {self.word}",
+            f"|sum of taxes| ({told:.2e}) relative to total payments, at the end and in the last "
+            f"recorded round; taxes balance only at the equilibrium, so the limit is the {self.word}",
         )
 
     def _paid(self) -> float:
@@ -356,12 +352,12 @@ class _Case:
                     float(np.abs(self.optimum.prices[i] * x[i]).sum()),
                 )
                 if (alone - has) / size > worst:
-                    worst, who = (alone - has) / size, f"{i} has {has:.6g} with it, {alone:.6g} without"
-        outside = "an equal share for nothing" if self.private else "nothing, for nothing"
+                    worst, who = (alone - has) / size, f"{i} gets {has:.6g} instead of {alone:.6g}"
+        outside = "a free equal share" if self.private else "no public good"
         return measured(
             RATIONALITY,
             worst,
             self.promised,
-            f"largest loss against {outside}, relative to the payoff ({who}); none at the equilibrium, which "
-            f"is as near as {self.word}",
+            f"largest loss against {outside}, relative to the payoff ({who}); "
+            f"no agent loses at the equilibrium, so the limit is the {self.word}",
         )

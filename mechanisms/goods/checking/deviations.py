@@ -85,7 +85,7 @@ class Search:
     ) -> Iterator[tuple[str, Matrix]]:
         """Messages to try, with words for each; numbers beyond the demand are moved by ``sizes``."""
         size = self.size(message)
-        yield "saying nothing", np.zeros(message.shape)
+        yield "a message of zeros", np.zeros(message.shape)
         for other in others:
             yield "the message of a neighbour", other
         for factor in (-1.0, 0.0, 0.5, 0.9, 0.99, 1.01, 1.1, 2.0):
@@ -218,6 +218,8 @@ def messages_of(results: Mapping[str, Mapping[str, Any]]) -> dict[str, Matrix]:
         except (KeyError, TypeError, ValueError):
             message = np.empty(0)
         if message.ndim != 2 or not message.size or not np.isfinite(message).all():
-            raise ValueError(f"agent {agent}: no last message of rows of finite numbers")
+            raise ValueError(
+                f"agent {agent}: the last message is missing or is not a matrix of finite numbers"
+            )
         found[agent] = message
     return found

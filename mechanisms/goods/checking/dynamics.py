@@ -30,19 +30,18 @@ def contraction(evidence: RecordedRun, rebuilt: RebuiltContracts, profile: Profi
     average. Residuals that rounding explains prove nothing and are left out.
     """
     if flaw := _certificate(evidence, rebuilt):
-        reason = "the agents' constants against those of the scenario, bit for bit"
+        reason = "the reported parameters must equal those derived from the scenario, bit for bit"
         return measured(CONTRACTION, math.nan, rebuilt.factor, reason, flaw)
     if not rebuilt.guaranteed:
         return inapplicable(
             CONTRACTION, f"nothing is guaranteed: the bound is {rebuilt.bound:.6g}, not below 1"
         )
     if evidence.free:
-        return inapplicable(CONTRACTION, "the bound is for rounds; in free mode agents tick, each on its own")
+        return inapplicable(CONTRACTION, "the bound is per round, and asynchronous mode has no rounds")
     if evidence.rules["learning"] != "cournot":
         return inapplicable(
             CONTRACTION,
-            "the bound is for best response to the last round; agents that remember more contract over "
-            "longer stretches, at a rate that is not claimed",
+            "the bound is for best response to the last round; no rate is claimed for dynamics with memory",
         )
     missing = evidence.missing_rounds()
     if missing and (rebuilt.settled is None or not len(evidence.record)):
@@ -61,13 +60,13 @@ def contraction(evidence: RecordedRun, rebuilt: RebuiltContracts, profile: Profi
     rate, pair = _worst(rounds, residuals, noise, rebuilt.constant, rebuilt.factor)
     first, last = _telling(rounds, residuals, noise)
     words = f"rounds {pair[0]} to {pair[1]}" if pair else "none"
-    mean = f", {_mean(rounds, residuals, first, last):.6g} on the whole" if last > first else ""
+    mean = f", {_mean(rounds, residuals, first, last):.6g} on average" if last > first else ""
     constant = "" if rebuilt.constant == 1.0 else f" up to a constant of {rebuilt.constant:.3g} between norms"
     return measured(
         CONTRACTION,
         rate,
         rebuilt.factor * (1.0 + DIGITS),
-        f"the largest factor a round between two recorded rounds ({words}){constant}{mean}; at most the "
+        f"the largest factor per round between two recorded rounds ({words}){constant}{mean}; at most the "
         f"bound, {rebuilt.norm}",
     )
 
@@ -130,7 +129,7 @@ def _settled(
         CONTRACTION,
         largest,
         noise,
-        f"the bound is 0: the largest residual after {after} rounds of play, which the diameter of the tree "
-        f"asks for{'; ' + missing if missing else ''}; at most what rounding explains",
+        f"the bound is 0: the largest residual after {after} rounds of play (tree diameter + 1)"
+        f"{'; ' + missing if missing else ''}; the limit is the rounding error",
         flaw,
     )

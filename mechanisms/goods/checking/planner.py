@@ -46,7 +46,7 @@ def cvxpy() -> Any:
         import cvxpy as library
     except ImportError as error:
         raise UserError(
-            f"vicinal check needs cvxpy and Clarabel ({error}); expected them installed: pip install "
+            f"vicinal check needs cvxpy and Clarabel ({error}); install them with pip install "
             "'vicinal[check]'"
         ) from None
     return library
@@ -108,7 +108,7 @@ def _normalise(
 ) -> tuple[Vector, list[Mapping[str, Any]]]:
     """Return the unit of each good, and the utilities in units in which amounts and payments are near 1."""
     if any(utility["family"] == "custom" for utility in utilities):
-        raise NotExpressible("utilities of family 'custom' are code of the user's, no expression in cvxpy")
+        raise NotExpressible("utilities of family 'custom' are user code and cannot be expressed in cvxpy")
     scales = foresee(rules, utilities)
     unit, money = scales.amount, float((scales.amount * scales.price).max())
     factors = {
@@ -134,7 +134,7 @@ def _solve(problem: Any, **options: float) -> None:
         except cp.SolverError as error:
             raise NotSolved(f"Clarabel failed: {error}") from error
     if problem.status not in ("optimal", "optimal_inaccurate"):
-        raise NotSolved(f"Clarabel says {problem.status}")
+        raise NotSolved(f"Clarabel returned the status {problem.status}")
 
 
 def _welfare(cp: Any, utilities: list[Mapping[str, Any]], x: Any) -> Any:
@@ -174,7 +174,7 @@ def _welfare(cp: Any, utilities: list[Mapping[str, Any]], x: Any) -> Any:
                 ]
             case _:
                 raise NotExpressible(
-                    f"utilities of family {family!r} are code of the user's, no expression in cvxpy"
+                    f"utilities of family {family!r} are user code and cannot be expressed in cvxpy"
                 )
     return sum(terms)
 

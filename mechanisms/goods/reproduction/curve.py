@@ -99,4 +99,4 @@ def load(path: Path) -> Curve:
         series = {name: table.column(name).to_numpy().astype(np.float64) for name in _SERIES}
         return Curve(case=case, rounds=rounds, **about, **series)
     except (OSError, KeyError, TypeError, ValueError, pa.ArrowException) as error:
-        raise RecordError(f"{path}: no record of a reproduced run: {error}") from error
+        raise RecordError(f"{path}: not a curve file written by vicinal reproduce: {error}") from error

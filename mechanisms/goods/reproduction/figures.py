@@ -82,7 +82,7 @@ FIGURES = (
         14,
         "private-goods",
         "price",
-        r"Private goods: distance of everybody’s price from the multiplier, "
+        r"Private goods: distance of the agents’ prices from the multiplier, "
         r"$\Vert \hat p(m_n)-\lambda^{\ast}\mathbf{1}\Vert_2$",
     ),
     Figure(
@@ -217,7 +217,7 @@ def _frame(
     if tolerance is not None:
         axes.axhline(tolerance, color="black", linewidth=0.8, linestyle=(0, (1, 2)))
         axes.annotate(
-            f"{_power(tolerance)}: here runs end",
+            f"{_power(tolerance)}: tolerance",
             (1, tolerance), xycoords=axes.get_yaxis_transform(), xytext=(0, -3), textcoords="offset points",
             ha="right", va="top", color=_GREY, fontsize=_POINTS,
         )  # fmt: skip

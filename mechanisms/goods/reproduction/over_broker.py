@@ -102,7 +102,7 @@ def curve_of(recorded: record.Record, case: GoodsCase, loaded: LoadedScenario) -
     _, allocation, _ = recorded.goods("allocation")
     _, price, _ = recorded.goods("price")
     if not rounds.size or any(np.isnan(part).any() for part in (messages, allocation, price)):
-        raise RunFailed(f"{case.name}: the record is not whole: {rounds.size} rounds, some with gaps")
+        raise RunFailed(f"{case.name}: the record is incomplete: {rounds.size} rounds, some with gaps")
     off = np.array([yardstick.off_message(message[:, :, None]) for message in messages])
     close = np.flatnonzero(off <= case.tolerance)
     return Curve(

@@ -67,9 +67,7 @@ def play_all(
                 for future in ended:
                     progress(*future.result())
         except BrokenProcessPool as error:
-            raise RunFailed(
-                "a process that played was killed; what had ended until then is on file"
-            ) from error
+            raise RunFailed("a worker process was killed; the runs that had finished are saved") from error
         finally:
             # Also on Ctrl-C and if a case fails: nobody plays on for minutes.
             stop.set()

@@ -95,7 +95,7 @@ def _cell(
         return Line("Table 1", what, printed.text, "-", "open", "not recorded")
     texts = {seed: format(value, printed.format) for seed, value in values.items()}
     if all(printed.shows(value) for value in values.values()):
-        note = f"all {len(values)} random graphs; the thesis' is unknown" if graph == "er" else ""
+        note = f"all {len(values)} random graphs; the thesis' graph is unknown" if graph == "er" else ""
         return Line("Table 1", what, printed.text, printed.text, "same", note)
     if graph == "tree":
         return Line("Table 1", what, printed.text, ", ".join(sorted(set(texts.values()))), "differs")
@@ -104,8 +104,8 @@ def _cell(
     if WITNESS in values:
         ours += f"; {texts[WITNESS]}"
         if printed.shows(values[WITNESS]):
-            note = f"{len(drawn)} graphs of ours; that of seed {WITNESS} has the printed number; "
-            note += "the thesis' is unknown"
+            note = f"{len(drawn)} sampled graphs; seed {WITNESS} gives the printed number; "
+            note += "the thesis' graph is unknown"
             return Line("Table 1", what, printed.text, ours, "same", note)
     return Line("Table 1", what, printed.text, ours, "differs", "the thesis' graph is unknown")
 
@@ -140,7 +140,7 @@ def straight(curves: Curves, mechanism: Mechanism) -> list[Line]:
         what = f"{GRAPH[graph]}: straight in semi-log"
         expected = f"R² ≥ {published.STRAIGHT}"
         if not fits:
-            lines.append(Line(FIGURE[mechanism], what, expected, "-", "open", "not played"))
+            lines.append(Line(FIGURE[mechanism], what, expected, "-", "open", "not run"))
             continue
         (worst, _), case = min(fits, key=lambda fit: fit[0][0])
         falls = all(factor < 1 for (_, factor), _ in fits)
@@ -173,7 +173,7 @@ def speeds(curves: Curves, mechanism: Mechanism) -> list[Line]:
         line(
             "any on ER before any on tree",
             [("er", d, "tree", e) for d in OF_THE_THESIS for e in OF_THE_THESIS],
-            known="not so on these instances, whatever the seed: docs/reproduce.md",
+            known="does not hold on these instances for any seed: docs/reproduce.md",
         ),
     ]
 
@@ -205,9 +205,9 @@ def _order(
         return Line(where, claim, "sooner", "; ".join(broken[:2]), "differs", known, known=bool(known))
     if undecided or not shown:
         return Line(
-            where, claim, "sooner", "; ".join(shown) or "-", "open", "some runs not played or cut off"
+            where, claim, "sooner", "; ".join(shown) or "-", "open", "some runs are missing or were cut off"
         )
-    note = f"rounds; so with all {seeds} seeds" if seeds > 1 else "rounds"
+    note = f"rounds; holds for all {seeds} seeds" if seeds > 1 else "rounds"
     return Line(where, claim, "sooner", "; ".join(shown), "same", note)
 
 
@@ -286,7 +286,7 @@ def tuned(curves: Curves) -> Line:
                 shares.append((slow.reached / fast.reached, fast.reached, slow.reached))
                 texts.append(f"{fast.reached:,}/{slow.reached:,}")
     if not shares:
-        return Line("rounds", claim, expected, "-", "open", "not played")
+        return Line("rounds", claim, expected, "-", "open", "not run")
     middle = median(slow for _, _, slow in shares) / median(fast for _, fast, _ in shares)
     verdict: Verdict = "same" if 1.0 / middle <= published.TUNED_SHARE else "differs"
     note = f"rounds {', '.join(texts)}" + ("; of the medians" if len(texts) > 1 else "")
@@ -312,7 +312,7 @@ def same_bits(broker: Curve, lockstep: Curve) -> Line:
     )
     ours = f"{_until(broker)} rounds, largest difference {off:g}"
     verdict: Verdict = "same" if whole and off == 0.0 else "differs"
-    note = f"distances of {both.size} rounds, from what the recorder was sent"
+    note = f"distances of {both.size} rounds, computed from the record"
     return Line("broker", claim, f"{_until(lockstep)} rounds, the same bits", ours, verdict, note)
 
 
