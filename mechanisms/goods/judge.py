@@ -210,14 +210,8 @@ def _certificate(found: Result) -> Iterator[Check]:
         text = "no bound on the rounds, as shares have floors or ceilings; the final accuracy is proved"
         yield shown(CONTRACTION, bound, text, group=group)
     elif found.guaranteed:
-        yield measured(
-            CONTRACTION,
-            bound,
-            1.0,
-            f"bound on the factor per round, {found.norm}",
-            value=f"{bound:.9g}",
-            group=group,
-        )
+        # No verdict: the bound is computed before the run. `vicinal check` tests it against the record.
+        yield shown(CONTRACTION, bound, f"bound on the factor per round, {found.norm}", group=group)
     else:
         yield shown(CONTRACTION, bound, f"not below 1, {found.norm}: no guarantee", group=group)
     if (radius := found.numbers.get("spectral_radius")) is not None:
