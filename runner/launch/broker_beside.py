@@ -43,8 +43,8 @@ class KillableBroker:
         self._shell = next((one.pid for one in _processes() if _is_ours(one)), 0)
         if not self._shell:
             raise UserError(
-                "faults: broker-kill: the broker is not among the processes here; expected the container "
-                "of the recorder that `vicinal compose` describes"
+                "faults: broker-kill: the broker's process is not visible; run this in the recorder "
+                "container that `vicinal compose` generates"
             )
 
     @property
@@ -70,7 +70,7 @@ class KillableBroker:
         while True:
             await asyncio.sleep(LOOK_EVERY)
             if any(one.pid == self._shell and one.state == "T" for one in _processes()):
-                warn("the broker was killed and is started again")
+                warn("the broker was killed and is restarting")
                 journal.note("down", "the broker is down")
                 await revival()
                 os.kill(self._shell, signal.SIGCONT)

@@ -112,4 +112,4 @@ def standstill_of(loaded: LoadedScenario) -> float:
 
 def _lost(agent: str, died: bool) -> None:
     """Who is gone for good is nobody that `vicinal compose` lets be."""
-    raise AssertionError(f"{agent} is gone for good, which no recorder can judge")
+    raise AssertionError(f"{agent} is permanently gone, which is not supported in containers")

@@ -106,7 +106,7 @@ class Targets:
 
     async def _revive(self, host: int) -> None:
         self.start(host, await self._revival(host))
-        self._journal.note("back", f"{self._names(host)} started again", self._shares[host])
+        self._journal.note("back", f"{self._names(host)} restarted", self._shares[host])
 
     def _names(self, host: int) -> str:
         share = self._shares[host]

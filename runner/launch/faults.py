@@ -149,8 +149,8 @@ class Chaos:
             return address
         if address.tls and not listening:
             raise UserError(
-                f"{address}: [faults] asks for messages to be lost, delayed or cut, and inside TLS nobody "
-                "can tell them apart; expected mqtt:// or other faults"
+                f"{address}: [faults] asks for messages to be lost, delayed or cut, but the proxy cannot "
+                "read TLS traffic; use mqtt:// or other faults"
             )
         self.proxy = Proxy(address, self.weather.fate, seed=self._seed, **listening)
         await stack.enter_async_context(self.proxy)
@@ -344,15 +344,15 @@ def check(faults: Faults, events: Sequence[AnyEvent], loaded: LoadedScenario, ow
     kinds = {event.kind for event in events if not (isinstance(event, Crash) and event.seconds == math.inf)}
     if (deadly := kinds & {"crash", "amnesia", "broker-kill"}) and not loaded.spec.recovery.restart:
         raise UserError(
-            f"faults: {', '.join(sorted(deadly))} over a real broker: expected recovery.restart = true, or "
-            "nobody would start again what was killed"
+            f"faults: {', '.join(sorted(deadly))} over a real broker: set recovery.restart = true "
+            "so that killed processes are restarted"
         )
     if "broker-kill" in kinds and not own_broker:
-        raise UserError("faults: broker-kill: expected the embedded broker; somebody else's is not killed")
+        raise UserError("faults: broker-kill: expected the embedded broker; an external one is never killed")
     if loaded.spec.broker.connections == "host" and (faults.link or kinds & {"cut", "partition"}):
         raise UserError(
             "faults: cuts, partitions and [[faults.link]] over a real broker: expected "
-            'broker.connections = "agent"; one connection for many agents shows no single links'
+            'broker.connections = "agent"; a shared connection hides individual links'
         )
 
 
@@ -369,5 +369,5 @@ def check_shares(events: Sequence[AnyEvent], shares: Sequence[Sequence[str]]) ->
                     raise UserError(
                         f"faults: {event.kind} of {', '.join(sorted(meant)[:4])} over a real broker: its "
                         f"process has other agents ({', '.join(sorted(others)[:4])}); expected one process "
-                        "an agent, without --hosts"
+                        "per agent, so omit --hosts"
                     )

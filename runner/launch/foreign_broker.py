@@ -53,7 +53,7 @@ async def clean_up(address: Address, client: Any, agents: Sequence[str], run: st
     try:
         await transport.open(PROBE_TIMEOUT)
     except BrokerError as error:
-        return warn(f"statuses of run {run} are left behind: {error}")
+        return warn(f"retained statuses of run {run} could not be removed: {error}")
     for agent in agents:
         transport.publish(topics.status(run, agent), b"", retain=True)
         transport.publish(topics.report(run, agent), b"", retain=True)

@@ -235,7 +235,7 @@ async def run_processes(
             async with asyncio.timeout(GOODBYE_TIMEOUT):
                 await launched.all_left.wait()
         except TimeoutError:
-            settings.warn("some agents did not leave after their result; they are ended now")
+            settings.warn("some agents did not exit after reporting their result; stopping them")
     reports = {agent: {**report, **launched.lives.total(agent)} for agent, report in launched.reports.items()}
     settings.roll.accounts = {agent: launched.lives.total(agent) for agent in sorted(settings.roll.gone)}
     return reports, seconds, launched_at
@@ -351,7 +351,7 @@ def _revive(
     share = shares[host]
     names = ", ".join(share[:4]) + (" ..." if len(share) > 4 else "")
     journal.note("down", f"{names} ended by signal {-code}" if code < 0 else f"{names} ended", share)
-    return supervisor.revive(host, code, lambda: journal.note("back", f"{names} started again", share))
+    return supervisor.revive(host, code, lambda: journal.note("back", f"{names} restarted", share))
 
 
 def _chaos(

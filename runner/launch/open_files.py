@@ -35,6 +35,6 @@ def allow(connections: int, processes: int) -> None:
     if not enough(hard, wanted):
         raise UserError(
             f"{processes:,} processes with {connections:,} connections need {wanted:,} open files, and the "
-            f'hard limit is {hard:,}; expected fewer processes: --hosts 2, with broker.connections = "host"'
+            f'hard limit is {hard:,}; use fewer processes: --hosts 2, with broker.connections = "host"'
         )
     resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))

@@ -131,7 +131,7 @@ class Hosts:
                 self._on_message(host, message)
         except Exception as error:
             # Of our own callbacks or a line that is no JSON: must not end as silence.
-            self._on_lost(f"cannot go on listening to host {host}: {type(error).__name__}: {error}")
+            self._on_lost(f"cannot read from host {host}: {type(error).__name__}: {error}")
             raise
 
     async def _listen_to_server(self, reader: asyncio.StreamReader) -> None:

@@ -33,8 +33,8 @@ class RestartStormDetector:
         if src not in self._named:
             self._named.add(src)
             self._warn(
-                f"agent {agent} has started again {by[src]} times at the word of {src}, and lets most "
-                f"of what {src} says pass: it is hostile or at fault, or passes on what one behind it says"
+                f"agent {agent} has restarted {by[src]} times at the request of {src} and now ignores "
+                f"most such requests; {src} is hostile or faulty, or forwards requests of an agent that is"
             )
 
 
@@ -151,7 +151,9 @@ class LaunchState:
             return
         where = self.roll.died if died else self.roll.left
         where[agent] = round(time.monotonic() - self.began, 3)
-        self.warn(f"agent {agent} {'is dead' if died else 'has left'} for good; the others go on without it")
+        self.warn(
+            f"agent {agent} has {'died' if died else 'left'} permanently; the others continue without it"
+        )
         self.stalled.discard(agent)
         if agent in self.progress:
             self.watch(agent, {**self.progress[agent], "state": "gone", "suspects": {}, "absent": {}})
@@ -191,7 +193,7 @@ def who_waits(progress: Mapping[str, Mapping[str, Any]]) -> str:
             return str(info["stalled_by"])
     waiting = {agent: info["waiting_for"] for agent, info in progress.items() if info.get("waiting_for")}
     if not progress:
-        return "no agent has been heard of"
+        return "no agent has reported"
     # The agent furthest behind is the likeliest cause; what it waits for is the likeliest place.
     agent = min(waiting or progress, key=lambda a: (progress[a]["round"], a))
     info = progress[agent]

@@ -80,7 +80,7 @@ class ReportCollector:
             if source.src in self._hosts and source.src not in self._digests:
                 return
             if source.run != self.run or source.src not in self._digests:
-                raise Malformed("foreign", f"{topic!r} is of no agent of this run")
+                raise Malformed("foreign", f"{topic!r} belongs to no agent of this run")
             if not payload:
                 return  # something retained was cleared
             if source.channel == topics.REPORT:
@@ -96,7 +96,7 @@ class ReportCollector:
         """Who keeps the run from ending, in words."""
         unheard = [agent for agent in self.missing if agent not in self._standing]
         if unheard and self._standing:
-            return f"nothing was ever heard of agent {_named(unheard)}"
+            return f"no report was received from agent {_named(unheard)}"
         standing = {agent: info for agent, info in self._standing.items() if agent not in self._results}
         return self.dead() or who_waits(standing)
 
@@ -135,7 +135,7 @@ class ReportCollector:
     def _status(self, agent: str, heard: status.Status) -> None:
         if heard.rules != self._digests[agent]:
             return self._fail(
-                f"agent {agent} plays by other rules than the scenario says (digest {heard.rules[:32]}, "
+                f"agent {agent} uses rules that differ from the scenario's (digest {heard.rules[:32]}, "
                 f"expected {self._digests[agent]})"
             )
         if heard.state == DOWN:

@@ -61,7 +61,7 @@ class Supervisor:
     async def _revive(self, host: int, code: int, back: Callable[[], None]) -> None:
         agents = self._start_message(host, self._lives[host])["agents"]
         names = ", ".join([entry["part"]["agent"] for entry in agents][:4])
-        self._warn(f"agent {names} was killed by signal {-code} and is started again")
+        self._warn(f"agent {names} was killed by signal {-code} and is restarting")
         if self._before is not None:
             await self._before(host)
         await self._hosts.restart(host)

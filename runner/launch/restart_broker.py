@@ -69,13 +69,13 @@ async def _revive(
 ) -> None:
     if not revive:
         raise RunFailed(f"the broker ended: {reason}")
-    warn(f"the broker ended and is started again: {reason.partition(';')[0]}")
+    warn(f"the broker ended and is restarting: {reason.partition(';')[0]}")
     journal.note("down", "the broker is down")
     keep_store = await keeps_store()
     try:
         await broker.restart(keep_store=keep_store)
     except BrokerError as error:
-        raise RunFailed(f"the broker ended and cannot be started again: {error}") from None
+        raise RunFailed(f"the broker ended and cannot be restarted: {error}") from None
     journal.note("back", "the broker is back")
 
 
@@ -84,11 +84,11 @@ async def _move(
 ) -> None:
     failed = f"the broker cannot write its store in {broker.place}: {words.rpartition(': ')[2]}"
     if moves > MOVES:
-        raise RunFailed(f"{failed}; that was the {moves}th time, and it is not started again")
+        raise RunFailed(f"{failed}; giving up after {moves} failures")
     journal.note("down", "the broker cannot write its store")
     try:
         place = await broker.move()
     except BrokerError as error:
-        raise RunFailed(f"{failed}; it cannot be started again elsewhere: {error}") from None
+        raise RunFailed(f"{failed}; it cannot be restarted elsewhere: {error}") from None
     journal.note("back", "the broker is back")
-    warn(f"{failed}; it was started again with an empty one in {place}")
+    warn(f"{failed}; it was restarted with an empty store in {place}")

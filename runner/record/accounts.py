@@ -59,9 +59,9 @@ def read(directory: Path, agents: Sequence[str], *, some: bool = False) -> dict[
     try:
         lines = path.read_text("utf-8").splitlines()
     except OSError as error:
-        raise UserError(f"{path}: {error.strerror}; expected what every agent reported") from None
+        raise UserError(f"{path}: {error.strerror}; expected the agents' final reports") from None
     except UnicodeDecodeError:
-        raise UserError(f"{path}: not UTF-8; expected a line of JSON an agent") from None
+        raise UserError(f"{path}: not UTF-8; expected one line of JSON per agent") from None
     found: dict[str, dict[str, Any]] = {}
     for number, line in enumerate(lines, 1):
         try:
@@ -73,12 +73,14 @@ def read(directory: Path, agents: Sequence[str], *, some: bool = False) -> dict[
         if not isinstance(account, dict) or not all(
             isinstance(account.get(name), kind) for name, kind in _NEEDED.items()
         ):
-            raise UserError(f"{path}: line {number}: expected an account with {', '.join(_NEEDED)}")
+            raise UserError(f"{path}: line {number}: expected a report with {', '.join(_NEEDED)}")
         found[account["agent"]] = account
     if set(found) != set(agents) and not (some and set(found) <= set(agents)):
         missing, strange = sorted(set(agents) - set(found)), sorted(set(found) - set(agents))
         seen = (
-            f"nothing of {', '.join(missing[:5])}" if missing else f"an account of {', '.join(strange[:5])}"
+            f"no report from {', '.join(missing[:5])}"
+            if missing
+            else f"an unexpected report from {', '.join(strange[:5])}"
         )
         raise UserError(f"{path}: {seen}; expected one line for each of the {len(agents)} agents")
     return {agent: found[agent] for agent in sorted(found)}

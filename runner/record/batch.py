@@ -105,7 +105,7 @@ def decode_batch(payload: bytes, agent: str) -> Batch:
         raise Malformed("header", f"{agent}: telemetry with unexpected fields or names")
     if len(columns) > MAX_COLUMNS:
         expected = f"at most {MAX_COLUMNS}, or record.every = 0"
-        raise Malformed("header", f"{agent}: {len(columns)} measurements a round; expected {expected}")
+        raise Malformed("header", f"{agent}: {len(columns)} measurements per round; expected {expected}")
     shape = (rounds.size, len(columns))
     if rounds.ndim != 1 or times.shape != rounds.shape or values.shape != shape:
         raise Malformed(

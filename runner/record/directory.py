@@ -47,7 +47,7 @@ def create(out: Path | None, run: str) -> Path:
         directory.mkdir(mode=0o700)  # resolved.json holds everybody's utility
     except OSError as error:
         if directory.exists():
-            raise UserError(f"run directory {directory} exists already; expected one that does not") from None
+            raise UserError(f"run directory {directory} exists already; choose another --out") from None
         raise UserError(f"run directory {directory} cannot be made: {error.strerror}") from None
     return directory
 
@@ -126,11 +126,11 @@ def traced(directory: Path, warn: Callable[[str], None]) -> Iterator[None]:
     except BaseException as error:
         why = str(error) or type(error).__name__
         if isinstance(error, asyncio.CancelledError | KeyboardInterrupt):
-            why = "ended from outside before it was done: Ctrl-C, a signal, or a caller that cancelled it"
+            why = "interrupted by Ctrl-C, a signal or cancellation"
         try:
             write_json(directory / "failed.json", {"error": why})
         except OSError as unwritten:  # of a disk that is full, say; the error itself counts
-            warn(f"not on file: {unwritten}")
+            warn(f"could not write failed.json: {unwritten}")
         raise
 
 
@@ -156,7 +156,7 @@ def read_object(path: Path) -> dict[str, Any]:
     except OSError as error:
         raise UserError(f"{path}: {error.strerror}; expected a file of a run directory") from None
     except ValueError as error:
-        raise UserError(f"{path}: not JSON: {error}; still being written, or torn") from None
+        raise UserError(f"{path}: not JSON: {error}; it is truncated or still being written") from None
     if not isinstance(found, dict):
         raise UserError(f"{path}: holds {type(found).__name__}; expected an object")
     return found
@@ -171,10 +171,10 @@ def read_meta(directory: Path) -> dict[str, Any]:
     expected = "expected a directory that `vicinal run` has made"
     try:
         if not directory.is_dir():
-            what = "is no directory" if directory.exists() else "no such run directory"
+            what = "not a directory" if directory.exists() else "no such run directory"
             raise UserError(f"{directory}: {what}{_beside(directory)}; {expected}")
         if not (directory / "meta.json").is_file():
-            raise UserError(f"{directory}: no run directory, for it has no meta.json; {expected}")
+            raise UserError(f"{directory}: not a run directory (no meta.json); {expected}")
     except OSError as error:
         raise UserError(f"{directory}: {error.strerror}; {expected}") from None
     meta = read_object(directory / "meta.json")

@@ -47,7 +47,7 @@ class Journal:
                 file.write(json.dumps(event) + "\n")
         except OSError as error:
             self._left = 0
-            self._warn(f"what befalls the run is not on file: {self._path}: {error.strerror or error}")
+            self._warn(f"cannot write the event log: {self._path}: {error.strerror or error}")
 
     def virtual_fault(self, event: AnyEvent) -> None:
         """Write down a fault that is being made in virtual time; how long it lasts takes no time here."""
@@ -68,7 +68,7 @@ class Journal:
             groups = told.get("groups") or []
             where = " | ".join(map(_some, groups)) if groups else _some(agents)
         text = " ".join(word for word in (event.kind, where) if word)
-        how_long = " for ever" if for_ever else f" for {lasts:g} s" if lasts is not None else ""
+        how_long = " permanently" if for_ever else f" for {lasts:g} s" if lasts is not None else ""
         if virtually and lasts is not None:
             lasts = 0.0
         self.note(event.kind, text + how_long + virtually, agents, lasts)

@@ -138,7 +138,7 @@ class Recorder:
             if source.run != self.run or source.channel != topics.TELEMETRY:
                 raise topics.BadTopic(topic)
             if source.src not in self.agents:
-                raise Malformed("foreign", f"{source.src!r} is no agent of this run")
+                raise Malformed("foreign", f"{source.src!r} is not an agent of this run")
             batch = decode_batch(payload, source.src)
         except topics.BadTopic:
             self.rejected["topic"] += 1

@@ -77,7 +77,7 @@ class RecorderProcess:
         except TimeoutError:
             self._late = True
             self._warn(
-                f"the recorder is not ready after {READY_TIMEOUT:g} s; the run goes on without it so far"
+                f"the recorder is not ready after {READY_TIMEOUT:g} s; the run continues without it for now"
             )
 
     async def stop(self) -> None:
@@ -86,7 +86,7 @@ class RecorderProcess:
             return
         self._stopping = True
         if self._late and not self._ready.is_set():
-            self._warn("the recorder never got ready; the run is not recorded")
+            self._warn("the recorder never became ready; the run is not recorded")
             self._end_at_once()
         elif not self._ready.is_set():
             # Called off while everything starts: nobody has published anything that could be lost.
@@ -112,8 +112,8 @@ class RecorderProcess:
         if lost := self._closed.get("lost"):
             names = ", ".join(list(lost)[:8]) + (" ..." if len(lost) > 8 else "")
             self._warn(
-                f"the record is incomplete: {sum(lost.values())} rows of {names} are missing; too much was "
-                "waiting while the recorder could not be reached"
+                f"the record is incomplete: {sum(lost.values())} rows of {names} are missing; buffers "
+                "overflowed while the recorder could not be reached"
             )
 
     async def _spawn(self) -> None:
@@ -151,10 +151,12 @@ class RecorderProcess:
             if self._closed is not None or self._failed:
                 break
             if code >= 0 or not self._restarts:
-                self._warn(f"the recorder ended with code {code}; the run goes on, its record is incomplete")
+                self._warn(
+                    f"the recorder ended with code {code}; the run continues, its record is incomplete"
+                )
                 break
             self._restarts -= 1
-            self._warn(f"the recorder was killed by signal {-code} and is started again")
+            self._warn(f"the recorder was killed by signal {-code} and is restarting")
             marks = [(*stream, rows) for stream, rows in self._marks.items()]
             self._config = {**self._config, "marks": marks, "patient": True}
             await self._spawn()
@@ -181,7 +183,7 @@ class RecorderProcess:
                     self._recorded(event["marks"])
                 case "failed":
                     self._failed = True
-                    self._warn(f"the recorder failed: {event['error']}; the run goes on unrecorded")
+                    self._warn(f"the recorder failed: {event['error']}; the run continues unrecorded")
                 case "closed":
                     self._closed = event
         return await self._process.wait()

@@ -18,7 +18,7 @@ _SIGNS = {None: "", True: "✓", False: "✗"}
 
 def html_of(result: Result) -> str:
     """The verdict, what was promised and found, and up to ``AGENT_LIMIT`` agents. Every text is escaped."""
-    verdict = "The promise was kept." if result.passed else f"The promise was not kept: {result.verdict}"
+    verdict = "All checks passed." if result.passed else f"Checks failed: {result.verdict}"
     parts = [f"<p><strong>{escape(result.scenario or result.mechanism)}</strong>: {escape(verdict)}</p>"]
     parts += [f"<p>Notice: {escape(notice)}</p>" for notice in result.notices]
     rows: list[Iterable[Any]] = []

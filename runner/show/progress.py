@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
     from rich.console import Console
 
-STARTING, SURVEY, AGREEING, PLAYING, STOPPING = "starting", "survey", "agreeing", "playing", "stopping"
+STARTING, SURVEY, AGREEING, PLAYING, STOPPING = "starting", "discovery", "agreeing", "running", "stopping"
 # In this order; the network is in the earliest phase in which any agent is.
 PHASES = (STARTING, SURVEY, AGREEING, PLAYING, STOPPING)
 _PHASE_OF_KIND = {
@@ -190,28 +190,28 @@ class Progress:
         if high >= 0:
             span = f"{max(low, 0)}" if low == high else f"{max(low, 0)} to {high}"
             limit = f" (at most {self._total})" if self._total is not None else ""
-            shown["round"] = span + limit + (f", {self.pace:,.0f} a second" if self.pace else "")
+            shown["round"] = span + limit + (f", {self.pace:,.0f} per second" if self.pace else "")
         if self._residuals:
             shown["largest residual"] = f"{max(self._residuals.values()):.2e}"
         if self._agreed:
             *parameters, (_, bound) = self._agreed.items()
             known = ", ".join(f"{name} {value:.9g}" for name, value in parameters[:4])
-            shown["contraction bound"] = f"{bound:.9g} a round, at {known}"
+            shown["contraction bound"] = f"{bound:.9g} per round, at {known}"
         if dropped := sum(self._dropped.values(), Counter[str]()):
             shown["dropped"] = ", ".join(f"{count} {kind}" for kind, count in sorted(dropped.items()))
         if total := sum(self._restarted.values(), Counter[str]()):
             says = _accused(self._restarted)
             named = [
-                f"{count} times by {other} (says {', '.join(says[other][:3])})"
+                f"{count} times by {other} (reported by {', '.join(says[other][:3])})"
                 for other, count in total.most_common()
             ]
-            shown["started again"] = "; ".join(named[:5]) + (" ..." if len(named) > 5 else "")
+            shown["epoch restarts"] = "; ".join(named[:5]) + (" ..." if len(named) > 5 else "")
         if accused := _accused(self._suspects):
-            named = [f"{other} (says {', '.join(by[:3])})" for other, by in sorted(accused.items())]
-            shown["seem to be down"] = "; ".join(named[:_NAMED]) + (" ..." if len(named) > _NAMED else "")
+            named = [f"{other} (reported by {', '.join(by[:3])})" for other, by in sorted(accused.items())]
+            shown["suspected down"] = "; ".join(named[:_NAMED]) + (" ..." if len(named) > _NAMED else "")
         if absent := _accused(self._absent):
-            named = [f"{other} (says {', '.join(by[:3])})" for other, by in sorted(absent.items())]
-            shown["left behind"] = "; ".join(named[:5]) + (" ..." if len(named) > 5 else "")
+            named = [f"{other} (reported by {', '.join(by[:3])})" for other, by in sorted(absent.items())]
+            shown["excluded"] = "; ".join(named[:5]) + (" ..." if len(named) > 5 else "")
         return shown | self._notes
 
     def _enter(self, agent: str, phase: str) -> None:
@@ -277,10 +277,10 @@ class Progress:
         new, back = sorted(down - self._said_down), sorted(self._said_down - down)
         if new:
             accused = _accused(self._suspects)
-            named = [f"{other} (says {', '.join(accused[other][:3])})" for other in new[:_NAMED]]
-            self._say(f"seem to be down: {'; '.join(named)}{_more(new)}")
+            named = [f"{other} (reported by {', '.join(accused[other][:3])})" for other in new[:_NAMED]]
+            self._say(f"suspected down: {'; '.join(named)}{_more(new)}")
         if back:
-            self._say(f"heard again: {', '.join(back[:_NAMED])}{_more(back)}")
+            self._say(f"responding again: {', '.join(back[:_NAMED])}{_more(back)}")
         self._said_down, self._said_at = frozenset(down), now
 
     def _say(self, line: str) -> None:

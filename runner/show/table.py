@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 AGENT_LIMIT = 40
 NARROWEST = 60  # columns
 SHORTEST = 40  # bytes; the header of a message has more
-_OF_ALL_LIVES = "of agents; counts are of all lives, but for the last 0.2 s of a killed one"
+_OF_ALL_LIVES = "agent restarts; counts may miss the last 0.2 s before each kill"
 PLOT = "convergence.png"
 _PARTS = 8  # of a network that fell apart, a line each
 
@@ -137,7 +137,7 @@ def groups(result: Result) -> Iterator[tuple[str, list[Row]]]:
     if result.dropped or result.retransmissions or result.restarts:
         dropped = [Row(kind, f"{count:,}", "dropped") for kind, count in sorted(result.dropped.items())]
         yield (
-            "messages out of the ordinary",
+            "drops and recovery",
             [
                 *dropped,
                 *([Row("retransmissions", f"{result.retransmissions:,}")] if result.retransmissions else []),
@@ -156,13 +156,17 @@ def _row(law: Check) -> Row:
 def _network(result: Result) -> list[Row]:
     first = result.first_round_seconds
     virtual = result.mode == "virtual"
-    of_these = f"{result.play_rounds} of play"
+    of_these = f"{result.play_rounds} after setup"
     free = result.synchrony == "free"
     unit = "tick" if free else "round"
     a_second = result.rounds / result.seconds if result.seconds > 0 else 0.0
     each = result.bytes / max(1, result.messages)
     # No message is that short: agents of a host have talked without any.
-    sizes = f"{bytes_text(each)} a message" if each >= SHORTEST else "said by hosts; most stayed within them"
+    sizes = (
+        f"{bytes_text(each)} per message"
+        if each >= SHORTEST
+        else "sent between hosts; most messages were local"
+    )
     pace = f"{a_second:{',.0f' if a_second >= 10 else '.2g'}} {unit}s/s" if a_second else ""
     stop_text = getattr(result.family, "stop_text", "converged")
     rest = (
@@ -177,12 +181,12 @@ def _network(result: Result) -> list[Row]:
         Row(
             "stopped in round",
             f"{result.stopped_in_round}",
-            f"{rest}{'; rounds of the stopping rule' if free else ''}",
+            f"{rest}{'; counted in rounds of the stopping rule' if free else ''}",
             not result.stopped_unsatisfied,
         ),
         *([Row("stalled", "no progress", result.stalled, False)] if result.stalled else []),
-        Row("messages", f"{result.messages:,}", f"{result.messages / max(1, result.rounds):,.0f} a {unit}"),
-        Row("bytes", "none", "in lockstep nothing is encoded")
+        Row("messages", f"{result.messages:,}", f"{result.messages / max(1, result.rounds):,.0f} per {unit}"),
+        Row("bytes", "none", "lockstep does not encode messages")
         if result.mode == "lockstep"
         else Row(
             "bytes",
@@ -208,12 +212,14 @@ def _members(result: Result) -> list[Row]:
     if rows or len(parts) > 1 or any(part.epoch for part in parts):
         sizes = ", ".join(str(part.size) for part in parts[:8]) + (" ..." if len(parts) > 8 else "")
         epochs = ", ".join(str(part.epoch) for part in parts[:8])
-        rows.append(Row("connected parts", f"{len(parts)}", f"of {sizes} agents, in epoch {epochs}"))
+        rows.append(Row("components", f"{len(parts)}", f"with {sizes} agents, in epoch {epochs}"))
     for part in parts:
         if part.stranded is not None:
             rows.append(Row("no result", ", ".join(part.reported[:5]), part.stranded, False))
         if part.unheard:
-            rows.append(Row("result unknown", ", ".join(part.unheard[:5]), "gone with their last words said"))
+            rows.append(
+                Row("result unknown", ", ".join(part.unheard[:5]), "exited before reporting a result")
+            )
     return rows
 
 

@@ -12,14 +12,14 @@ if TYPE_CHECKING:
     import argparse
 
 FORMATS = ("png", "svg", "pdf")
-DESCRIPTION = """Draw runs from their directories: one run with a line for each agent (how agents are
-spread, if there are more than 60), or several runs with a line each and a legend. Colours differ in their
-lightness and lines in their dashes: figures are legible to the colour-blind, and in grey."""
+DESCRIPTION = """Plot recorded runs. A single run gets one line per agent, or quantile bands if it has more
+than 60 agents. Several runs get one line each and a legend. Lines differ in lightness and dash pattern, so
+figures work in greyscale and for colour-blind readers."""
 EXAMPLES = """examples:
-  vicinal plot runs/RUN                                       # what the run has drawn of itself, again
+  vicinal plot runs/RUN                                       # redraw the run's overview
   vicinal plot runs/RUN --what convergence,prices,taxes --out run.svg
-  vicinal plot runs/A runs/B runs/C --out compared.png        # one figure, a legend
-  vicinal plot runs/A runs/B --what messages                  # error over messages
+  vicinal plot runs/A runs/B runs/C --out compared.png        # compare runs in one figure
+  vicinal plot runs/A runs/B --what messages                  # error against message count
   vicinal plot runs/RUN --what allocations --agents a00,a07   # two agents only
   vicinal plot runs/RUN --what graph --nodes prices
   vicinal plot runs/A runs/B --out f.pdf --width column --font serif --font-size 8 --no-title   # for a paper
@@ -33,27 +33,33 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--what",
         action="append",
         metavar="WHAT,...",
-        help="convergence, prices, allocations, taxes, residuals, messages, graph; of a network also loads, "
-        "of a consensus estimates. A panel each (default: convergence and what belongs to it)",
+        help="panels to draw: convergence, messages, graph, or a quantity of the run, such as prices, "
+        "allocations, taxes, residuals, loads or estimates (default: an overview)",
     )
     parser.add_argument(
-        "--out", type=Path, metavar="FILE", help="where to (default: WHAT.png in RUN; of several runs, here)"
+        "--out",
+        type=Path,
+        metavar="FILE",
+        help="output file (default: WHAT.png in RUN, or in the current directory for several runs)",
     )
     parser.add_argument(
-        "--format", metavar="png|svg|pdf", help="of the file (default: by its name, else png)"
+        "--format", metavar="png|svg|pdf", help="file format (default: from the file name, else png)"
     )
-    parser.add_argument("--agents", action="append", metavar="ID,...", help="only these agents' lines")
+    parser.add_argument("--agents", action="append", metavar="ID,...", help="plot only these agents")
     parser.add_argument(
-        "--nodes", default="allocations", metavar="WHAT", help="on the graph: allocations, prices or taxes"
+        "--nodes",
+        default="allocations",
+        metavar="WHAT",
+        help="quantity shown on the graph's nodes, such as allocations, prices or taxes",
     )
     parser.add_argument(
         "--width",
         metavar="INCHES",
-        help="of the figure (default: 8.6); or column (3.5) or page (7.16), those of a paper in two columns",
+        help="figure width (default: 8.6), or column (3.5) or page (7.16) for a two-column paper",
     )
-    parser.add_argument("--font", metavar="NAME", help="of the letters: serif, or a family such as Arial")
-    parser.add_argument("--font-size", type=float, metavar="POINTS", help="of the letters (default: 9.5)")
-    parser.add_argument("--no-title", action="store_true", help="without headline: the caption has it")
+    parser.add_argument("--font", metavar="NAME", help="font family, such as serif or Arial")
+    parser.add_argument("--font-size", type=float, metavar="POINTS", help="font size (default: 9.5)")
+    parser.add_argument("--no-title", action="store_true", help="omit the figure's title")
 
 
 def main(arguments: argparse.Namespace) -> int:
@@ -113,7 +119,7 @@ def _format(arguments: argparse.Namespace) -> str:
             raise UserError(f"{option} {where}: expected {', '.join(FORMATS)}{did_you_mean(name, FORMATS)}")
     if arguments.format and suffix and arguments.format != suffix:
         raise UserError(
-            f"--format {arguments.format}: {arguments.out} ends otherwise; expected one of the two"
+            f"--format {arguments.format}: {arguments.out} has a different suffix; change it or omit --format"
         )
     return str(arguments.format or suffix or FORMATS[0])
 

@@ -137,13 +137,13 @@ def draw_messages(axes: Any, runs: Sequence[Run], inches: float) -> None:
     _promises(axes, runs)
     axes.set_xlim(left=0)
     axes.xaxis.set_major_formatter(lambda value, _: f"{value:,.0f}")
-    axes.set_xlabel("messages received by all agents together")
+    axes.set_xlabel("total messages received")
     name_axis(axes, _what(runs[0]), inches)
     _grid(axes)
     if len(runs) == 1 and x.size:
         result = runs[0].result
-        sent = f"{result.messages:,} messages,\n{_bytes(result.bytes)} in all,"
-        text = f"{sent}\n{result.retransmissions:,} copies"
+        sent = f"{result.messages:,} messages,\n{_bytes(result.bytes)} in total,"
+        text = f"{sent}\n{result.retransmissions:,} retransmissions"
         label_ends(axes, [Label(float(x[-1]), float(y[-1]), text, BLUE)], inches)
 
 
@@ -179,14 +179,14 @@ def comparable(runs: Sequence[Run]) -> None:
     for run in runs:
         if not np.isfinite(distance(run).values).any():
             raise UserError(
-                f"{run.label}: nothing recorded that shows how it converged; expected a run with "
-                "record.every > 0 whose agents approach their answer step by step"
+                f"{run.label}: no convergence data was recorded; this plot needs "
+                "record.every > 0 and a mechanism that records its progress towards a target"
             )
     kinds = {_what(run): run.label for run in runs}
     if len(kinds) > 1:
         (one, first), (other, second) = list(kinds.items())[:2]
         raise UserError(
-            f"{first} and {second}: {one} and {other} have no axis in common; expected runs of one kind"
+            f"{first} and {second}: {one} and {other} cannot share an axis; plot these runs separately"
         )
 
 
@@ -198,7 +198,7 @@ def _curves(run: Run) -> Iterator[DistanceCurve]:
         rate = observed_rate(run.record, first.targets, first.name)
     text = first.distance.removesuffix(" (relative)")
     yield DistanceCurve(
-        distance(run), text + (f"\nobserved × {rate:.4f} a round" if rate is not None else ""), BLUE, 3.2
+        distance(run), text + (f"\nobserved × {rate:.4f} per round" if rate is not None else ""), BLUE, 3.2
     )
     for quantity in run.quantities[1:]:
         if quantity.money:
@@ -225,7 +225,7 @@ def _certified(axes: Any, run: Run) -> list[Label]:
     x1 = max(int(errors.rounds[-1]), x0 + 1)
     y1 = y0 * bound ** (x1 - x0)
     axes.plot([x0, x1], [y0, y1], color=GREY, linewidth=1.1, linestyle=DASHES[2])
-    return [Label(x1, y1, f"contraction bound\n× {bound:.6g} a round", GREY)]
+    return [Label(x1, y1, f"contraction bound\n× {bound:.6g} per round", GREY)]
 
 
 def _promise(axes: Any, run: Run, x: float) -> None:
@@ -233,7 +233,7 @@ def _promise(axes: Any, run: Run, x: float) -> None:
     if not tolerance:
         return  # exact, or judged by a range
     promised = run.result.numbers.get("guaranteed", True)
-    word = "promised accuracy" if promised else "accuracy asked for, not promised:"
+    word = "tolerance" if promised else "tolerance (not guaranteed)"
     axes.axhline(tolerance, color="black", linewidth=1.0, linestyle=(0, (5, 3)))
     text = f"{word} {power(tolerance)}"
     axes.annotate(

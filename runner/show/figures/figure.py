@@ -138,7 +138,7 @@ def draw_on(
     width, height = inches_of(axes)
     panels = _all_panels(runs, [what], agents, nodes, min(width, height / _BESIDE_BAR))
     if len(panels) > 1:
-        raise UserError(f"{what}: {len(panels)} panels, one for each good; expected one for the axes given")
+        raise UserError(f"{what}: {len(panels)} panels, one for each good, do not fit on one Axes; omit ax")
     _fill([axes], panels, [height], runs, titles=False)
     if len(runs) > 1:
         _legend(axes, [axes], [run.label for run in runs])
@@ -252,9 +252,9 @@ def _panel(runs: Sequence[Run], each: list[Series]) -> Panel:
         title += f"  (▸ {first.target})" if lines.shows_targets(first) else ""
         return Panel(title, _FLAT, True, lambda axes, inches: lines.draw_series(axes, first, inches))
     if first.log or first.of == "link":
-        title = f"{first.title}: the largest"
+        title = f"{first.title}: maximum"
     else:
-        title = f"{first.title}: median of the agents, and range"
+        title = f"{first.title}: median and range over agents"
     return Panel(title, _FLAT, True, lambda axes, inches: lines.draw_runs(axes, each, inches))
 
 
@@ -273,7 +273,7 @@ def _headline(run: Run) -> str:
     said = f"{name}: {result.agents:,} agents, {result.mechanism}, "
     if not run.ended:
         return f"{said}no result; recorded until {run.unit} {result.rounds - 1}"
-    said += f"{result.play_rounds} {run.unit}s of play"
+    said += f"{result.play_rounds} {run.unit}s after setup"
     if (off := result.numbers.get("allocation_error", result.numbers.get("error"))) is not None:
         said += f", final error {power(off)}"
     return said
@@ -295,8 +295,8 @@ def _rounds(every: Sequence[Any], runs: Sequence[Run]) -> None:
             axes.axvspan(0, runs[0].play, color="#f2f2f2", zorder=0)
             axes.axvline(runs[0].play, color="black", linewidth=0.7)
             axes.axvline(end, color="black", linewidth=0.7, clip_on=False)
-    unit = units[0] if len(units) == 1 else "round, or in free mode tick"
-    every[-1].set_xlabel(unit + (", survey and agreement included" if len(runs) > 1 else ""))
+    unit = units[0] if len(units) == 1 else "round (tick in asynchronous mode)"
+    every[-1].set_xlabel(unit + (", including setup" if len(runs) > 1 else ""))
     if len(runs) == 1 and not narrow(every[0]):
         _phases(every[0], runs[0], end)
 
@@ -312,11 +312,11 @@ def _phases(axes: Any, run: Run, end: int) -> None:
         axes.set_title(axes.get_title(loc="left"), pad=17)
     labels = [(end, stop, "right")]
     if play <= 0.7 * end:  # else one would be written over the other
-        labels.append((play, f"play starts in {run.unit} {play}", "left" if play <= 0.45 * end else "right"))
+        labels.append((play, f"setup ends in {run.unit} {play}", "left" if play <= 0.45 * end else "right"))
     for x, text, side in labels:
         axes.annotate(
             text, (x, 1), xycoords=place, xytext=(0, 4), textcoords="offset points", ha=side, color=GREY
         )
     if play > 0.08 * end:
-        text = "survey, agreement"
+        text = "setup"
         axes.text(play / 2, 0.97, text, transform=place, rotation=90, ha="center", va="top", color=GREY)

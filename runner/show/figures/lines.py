@@ -30,9 +30,9 @@ MANY = 60  # lines that are drawn one by one
 # Of the agents, in words: what is drawn of more of them.
 SPREAD = (
     (1.0, "largest"),
-    (0.9, "9 of 10 below"),
+    (0.9, "90th percentile"),
     (0.5, "median"),
-    (0.1, "1 of 10 below"),
+    (0.1, "10th percentile"),
     (0.0, "smallest"),
 )
 _DARK, _PALE = "#08306b", "#9ecae1"
@@ -57,7 +57,7 @@ def draw_series(axes: Any, series: Series, inches: float) -> None:
         and not series.log
         and np.ptp([label.y for label in labels]) < _ALIKE * np.nanmax(np.abs(values))
     ):
-        labels = [Label(labels[0].x, labels[0].y, f"all {count} alike", _DARK)]
+        labels = [Label(labels[0].x, labels[0].y, f"all {count} overlap", _DARK)]
     _targets(axes, series)
     name_axis(axes, series.axis, inches)
     label_ends(axes, labels, inches)

@@ -61,9 +61,9 @@ def plot(
     try:
         if ax is not None:
             if given := [name for name, value in (("out", out), ("width", width), ("font", font)) if value]:
-                raise UserError(f"plot(ax=..., {given[0]}=...): the axes have a figure; expected one of both")
+                raise UserError(f"plot(ax=..., {given[0]}=...): the axes already have a figure; omit one")
             if len(asked) > 1:
-                raise UserError(f"plot(ax=...): got {', '.join(asked)}; expected one of them for the axes")
+                raise UserError(f"plot(ax=...): got {', '.join(asked)}; expected a single panel")
             shown = asked[0] if asked else "convergence"
             figure.draw_on(ax, opened, shown, agents=agents, nodes=nodes)
             return ax
@@ -100,5 +100,5 @@ def _directory(run: Source) -> Path:
     if not isinstance(run, Result):
         return Path(run)
     if run.run_dir is None:
-        raise UserError(f"{run!r}: has no directory, and so no record; expected a run of `run(...)`")
+        raise UserError(f"{run!r}: has no run directory to plot; pass a result of `vicinal.run(...)`")
     return Path(run.run_dir)

@@ -121,17 +121,17 @@ def _open(directory: Path) -> Run:
     meta = read_meta(directory)
     kept = record.read(directory)
     if kept.unreadable:
-        raise UserError(f"{kept.unreadable[0]}: not the Parquet of a record; the run's directory is damaged")
+        raise UserError(f"{kept.unreadable[0]}: not a valid Parquet record; the run's directory is damaged")
     loaded = given.load(directory / "resolved.json")
     path = directory / "result.json"
     if path.is_file():
         return Run("", results.read(path, read_object(path), loaded), kept, loaded)
     if not len(kept):
-        why = "no result.json, for the run goes on or was cut off"
+        why = "no result.json (the run is in progress or was interrupted)"
         if (directory / "failed.json").is_file():
             failed = str(read_object(directory / "failed.json").get("error")).partition("\n")[0]
             why = f"the run failed ({failed})"
-        raise UserError(f"{directory}: {why}, and nothing was recorded until then; expected a record")
+        raise UserError(f"{directory}: {why}, and nothing was recorded that could be plotted")
     return Run("", _unfinished(meta, kept, loaded), kept, loaded, ended=False)
 
 

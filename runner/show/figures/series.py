@@ -59,7 +59,7 @@ class Series:
         for name in names:
             if name not in self.names:
                 raise UserError(
-                    f"agent {name}: not among those that {where} recorded; expected one of "
+                    f"agent {name}: not recorded in {where}; expected one of "
                     f"{listed(self.names)}{did_you_mean(name, self.names)}"
                 )
         at = [self.names.index(name) for name in names]

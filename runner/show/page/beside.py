@@ -54,7 +54,7 @@ class PageProcess:
     def stay(self) -> None:
         """Until Ctrl-C, and say so."""
         with contextlib.suppress(KeyboardInterrupt):  # which may follow at once
-            sys.stderr.write(f"page: {self.url} stays until Ctrl-C\n")
+            sys.stderr.write(f"page: {self.url} is served until Ctrl-C\n")
             self._process.wait()
 
     def __exit__(

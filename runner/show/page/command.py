@@ -20,17 +20,16 @@ if TYPE_CHECKING:
 
     UntilSignal = Callable[[Coroutine[Any, Any, None]], Coroutine[Any, Any, None]]
 
-DESCRIPTION = """Serve a page on this machine that shows a run: the graph, the agents' states and
-allocations, convergence as it happens, faults on a time line, and a slider that replays what is recorded. A
-run that still goes on is followed; it does not notice. Of a folder of runs the newest is shown, or all as a
-list to compare. Ends with Ctrl-C."""
+DESCRIPTION = """Serve a local web page that shows a run: the graph, the agents' states and allocations,
+convergence, a timeline of faults and a replay slider. A run in progress is shown live, without affecting it.
+For a folder of runs, the page shows the newest run, or all runs with --list. Press Ctrl-C to stop."""
 EXAMPLES = """examples:
-  vicinal page runs/binary-tree-31-20260801-120000-1a2b   # a recorded run, or one that still goes on
+  vicinal page runs/binary-tree-31-20260801-120000-1a2b   # a finished run, or one in progress
   vicinal page runs                                       # the newest one in a folder
   vicinal page runs --list                                # all of them, to compare
   vicinal page runs/RUN --save run.html                   # a file that needs no server and no network
   vicinal page --live erdos-renyi-31                      # start a run and follow it
-  vicinal page --live star-9 -- --hosts 2 --seed 3        # what follows -- is for `vicinal run`
+  vicinal page --live star-9 -- --hosts 2 --seed 3        # options after -- go to `vicinal run`
 """
 PORT = 8230
 # A directory that is being followed must be there by then.
@@ -50,23 +49,33 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "run", nargs="?", metavar="RUN", help="the directory of a run, or a folder of such directories"
     )
-    parser.add_argument("--list", action="store_true", help="of a folder, all runs, and not the newest")
     parser.add_argument(
-        "--save", type=Path, metavar="FILE", help="write the page of a run that has ended to an HTML file"
+        "--list", action="store_true", help="list all runs in the folder instead of showing the newest"
+    )
+    parser.add_argument(
+        "--save", type=Path, metavar="FILE", help="save the page of a finished run as an HTML file"
     )
     parser.add_argument(
         "--live", metavar="SCENARIO|RUN", help="start this scenario and follow it, or follow this run"
     )
-    parser.add_argument("options", nargs="*", metavar="-- OPTION", help="for `vicinal run`, after --")
-    parser.add_argument("--port", type=int, default=PORT, metavar="P", help=f"default: {PORT}; 0: any")
+    parser.add_argument(
+        "options", nargs="*", metavar="-- OPTION", help="options passed to `vicinal run`, after --"
+    )
+    parser.add_argument(
+        "--port",
+        type=int,
+        default=PORT,
+        metavar="P",
+        help=f"port to listen on (default: {PORT}; 0: any free port)",
+    )
     parser.add_argument(
         "--bind",
         default="127.0.0.1",
         metavar="ADDRESS",
-        help="where to listen (default: 127.0.0.1); another address only makes sense inside a container, "
+        help="address to listen on (default: 127.0.0.1); change it only inside a container "
         "whose port is published on this machine alone",
     )
-    parser.add_argument("--quiet", action="store_true", help="only say where the page is")
+    parser.add_argument("--quiet", action="store_true", help="print only the page's URL")
 
 
 def page(arguments: argparse.Namespace, until_signal: UntilSignal) -> int:
@@ -104,7 +113,9 @@ def _target(arguments: argparse.Namespace) -> tuple[str, list[str] | None]:
         return rest[0], None
     if (Path(arguments.live) / "meta.json").exists():
         if rest:
-            raise UserError(f"page: {arguments.live} is a run already; nothing to be done with {rest[0]!r}")
+            raise UserError(
+                f"page: {arguments.live} is an existing run and takes no options; remove {rest[0]!r}"
+            )
         return arguments.live, None
     return arguments.live, rest
 
@@ -135,7 +146,7 @@ async def _list(folder: Path, sock: Any) -> None:
     from vicinal.runner.show.page.gallery import Gallery
     from vicinal.runner.show.page.server import serve
 
-    await serve(Gallery(folder), sock, lambda url: _say(f"page: {url}  (runs in {folder}; Ctrl-C ends it)"))
+    await serve(Gallery(folder), sock, lambda url: _say(f"page: {url}  (runs in {folder}; Ctrl-C to stop)"))
 
 
 def _say(text: str) -> None:
@@ -157,8 +168,8 @@ async def _page(target: str, options: list[str] | None, sock: Any, arguments: ar
         follower = Follower(read)
         await asyncio.to_thread(follower.open)
         if not follower.live and follower.outcome is None:
-            sys.stderr.write(f"warning: {run_dir}: the run did not end; its record is what there is of it\n")
-        await serve(follower, sock, lambda url: _say(f"page: {url}  ({run_dir}; Ctrl-C ends it)"))
+            sys.stderr.write(f"warning: {run_dir}: the run did not finish; showing its partial record\n")
+        await serve(follower, sock, lambda url: _say(f"page: {url}  ({run_dir}; Ctrl-C to stop)"))
 
 
 def newest(path: Path) -> Path:
@@ -190,7 +201,7 @@ def beside(
     if arguments.out is None:
         arguments.out = Path("runs") / new_run_id(name)
     elif arguments.out.exists():
-        raise UserError(f"run directory {arguments.out} exists already; expected one that does not")
+        raise UserError(f"run directory {arguments.out} exists already; choose another --out")
     with PageProcess(arguments.out, arguments.port) as shown:
         sys.stderr.write(f"page: {shown.url}\n")
         try:

@@ -120,11 +120,9 @@ class Follower:
                 f"{', '.join(record.SCHEMA)}"
             )
         if not len(found) and not self.live and not self._silent:
-            raise UserError(
-                f"{run_dir}: no rounds are on file; expected the record of a run (record.every > 0)"
-            )
+            raise UserError(f"{run_dir}: no rounds were recorded; run the scenario with record.every > 0")
         if found.run not in (None, self._run):
-            raise UserError(f"{run_dir}: the record is of run {found.run}; expected {self._run}")
+            raise UserError(f"{run_dir}: the record belongs to run {found.run}; expected {self._run}")
         self._load(self.frames, found)
         self.events = self._happened()
 

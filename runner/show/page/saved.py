@@ -47,7 +47,7 @@ def save(run_dir: Path, file: Path) -> None:
     follower = Follower(scene.read(run_dir))
     follower.open()
     if follower.live:
-        raise UserError(f"{run_dir}: the run goes on; expected one that has ended")
+        raise UserError(f"{run_dir}: the run is still in progress; save it when it has finished")
     try:
         with complete(file) as temporary:
             temporary.write_text(page_of(follower), encoding="utf-8")

@@ -82,7 +82,7 @@ def read(run_dir: Path) -> Scene:
         raise UserError(f"{run_dir}: {str(error).splitlines()[0]}") from None
     if "run" not in meta or loaded.hash != meta.get("hash"):
         raise UserError(
-            f"{run_dir}: meta.json and resolved.json are not of one run "
+            f"{run_dir}: meta.json and resolved.json belong to different runs "
             f"(hash {str(meta.get('hash'))[:12]} and {loaded.hash[:12]})"
         )
     return of(loaded, run_dir, meta)

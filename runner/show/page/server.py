@@ -59,7 +59,7 @@ def listen(host: str, port: int) -> socket.socket:
     except OSError as error:
         made.close()
         raise UserError(
-            f"port {port} at {host}: {error.strerror or error}; expected a free one, --port 0 takes any"
+            f"port {port} at {host}: {error.strerror or error}; choose another port, or --port 0 for any free one"
         ) from None
     return made
 
@@ -104,7 +104,7 @@ def application(home: Pusher | Gallery) -> ASGI:
 
     def private(pusher: Pusher) -> Response:
         own = pusher.follower.scene.private
-        return plain(own) if own is not None else PlainTextResponse("it has no utilities\n", 404)
+        return plain(own) if own is not None else PlainTextResponse("this run has no private data\n", 404)
 
     def events(pusher: Pusher) -> Response:
         return StreamingResponse(pusher.events(), media_type="text/event-stream")

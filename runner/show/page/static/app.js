@@ -13,7 +13,7 @@ import { showVerdict, stateOf } from "./verdict.js";
 const $ = (id) => document.getElementById(id);
 const SLOW = 250; // milliseconds between two updates of what costs most: many lines, the table
 const FRAME = 66; // and of the graph
-const BADGES = { kept: "promise kept", broken: "promise broken", failed: "failed", cut: "did not end" };
+const BADGES = { kept: "passed", broken: "checks failed", failed: "failed", cut: "did not finish" };
 // A page that was saved has everything in it; else the server is asked.
 const saved = JSON.parse(document.getElementById("saved")?.textContent ?? "null");
 
@@ -103,7 +103,7 @@ class Page {
       document.body.dataset.updates = String(++this.updates);
     });
     source.onerror = () => {
-      $("problem").textContent = "the page's server does not answer; it is tried again";
+      $("problem").textContent = "The server is not responding. Retrying…";
       $("problem").hidden = false;
     };
   }
@@ -193,7 +193,7 @@ class Page {
     document.title = `${run.scenario} · vicinal`;
     $("title").textContent = run.title || run.scenario;
     const parts = [run.scenario, run.mechanism, `${count(run.agents)} agents`, `${count(run.edges)} edges`];
-    if (run.synchrony !== "rounds") parts.push("free running");
+    if (run.synchrony !== "rounds") parts.push("asynchronous");
     if (run.shown < run.agents) parts.push(`${count(run.shown)} of them shown`);
     else if (run.recorded < run.agents) parts.push(`${count(run.recorded)} of them recorded`);
     if (run.started) parts.push(new Date(run.started.replace(/(\d\d)(\d\d)$/, "$1:$2")).toLocaleString());
@@ -203,7 +203,7 @@ class Page {
     if (described !== this.described) this.drawn = undefined; // tabs and columns are called otherwise from now on
     this.described = described;
     const state = stateOf(sketch);
-    $("badge").textContent = BADGES[state] ?? (sketch.connected ? "live" : "live, from its files");
+    $("badge").textContent = BADGES[state] ?? (sketch.connected ? "live" : "live, from files");
     $("badge").className = `badge ${state}`;
     $("home").hidden = !run.several;
     showVerdict($("verdict"), sketch);
@@ -355,7 +355,7 @@ class Page {
       const looks = [[1, "●"], [-1, "◆"]].filter(([way]) => ways.has(way)).map(([way, sign]) => `${sign} ${verbOf(size, way)}`);
       parts.push(span([`area: ${titleOf(size)}`, ...looks].join("  ")));
     }
-    parts.push(span("moving dashes: messages"), span("click an agent or an edge: who said what"));
+    parts.push(span("moving dashes: messages"), span("click an agent or an edge for details"));
     $("legend").replaceChildren(...parts);
   }
 
@@ -372,7 +372,7 @@ class Page {
       const off = series === "error" ? judged ?? data.largest(series, frame) : data.largest(series, frame);
       shown.push([series === "error" ? "distance" : "residual", number(off, 3)]);
     }
-    if (sketch.live) shown.push(["rounds a second", number(this.pace(), 3)]);
+    if (sketch.live) shown.push(["rounds per second", number(this.pace(), 3)]);
     else {
       if (outcome.messages !== undefined) shown.push(["messages", count(outcome.messages)]);
       if (outcome.restarts) shown.push(["restarts", count(outcome.restarts)]);
@@ -540,7 +540,7 @@ const answer = saved ? null : await fetch("run");
 if (answer !== null && !answer.ok) {
   $("problem").textContent = await answer.text();
   $("problem").hidden = false;
-  throw new Error("there is no such run to be shown");
+  throw new Error("the run cannot be shown");
 }
 const run = saved?.run ?? (await answer.json());
 const page = new Page(run);

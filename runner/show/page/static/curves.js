@@ -121,11 +121,11 @@ export class Above extends Chart {
       })),
       { hooks: { draw: [(plot) => this.tolerance(plot)] } },
       null,
-      this.run.linear ? "" : "powers of ten",
+      this.run.linear ? "" : "log scale",
     );
     this.keys.replaceChildren(
       ...this.names.map((name) => key(looks[name][0], name === "error" ? "largest distance" : "largest residual")),
-      ...(this.names.includes("error") && this.run.tolerance ? [key("aim", `asked for ${number(this.run.tolerance, 1)}`, "dash")] : []),
+      ...(this.names.includes("error") && this.run.tolerance ? [key("aim", `tolerance ${number(this.run.tolerance, 1)}`, "dash")] : []),
     );
     this.columns = null;
   }
@@ -205,7 +205,7 @@ export class Below extends Chart {
   notes() {
     const { share, money } = aboutOf(this.name);
     return [
-      this.linear === null ? "" : `beyond ±${AXIS.format(this.linear)} by powers of ten`,
+      this.linear === null ? "" : `log scale beyond ±${AXIS.format(this.linear)}`,
       share ? "below 0: given away" : money ? "above 0: paid, below: received" : "",
     ].filter(Boolean).map(plain);
   }

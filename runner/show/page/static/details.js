@@ -59,13 +59,13 @@ export class Details {
     const told = [...this.tells[i]].map(name);
     const heard = [...this.hears[i]].map(name);
     const same = told.length === heard.length && told.every((other) => heard.includes(other));
-    if (this.unrecorded.has(i)) said.push(this.nothing(`Nothing was recorded of ${name(i)}`));
-    else if (this.states[i] === "left" || this.states[i] === "down") said.push(element("p", `${name(i)} is ${STATES[this.states[i]].title} and says nothing.`));
-    else if (!this.measured(i)) said.push(this.nothing(`${this.when} nothing was recorded of ${name(i)}`));
+    if (this.unrecorded.has(i)) said.push(this.nothing(`Nothing was recorded for ${name(i)}`));
+    else if (this.states[i] === "left" || this.states[i] === "down") said.push(element("p", `${name(i)} ${this.states[i] === "left" ? "has left" : "is down"} and sends no messages.`));
+    else if (!this.measured(i)) said.push(this.nothing(`${this.when} nothing was recorded for ${name(i)}`));
     else {
-      const whom = same ? `${listed(told)}, and heard one from ${told.length > 1 ? "each" : "it"}`
-        : `${listed(told)}, and heard one from ${listed(heard)}`;
-      said.push(element("p", `${this.when} ${name(i)} said one message to ${whom}.`), this.content());
+      const whom = same ? `${listed(told)}, and received one from ${told.length > 1 ? "each" : "it"}`
+        : `${listed(told)}, and received one from ${listed(heard)}`;
+      said.push(element("p", `${this.when} ${name(i)} sent one message to ${whom}.`), this.content());
     }
     const near = [...new Set([...this.tells[i], ...this.hears[i]])];
     said.push(this.table([i, ...near.slice(0, MOST)], i));
@@ -80,8 +80,8 @@ export class Details {
     const said = [];
     const silent = [i, j].filter((k) => !this.measured(k));
     // i listens to j.
-    const what = this.run.directed ? `${b} said one message to ${a}, who listens to it.` : `${a} and ${b} said one message to each other.`;
-    if (silent.length) said.push(this.nothing(`${this.when} nothing was recorded of ${listed(silent.map((k) => this.run.ids[k]))}`));
+    const what = this.run.directed ? `${b} sent one message to ${a}.` : `${a} and ${b} sent one message to each other.`;
+    if (silent.length) said.push(this.nothing(`${this.when} nothing was recorded for ${listed(silent.map((k) => this.run.ids[k]))}`));
     else said.push(element("p", `${this.when} ${what}`), this.content());
     said.push(this.table([i, j]));
     return { title: this.run.directed ? `${b} → ${a}` : `${a} – ${b}`, said };
@@ -90,21 +90,21 @@ export class Details {
   link(name, network) {
     const link = network.links.find((each) => each.name === name);
     const said = [this.links([name], network)];
-    if (link.users.length) said.push(element("h3", "Who uses it"), this.table(link.users.map(([i]) => i)));
-    else said.push(element("p", "Who uses it is private."));
+    if (link.users.length) said.push(element("h3", "Users of this link"), this.table(link.users.map(([i]) => i)));
+    else said.push(element("p", "The users of this link are private."));
     return { title: name, said };
   }
 
   // What messages hold is said by the mechanism, and never recorded.
   content() {
-    const holds = this.run.says ? `In play a message holds ${this.run.says}. ` : "";
-    const made = element("p", `${holds}Messages themselves are not recorded; what agents measured in this round is:`);
+    const holds = this.run.says ? `After setup, a message contains ${this.run.says}. ` : "";
+    const made = element("p", `${holds}Messages are not recorded. The agents' measurements in this round:`);
     made.className = "quiet";
     return made;
   }
 
   nothing(text) {
-    const made = element("p", `${text}: record.every and record.agents say what is kept. What was known before:`);
+    const made = element("p", `${text} (see record.every and record.agents). Last known values:`);
     made.className = "quiet";
     return made;
   }
@@ -142,7 +142,7 @@ export class Details {
     const edge = this.run.links.find((pair) => pair.includes(i) && pair.includes(j));
     const button = element("button", "⇄");
     button.type = "button";
-    button.title = `what ${this.run.ids[i]} and ${this.run.ids[j]} said to each other`;
+    button.title = `messages between ${this.run.ids[i]} and ${this.run.ids[j]}`;
     button.ariaLabel = button.title;
     button.addEventListener("click", () => this.choose({ edge }));
     return button;

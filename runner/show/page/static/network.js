@@ -82,7 +82,7 @@ export class Network {
   show({ round, chosen, route, prices }) {
     Object.assign(this, { round, chosen, route, prices });
     this.box.querySelector(".quiet").textContent = this.series.some(({ key }) => key === "loads")
-      ? "Width: part of the capacity in use; orange: full. The number is the link's price."
+      ? "Width: fraction of the capacity in use; orange: full. The number is the link's price."
       : this.run.sketch.live ? "Loads and prices are shown when the run has ended." : "The number is the link's price.";
     this.links.forEach(({ name }, k) => {
       const load = this.value("loads", name);

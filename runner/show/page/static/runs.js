@@ -9,13 +9,13 @@ const $ = (id) => document.getElementById(id);
 const MOST = 7; // lines that are told apart by colour and dashes
 const LOOKS = [["#0072b2", []], ["#d55e00", [8, 4]], ["#009e73", [3, 3]], ["#cc79a7", [10, 3, 2, 3]], ["#56b4e9", [14, 4]], ["#e69f00", [5, 2]], ["#8a8a8a", []]];
 const STATES = {
-  kept: "✓ promise kept", broken: "✗ promise broken", failed: "✗ failed", cut: "? did not end", live: "● live", unreadable: "? cannot be read",
+  kept: "✓ passed", broken: "✗ checks failed", failed: "✗ failed", cut: "? did not finish", live: "● live", unreadable: "? cannot be read",
 };
 const COLUMNS = [
   ["run", (run) => run.name], ["outcome", (run) => run.state], ["scenario", (run) => run.scenario ?? ""],
   ["mechanism", (run) => run.mechanism ?? ""], ["agents", (run) => run.agents], ["rounds", (run) => run.rounds],
   ["messages", (run) => run.messages], ["distance", (run) => run.allocation_error ?? run.error],
-  ["time", (run) => run.seconds], ["seed", (run) => run.seed], ["began", (run) => run.started ?? ""],
+  ["time", (run) => run.seconds], ["seed", (run) => run.seed], ["started", (run) => run.started ?? ""],
 ];
 
 class Runs {
@@ -113,7 +113,7 @@ class Runs {
         width: Math.max(60, $("plot").clientWidth), height: 300, padding: [8, 8, 0, 0], legend: { show: false },
         cursor: { points: { show: false }, drag: { x: true, y: false }, y: false },
         scales: { x: { time: false }, y: { distr: 3, range: (_, low, high) => decades(low, high) } },
-        axes: axes(true, "powers of ten", "round"),
+        axes: axes(true, "log scale", "round"),
         series: [{}, ...chosen.map((_, k) => ({ stroke: LOOKS[k][0], dash: LOOKS[k][1], width: 2, points: { show: false }, spanGaps: true }))],
       },
       uPlot.join(tables),

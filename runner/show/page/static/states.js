@@ -1,9 +1,9 @@
 // An agent's state at a moment: what it is called, and how it looks.
 
 export const STATES = {
-  unknown: { title: "nothing known", variable: "unknown", hollow: true },
+  unknown: { title: "no data", variable: "unknown", hollow: true },
   setup: { title: "setting up", variable: "setup", hollow: true },
-  playing: { title: "playing", variable: "playing", hollow: false },
+  playing: { title: "running", variable: "playing", hollow: false },
   rest: { title: "converged", variable: "rest", hollow: false },
   done: { title: "done", variable: "rest", hollow: false },
   stopped: { title: "stopped, not converged", variable: "setup", hollow: false },

@@ -121,7 +121,7 @@ export class Timeline {
     pen.font = "11px system-ui";
     pen.textAlign = "left";
     pen.textBaseline = "top";
-    pen.fillText(`rounds a second (up to ${number(this.most, 3)}) over wall time`, 0, 1);
+    pen.fillText(`rounds per second (up to ${number(this.most, 3)}) over wall time`, 0, 1);
   }
 
   ticks(pen, width, base, x) {

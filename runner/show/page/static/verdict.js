@@ -1,11 +1,11 @@
 // What a person should take with them, on top: whether the promise was kept, and who got what.
 
 const LOOKS = {
-  kept: ["✓", "The promise was kept"],
-  broken: ["✗", "The promise was not kept"],
+  kept: ["✓", "All checks passed"],
+  broken: ["✗", "Checks failed"],
   failed: ["✗", "The run failed"],
-  cut: ["?", "The run did not end"],
-  live: ["…", "The run goes on"],
+  cut: ["?", "The run did not finish"],
+  live: ["…", "The run is in progress"],
 };
 
 export function stateOf(sketch) {
@@ -20,8 +20,8 @@ export function showVerdict(box, sketch) {
   const [sign, title] = LOOKS[state];
   const said = {
     kept: "", broken: sketch.verdict?.text, failed: sketch.outcome?.failed,
-    cut: "its record is what there is of it; nothing was judged",
-    live: "what it comes to is judged at its end",
+    cut: "the record is partial and no checks were run",
+    live: "the result will be checked when it finishes",
   }[state];
   box.className = `card verdict ${state}`;
   box.querySelector(".sign").textContent = sign;
