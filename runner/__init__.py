@@ -1,9 +1,9 @@
-"""Launch, watch and judge runs; take no part in the protocol.
+"""Launch, monitor and judge runs. The runner takes no part in the agents' protocol.
 
 >>> from vicinal.runner import run
 >>> result = run("topologies/binary-tree-31.toml")  # doctest: +SKIP
 
-The names below load what they need on first use, so that ``vicinal --help`` is quick.
+The exported names are imported on first use, so that ``vicinal --help`` starts quickly.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.result import Result as Result
     from vicinal.runner.show.figures.python import plot as plot
 
-if __name__ == "runner":  # the name that it had before there was `vicinal`
+if __name__ == "runner":  # imported by its name in the first release
     from vicinal._compat.unprefixed import stand_in
 
     stand_in(__name__)

@@ -36,12 +36,12 @@ if TYPE_CHECKING:
 Watch = Callable[[str, dict[str, Any]], None]
 Warn = Callable[[str], None]
 
-# A driver with delays takes about 300 microseconds an agent and round, one in lockstep a tenth of that: from
-# here on a round of the virtual network takes a second and more.
+# Virtual runs with this many agents switch to lockstep. The virtual network takes about 300 microseconds per
+# agent and round, ten times as long as lockstep, so a round would take more than a second.
 LOCKSTEP_FROM = 4096
 
 
-# A scenario or a graph, as ``run`` says.
+# A scenario or a graph; ``run`` lists the accepted types.
 Source = Any
 
 
@@ -63,19 +63,19 @@ class _NoticeCollector:
 
 @dataclass(frozen=True, slots=True)
 class Options:
-    """How to run a scenario.
+    """The execution options of a run.
 
     Attributes:
-        out: the run's directory, which must not exist; None: ``runs/<run id>``.
-        broker: URL of the broker to use; None: what the scenario says, else the embedded one.
-        ca, cert, key: PEM files for a broker over TLS: the authority of its certificate, a client certificate
-            and its private key; None: what the scenario says.
-        hosts: processes that carry the agents between them; None: one per agent.
-        virtual: run in this process, over the virtual network, in virtual time. From ``LOCKSTEP_FROM``
-            agents on, and with nothing that could befall them, in lockstep.
-        lockstep: run in this process, all agents in turn, without any network; the outcome is the same.
-        plot: draw the convergence plot, if the scenario wants one and matplotlib is there.
-        watch: called with (agent, progress) while the run goes on.
+        out: the run's directory, which must not exist; by default ``runs/<run id>``.
+        broker: the broker's URL; by default the scenario's, or else the embedded broker.
+        ca, cert, key: PEM files for TLS: the broker's certificate authority, a client certificate and its
+            private key; by default the scenario's.
+        hosts: the number of processes that share the agents; by default one per agent.
+        virtual: run in this process, over the virtual network, in virtual time. A run in rounds without
+            faults switches to lockstep from ``LOCKSTEP_FROM`` agents on.
+        lockstep: step all agents in turn in this process, without a network. The outcome is the same.
+        plot: save the convergence plot, if the scenario enables it and matplotlib is installed.
+        watch: called with (agent, progress) during the run.
         warn: called with each notice; by default they are logged as warnings of the logger ``vicinal``.
     """
 
@@ -109,29 +109,32 @@ def run(
     seed: int | None = None,
     **options: Any,
 ) -> Result:
-    """Run a scenario, or a mechanism on a graph, and wait for its end.
+    """Run a scenario, or a mechanism or protocol on a graph, and return the result.
 
     >>> import vicinal, networkx
-    >>> wants = {node: {"theta": -0.5, "sigma": 10.0 + node} for node in range(5)}
-    >>> vicinal.run(networkx.cycle_graph(5), utilities=wants, capacities=[20.0])  # doctest: +SKIP
+    >>> utilities = {node: {"theta": -0.5, "sigma": 10.0 + node} for node in range(5)}
+    >>> vicinal.run(networkx.cycle_graph(5), utilities=utilities, capacities=[20.0])  # doctest: +SKIP
 
     Args:
-        source: path of a scenario file, name of a bundled one, a loaded scenario, a ``Scenario`` or a dict of
-            its sections; or a graph: of networkx, a dict of neighbours, or a list of edges.
-        utilities: what every agent wants: a frame of pandas or polars, or the path of a CSV file, with a row
-            an agent and the column ``agent``; or a dict, agent -> what it wants. Keys are those of the
-            scenario's table for every agent, as ``theta`` and ``sigma`` in ``[utilities.agents]``. Named
-            values are matched by name. None: the graph's node attributes, or else a random draw.
-        capacities: how much there is of each good.
+        source: a scenario (a path, a bundled name, a loaded scenario, a ``Scenario`` or a dict of sections)
+            or a graph (a networkx graph, a dict of neighbours or a list of edges).
+        utilities: the agents' preferences, as a dict by agent, or as a pandas or polars frame or a CSV path
+            with one row per agent and a column ``agent``. The keys are those of the scenario's agent table,
+            such as ``theta`` and ``sigma``. Named values are matched by name. By default they are read from
+            the graph's node attributes, or else sampled.
+        capacities: the available amount of each good.
         environment: further keys of ``[environment]``.
-        mechanism: its name, also ``module:Class``, or the section ``[mechanism]``.
-        overrides: ``dotted.key=value``, one or several, as for ``vicinal run --set``; or a dict of dotted
-            keys.
-        seed: takes the place of the scenario's seed.
+        mechanism: a name, a class, ``module:Class``, or the section ``[mechanism]`` as a dict.
+        protocol: a generator function of (config) or (config, resume) to run in place of a mechanism. The
+            agents' return values become ``result.values``.
+        private: each node's input for ``protocol`` or for a ``DirectMechanism``. Arrays arrive as lists.
+        rules: the public parameters of ``protocol``, or further keys of ``[mechanism]``.
+        overrides: one or more ``dotted.key=value`` strings as for ``--set``, or a dict of dotted keys.
+        seed: replaces the scenario's seed.
         options: the attributes of ``Options``.
     Raises:
-        vicinal.topologies.ScenarioError, UserError: something asked for cannot be done.
-        RunFailed: the run did not come to its end.
+        vicinal.topologies.ScenarioError, UserError: if the scenario or the options are invalid.
+        RunFailed: if the run started but did not finish.
         RuntimeError: inside a running event loop; use ``await run_async(...)`` there.
     """
     if _in_event_loop():
@@ -162,7 +165,7 @@ def _in_event_loop() -> bool:
 
 
 async def run_async(source: Source, **arguments: Any) -> Result:
-    """The awaitable form of ``run``, with its arguments; cancelling it ends every process that it started."""
+    """Run a scenario asynchronously, with the arguments of ``run``. Cancelling it stops its processes."""
     own = (*from_python.BROUGHT, "protocol", "private", "rules", "overrides", "seed")
     if unknown := [name for name in arguments if name not in (*own, *_OPTIONS)]:
         near = did_you_mean(unknown[0], ["source", *own, *_OPTIONS])
@@ -176,7 +179,7 @@ async def run_async(source: Source, **arguments: Any) -> Result:
         loaded = source
     else:
         loaded = from_python.load(source, **changes)
-        for note in loaded.notes:  # whoever loaded it before has seen them
+        for note in loaded.notes:  # a caller that passes a loaded scenario has already seen its notes
             chosen.warn(note)
     chosen = replace(chosen, warn=_NoticeCollector(chosen.warn, list(loaded.notes)))
     if chosen.hosts is not None and not 1 <= chosen.hosts <= len(loaded.agents):
@@ -204,7 +207,7 @@ async def _carry(
     *,
     lockstep: bool,
 ) -> RunReports:
-    """Play as asked; whatever ends it leaves its trace in the run's directory."""
+    """Execute the run in the chosen mode, and record any failure or interruption in its directory."""
     asked = {
         "virtual": chosen.virtual,
         "lockstep": lockstep,
@@ -220,14 +223,14 @@ async def _carry(
 
 
 def broker_of(loaded: LoadedScenario, chosen: Options) -> Address | None:
-    """The broker that is asked for, by the options before the scenario; None: the embedded one.
+    """Return the broker's address, or None for the embedded broker. Options override the scenario.
 
     Raises:
-        UserError: if it is no URL, or asks for a certificate and not for TLS.
+        UserError: if the URL is invalid, or a certificate is given without TLS.
     """
     spec = loaded.spec.broker
     url = chosen.broker if chosen.broker is not None else spec.url
-    # Options are relative to where the user stands, a scenario's paths to the scenario.
+    # Paths in options are relative to the working directory, and paths in a scenario to its folder.
     folder = loaded.path.parent
     files: dict[str, str | None] = {}
     for name in ("ca", "cert", "key"):
@@ -244,7 +247,7 @@ def broker_of(loaded: LoadedScenario, chosen: Options) -> Address | None:
         address = parse_url(url, ca=files["ca"], cert=files["cert"], key=files["key"])
     except ValueError as error:
         raise UserError(str(error)) from None
-    # Agents' processes stand in another folder.
+    # Make the paths absolute, because the agents' processes have another working directory.
     ca, cert, key = (path and os.path.abspath(path) for path in (address.ca, address.cert, address.key))
     return replace(address, ca=ca, cert=cert, key=key)
 
@@ -260,7 +263,7 @@ def _require_importable(loaded: LoadedScenario) -> None:
 
 
 def _check_place(chosen: Options) -> None:
-    """Whether what says over which processes and broker to play goes with playing in this one.
+    """Refuse options for processes and brokers in a run that stays in this process.
 
     Raises:
         UserError: naming the options that contradict each other.
@@ -278,10 +281,10 @@ def _check_place(chosen: Options) -> None:
 
 
 def _in_lockstep(loaded: LoadedScenario, chosen: Options) -> bool:
-    """Whether a run needs no network to come out as it does.
+    """Return whether to run in lockstep.
 
     Raises:
-        UserError: if it was asked for and cannot be.
+        UserError: if lockstep was requested for a scenario with faults or in asynchronous mode.
     """
     spec = loaded.spec
     calm = spec.faults is None and spec.synchrony.mode == "rounds"
@@ -294,7 +297,7 @@ def _in_lockstep(loaded: LoadedScenario, chosen: Options) -> bool:
 async def _play_here(
     loaded: LoadedScenario, run_id: str, run_dir: Path, chosen: Options, *, lockstep: bool
 ) -> RunReports:
-    """Play in a thread of this process, that signals are still answered."""
+    """Run the agents in a thread of this process, so that the main thread still handles signals."""
     parts, stop, roll = loaded.parts(run_id), threading.Event(), MembershipLog()
     record_in = run_dir if loaded.spec.record.every else None
     play: Callable[[], tuple[dict[str, dict[str, Any]], float]]
@@ -323,7 +326,7 @@ async def _play_here(
     try:
         reports, seconds = await asyncio.shield(playing)
     except asyncio.CancelledError:
-        # A thread cannot be cancelled, only asked; the interpreter would wait for it for ever.
+        # A thread cannot be cancelled. Ask it to stop, or the interpreter would wait for it at exit.
         stop.set()
         await asyncio.wait({playing})
         playing.exception()
@@ -335,7 +338,7 @@ async def _play_here(
 async def _play(
     loaded: LoadedScenario, run_id: str, run_dir: Path, broker: Address | None, chosen: Options
 ) -> RunReports:
-    """Play in processes, over a broker."""
+    """Run the agents in separate processes, over a broker."""
     parts = loaded.parts(run_id)
     from vicinal.runner.launch.launch import Settings, run_processes
 
@@ -348,17 +351,15 @@ async def _play(
 
 
 def finish(loaded: LoadedScenario, ended: RunReports, foreseen: Mapping[str, Any], chosen: Options) -> Result:
-    """Judge what the agents report and what was recorded, put it on file, and draw it.
-
-    The result stands whether or not there is a record, or a picture.
+    """Judge a run, save its result and plot it. A missing record or a failed plot does not affect the result.
 
     Args:
         loaded: the scenario.
-        ended: the run.
-        foreseen: what was found out before it.
-        chosen: says whether to draw, and hears what the user should know.
+        ended: the reports of the run.
+        foreseen: the values from the pre-run check.
+        chosen: the options, of which ``plot`` and ``warn`` are used.
     Raises:
-        RunFailed: if the accounts contradict each other, or cannot be judged.
+        RunFailed: if the reports contradict each other or cannot be judged.
     """
     assert ended.run_dir is not None
     run_dir, recorded = Path(ended.run_dir), None
@@ -368,7 +369,7 @@ def finish(loaded: LoadedScenario, ended: RunReports, foreseen: Mapping[str, Any
         collector = _NoticeCollector(collector, list(loaded.notes))
         chosen = replace(chosen, warn=collector)
     try:
-        # For whoever judges the run anew: ``vicinal check``.
+        # ``vicinal check`` judges the run again from these reports.
         accounts.write(run_dir, ended.reports)
     except OSError as error:
         chosen.warn(f"what the agents report is not on file: {error}")
@@ -380,7 +381,7 @@ def finish(loaded: LoadedScenario, ended: RunReports, foreseen: Mapping[str, Any
             chosen.warn(str(error))
     try:
         result = judge(loaded, ended, recorded, foreseen=foreseen)
-    except Exception as error:  # raised again; the record says that the run has no result
+    except Exception as error:  # record why the run has no result, then raise again
         why = str(error) or type(error).__name__
         if isinstance(error, UtilityError):
             why = f"the agents are done, but there is no optimum to hold them against: {error}"
@@ -388,7 +389,7 @@ def finish(loaded: LoadedScenario, ended: RunReports, foreseen: Mapping[str, Any
         if isinstance(error, UtilityError):
             raise RunFailed(why) from error
         raise
-    result = replace(result, notices=collector.notices)  # the same list: it also gets the notices below
+    result = replace(result, notices=collector.notices)  # shares the list, so later notices appear too
     finished = {"finished": time.strftime("%Y-%m-%dT%H:%M:%S%z")}
     try:
         directory.write_json(run_dir / "result.json", {**result.as_dict(), **finished})
@@ -400,7 +401,7 @@ def finish(loaded: LoadedScenario, ended: RunReports, foreseen: Mapping[str, Any
 
 
 def draw(loaded: LoadedScenario, result: Result, warn: Warn) -> Path | None:
-    """Draw a run into its directory, if its scenario wants that and anything was recorded; the picture."""
+    """Save a run's plot and return its path, or None if plotting is disabled or nothing was recorded."""
     assert result.run_dir is not None
     if not (loaded.spec.record.every and loaded.spec.record.plot):
         return None
@@ -415,11 +416,11 @@ def draw(loaded: LoadedScenario, result: Result, warn: Warn) -> Path | None:
         draw_overview(Run(result.scenario, result, recorded, loaded), picture)
         return picture
     except parquet.RecordError:
-        return None  # said before, when the run was judged
+        return None  # this error was already reported when the run was judged
     except (PlotUnavailable, OSError) as error:
         warn(str(error))
     except Interrupted:
         raise
-    except Exception as error:  # a mistake in a picture must not cost a good run its result
+    except Exception as error:  # a plotting error must not discard the result of a successful run
         warn(f"no plot: {type(error).__name__}: {error}")
     return None

@@ -1,4 +1,4 @@
-"""A scenario made of what a program has: a graph, a table of agents, capacities, a mechanism's name."""
+"""Build a scenario from Python objects: a graph, a table of agents, capacities and a mechanism."""
 
 from __future__ import annotations
 
@@ -29,28 +29,28 @@ if TYPE_CHECKING:
     from collections.abc import Hashable
 
 
-# Where the scenario of a program comes from, for messages; modules and files are looked for in the folder
-# that the program stands in.
+# The path that error messages show for a scenario built in Python. Its parent is the working directory, where
+# modules and files are looked up.
 PLACE = Path("run(...)")
 BROUGHT = ("utilities", "capacities", "environment", "mechanism")
-MOST_LINES = 5  # of mistakes in a table
-_SECTIONS = {"topology", "environment"}  # of which a dict that is a scenario has one
+MOST_LINES = 5  # the most errors reported for one table
+_SECTIONS = {"topology", "environment"}  # a dict with one of these keys is a scenario and not a graph
 
 
 def load(
     source: Any, *, overrides: Overrides = (), seed: int | None = None, **brought: Any
 ) -> LoadedScenario:
-    """Put a scenario together, check and resolve it.
+    """Assemble, validate and resolve a scenario.
 
     Args:
-        source: a scenario or a graph, as ``vicinal.run`` takes it. Of a directed graph i -> j means: i
-            listens to j.
-        overrides: as ``load_scenario`` has them; they come last.
-        seed: takes the place of the scenario's seed.
-        brought: ``utilities``, ``capacities``, ``environment`` and ``mechanism``, as ``vicinal.run`` takes
-            them. A section may stand in the place of a table of utilities.
+        source: a scenario or a graph, as for ``vicinal.run``. A directed edge i -> j means that i receives
+            messages from j.
+        overrides: as for ``load_scenario``. They are applied last.
+        seed: replaces the scenario's seed.
+        brought: the arguments of ``vicinal.run`` that describe the problem. ``utilities`` may also be a
+            section.
     Raises:
-        ScenarioError: as ``load_scenario``; of a table it names row, column and agent.
+        ScenarioError: as for ``load_scenario``. An error in a table names the row, column and agent.
     """
     path, text, data, nodes = _read(source)
     with reporting(path, data, {}):
@@ -75,7 +75,7 @@ def load(
             ):  # the labels of a Series need not be valid link ids
                 shared = kind.shared(_amounts(_keep_labels(capacities)), list(nodes or ()))
             if nodes is None and (own := sorted(shared.keys() & section.keys() - {"capacity", "capacities"})):
-                # Who uses what is in the scenario and would be lost.
+                # Replacing these keys would discard the scenario's assignment of agents to resources.
                 expected = f"overrides of single amounts in environment.{own[0]}"
                 raise Invalid(
                     Problem("capacities", f"the scenario has {', '.join(own)} of its own", expected)
@@ -92,7 +92,7 @@ def load(
         elif kind is not None and path == PLACE:
             drawn = lacks_utilities(data, kind)
     if capacities is not None or utilities is not None:
-        apply(data, overrides)  # they come last
+        apply(data, overrides)  # overrides take precedence over the other arguments
     text = text or json.dumps(data, indent=2, default=str)
     try:
         loaded = resolve(path, text, data, {**origin, **table.places}, seed)
@@ -100,7 +100,7 @@ def load(
         first, rest = str(error).split("\n")[:MOST_LINES], str(error).split("\n")[MOST_LINES:]
         if not rest or not table.agents:
             raise
-        # One column that is wrong is wrong for every agent.
+        # Truncate the list, because one wrong column causes an error for every agent.
         raise ScenarioError("\n".join([*first, f"and {len(rest)} more mistakes"])) from None
     missing = [agent for agent in loaded.agents if agent not in table.agents]
     if table.agents and missing and kind is not None and kind.all_want:
@@ -129,7 +129,7 @@ def _describe_draw(source: Any, seed: int) -> str:
 
 
 def _read(source: Any) -> tuple[Path, str, dict[str, Any], dict[str, Hashable] | None]:
-    """Path and text, if there are some, the sections, and of a graph agent -> node."""
+    """Return a source's path, text and sections, and each agent's node if the source is a graph."""
     if isinstance(source, str | Path):
         path = find(source)
         return path, *read_file(path), None
@@ -157,10 +157,10 @@ def _read(source: Any) -> tuple[Path, str, dict[str, Any], dict[str, Hashable] |
 
 
 def _graph(source: Any) -> nx.Graph:
-    """Without parallel edges and self-loops, which carry no messages.
+    """Convert the source to a networkx graph without parallel edges and self-loops.
 
     Raises:
-        ScenarioError: if it is nothing that networkx makes a graph of.
+        ScenarioError: if networkx cannot convert it.
     """
     try:
         graph = source if isinstance(source, nx.Graph) else nx.to_networkx_graph(source)
@@ -176,7 +176,7 @@ def _graph(source: Any) -> nx.Graph:
 
 
 def _left_out(source: Any, loaded: LoadedScenario) -> tuple[str, ...]:
-    """What of a graph's edges carries no messages, in words."""
+    """Return notices about the parallel edges and self-loops that were removed from a graph."""
     if not isinstance(source, nx.Graph):
         return ()
     loops = nx.number_of_selfloops(source)
@@ -188,16 +188,16 @@ def _left_out(source: Any, loaded: LoadedScenario) -> tuple[str, ...]:
 
 
 def _sections(spec: Scenario) -> dict[str, Any]:
-    """A validated scenario as it was written."""
+    """Return the keys of a validated scenario that were set explicitly."""
     return spec.model_dump(mode="json", by_alias=True, exclude_unset=True, warnings=False)
 
 
 def _kind(data: dict[str, Any], *, told: bool) -> Environment | None:
-    """The environment that the sections name; None if there is no such thing, which is said later.
+    """Return the environment that the sections name, or None for an unknown name, which validation reports.
 
     Args:
-        data: the sections. If they name a mechanism and no environment, they get that which is usual for it.
-        told: whether the environment is what they say, even if that is nothing.
+        data: the sections. If they name a mechanism and no environment, its default environment is added.
+        told: whether the source had an ``[environment]`` section, in which case no default is added.
     """
     environment, mechanism = data.setdefault("environment", {}), data.get("mechanism", {})
     if not isinstance(environment, dict) or not isinstance(mechanism, dict):
@@ -211,7 +211,7 @@ def _kind(data: dict[str, Any], *, told: bool) -> Environment | None:
 
 
 def _amounts(capacities: Any) -> dict[str, Any]:
-    """Name -> how much there is of a good."""
+    """Return the capacities by name, numbering the goods if they have no names."""
     given = plain(capacities)
     if isinstance(given, dict):
         return given

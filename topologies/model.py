@@ -1,8 +1,8 @@
 """The scenario file format: sections, keys, types and ranges. docs/scenarios.md is its reference.
 
-The description of a field completes the sentence "expected ..." in the message about a wrong value; a test
-holds every field to having one. What can be said about a value by itself is checked here; what needs the
-graph or the draws is checked in ``vicinal.topologies.graphs`` and ``vicinal.topologies.valuations``.
+A field's description completes the phrase "expected ..." in error messages, and a test requires every field
+to have one. This module validates single values. Checks that need the graph or sampled values are in
+``vicinal.topologies.graphs`` and ``vicinal.topologies.valuations``.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ if TYPE_CHECKING:
 
 
 class Explicit(Section):
-    """Agents and edges one by one. Edge [i, j] of a directed graph means "i listens to j"."""
+    """An explicit list of agents and edges. A directed edge [i, j] means that i receives messages from j."""
 
     nodes: Annotated[tuple[AgentId, ...], Field(strict=False)] = Field(
         description=f"a list of at least 2 different agent ids, each {ID_RULE}"
@@ -58,7 +58,7 @@ class GraphFile(FromFile):
 
 
 class FromLinks(Section):
-    """The communication graph made from the links: who shares one can reach one another on it."""
+    """A communication graph derived from the links, which connects the agents that share a link."""
 
     links: Literal["hub", "ring", "complete"] = Field(description='"hub", "ring" or "complete"')
 
@@ -87,15 +87,15 @@ Topology = Annotated[
 
 
 def section_of(name: str, key: str, value: Any) -> type[Section]:
-    """The model of a section whose keys depend on one of them.
+    """Return the model of a section whose keys depend on the plugin that it names.
 
     Args:
         name: ``environment`` or ``mechanism``.
-        key: its key that names what it is.
-        value: the section as read.
+        key: the key that names the plugin.
+        value: the unvalidated section.
     Raises:
-        PydanticCustomError: if it names nothing that there is.
-        vicinal.interface.plugins.BadFamily: if what it names cannot be used.
+        PydanticCustomError: if the plugin is unknown.
+        vicinal.interface.plugins.BadFamily: if the plugin cannot be used.
     """
     named = value.get(key, plugins.USUAL) if isinstance(value, dict) else None
     find: Callable[[str], Any] = plugins.environment if name == "environment" else plugins.family
@@ -113,7 +113,7 @@ def section_of(name: str, key: str, value: Any) -> type[Section]:
 
 
 def with_mechanism(data: Mapping[str, Any]) -> Mapping[str, Any]:
-    """A scenario as read; without a name the mechanism is that of the environment."""
+    """Return the sections with the environment's default mechanism, or the default environment, filled in."""
     environment, mechanism = data.get("environment"), data.get("mechanism", {})
     if isinstance(environment, dict) and "kind" not in environment and _uses_private_inputs(mechanism):
         return {**data, "environment": {"kind": PRIVATE_INPUTS, **environment}}
@@ -121,7 +121,7 @@ def with_mechanism(data: Mapping[str, Any]) -> Mapping[str, Any]:
     kind = getattr(environment, "kind", kind)
     name = plugins.environment(kind).mechanism if kind in plugins.kinds() else plugins.USUAL
     if name is None and not mechanism:
-        name = ""  # there is no usual one: "" is none, and the message lists them
+        name = ""  # there is no default; the empty name causes an error that lists the mechanisms
     if name is not None and isinstance(mechanism, dict):
         return {**data, "mechanism": {"name": name, **mechanism}}
     return data
@@ -146,7 +146,7 @@ def _picked(name: str, key: str) -> PlainValidator:
     return PlainValidator(validate)
 
 
-if TYPE_CHECKING:  # keys differ from one to the other: whoever asks for one is in the family that has it
+if TYPE_CHECKING:  # the keys depend on the plugin, and only that plugin reads them
     AnyEnvironment = Any
     AnyMechanism = Any
 else:
@@ -155,7 +155,7 @@ else:
 
 
 class Learning(Section):
-    """How agents form beliefs from what they heard (docs/learning.md)."""
+    """The dynamics by which agents form beliefs from past messages (docs/learning.md)."""
 
     dynamics: str = Field(
         default="cournot",
@@ -175,13 +175,13 @@ class Learning(Section):
         return self
 
 
-# Seconds between two ticks of a free-running agent. With a process for each of 31 agents on two cores a tick
-# every 20 ms takes a quarter of their time.
+# The default number of seconds between two ticks in asynchronous mode. At this rate, 31 agent processes use a
+# quarter of two cores.
 TICK = 0.02
 
 
 class Synchrony(Section):
-    """How agents keep step: in rounds, or each on ticks of its own."""
+    """The synchrony mode: common rounds, or independent ticks (asynchronous mode)."""
 
     mode: Literal["rounds", "free"] = Field(default="rounds", description='"rounds" or "free"')
     tick: float | None = Field(
@@ -203,7 +203,9 @@ class Synchrony(Section):
 
 
 class Stopping(Section):
-    """When to stop. ``tolerance`` is the accuracy promised for the allocation, relative to ``scale``."""
+    """The stopping rule. ``tolerance`` is the guaranteed accuracy of the allocation, relative to
+    ``scale``.
+    """
 
     rule: Literal["counters", "windows", "proof", "observed"] = Field(
         default="counters", description='"counters" or "windows"; of networks "proof" or "observed"'
@@ -216,7 +218,7 @@ class Stopping(Section):
 
 
 class Broker(Section):
-    """Which MQTT broker carries the messages, and how agents connect to it."""
+    """The MQTT broker and the agents' connections to it."""
 
     server: Literal["nats", "mosquitto"] = Field(default="nats", description='"nats" or "mosquitto"')
     client: Literal["gmqtt", "aiomqtt"] = Field(default="gmqtt", description='"gmqtt" or "aiomqtt"')
@@ -245,7 +247,7 @@ class Broker(Section):
             parts = urlsplit(value)
             try:
                 good = parts.scheme in ("mqtt", "mqtts") and parts.hostname and parts.port != 0
-            except ValueError:  # a port that is no number
+            except ValueError:  # the port is not a number
                 good = False
             if not good or parts.path not in ("", "/") or parts.query or parts.fragment:
                 raise PydanticCustomError("url", "not a broker URL")
@@ -253,7 +255,7 @@ class Broker(Section):
 
 
 class Recovery(Section):
-    """What happens when processes die, and what an agent must not forget."""
+    """The handling of crashes: restarts, durable state, and whether to continue without an agent."""
 
     restart: bool = Field(
         default=False, description="true or false: whether killed processes are started again"
@@ -273,7 +275,7 @@ class Recovery(Section):
 
 
 class Record(Section):
-    """What is kept of a run."""
+    """The settings for recording and plotting a run."""
 
     every: int = Field(
         default=1, ge=0, description="a whole number >= 0: rounds between two rows; 0 records nothing"
@@ -285,7 +287,7 @@ class Record(Section):
 
 
 class Scenario(Section):
-    """A whole scenario file. Only ``topology`` and ``environment`` have to be there."""
+    """A complete scenario file. Only ``topology`` and ``environment`` are required."""
 
     name: AgentId | None = Field(default=None, description=f"a name of {ID_RULE}; without it the file's name")
     title: str = Field(default="", description="one line of text")

@@ -1,4 +1,4 @@
-"""Read a scenario: file and command line in, a checked and fully resolved scenario out."""
+"""Load a scenario file, apply overrides, validate it and resolve its defaults and random values."""
 
 from __future__ import annotations
 
@@ -45,18 +45,18 @@ _RESOLVED_KEYS = frozenset(
 
 @dataclass(frozen=True)
 class LoadedScenario:
-    """A scenario with every default filled in, the graph built and the utilities drawn.
+    """A scenario with its defaults filled in, its graph built and its utilities sampled.
 
     Attributes:
-        spec: the sections as validated, overrides applied.
-        path: the file it came from.
-        text: that file as read.
-        hash: sha256 (hex) of ``resolved()``; equal for scenarios that mean the same run.
-        graph: agents ascending; edge i -> j means "i listens to j"; both directions if undirected.
-        directed: whether the scenario says that edges have one direction.
-        agents: ids, ascending.
-        utilities: agent -> what it alone is told: where it has a utility, as ``vicinal.node.utilities.build``
-            reads it, for instance ``{"family": "quadratic", "theta": [K numbers], "sigma": [K numbers]}``.
+        spec: the validated sections, with overrides applied.
+        path: the scenario file.
+        text: the contents of that file.
+        hash: the hexadecimal SHA-256 of ``resolved()``, equal for scenarios that describe the same run.
+        graph: the communication graph, with agents in ascending order. An edge i -> j means that i receives
+            messages from j. An undirected graph has edges in both directions.
+        directed: whether the scenario declares a directed graph.
+        utilities: each agent's private input. A utility has the form that ``vicinal.node.utilities.build``
+            reads, such as ``{"family": "quadratic", "theta": [K numbers], "sigma": [K numbers]}``.
     """
 
     spec: Scenario
@@ -69,14 +69,13 @@ class LoadedScenario:
 
     def __post_init__(self) -> None:
         plain = self.resolved()
-        plain["topology"].pop("labels", None)  # what agents are called changes nothing of a run
+        plain["topology"].pop("labels", None)  # labels do not affect the run
         content = json.dumps(plain, sort_keys=True, allow_nan=False)
         object.__setattr__(self, "hash", hashlib.sha256(content.encode()).hexdigest())
 
     @property
     def import_path(self) -> tuple[str, ...]:
-        """Where else the agents must look for modules of the user's: in the folder of a scenario that names
-        a class of its own."""
+        """The folders from which agents import the user's modules; empty if the scenario names none."""
         return (
             tuple(dict.fromkeys(str(folder.resolve()) for folder in self._code_folders))
             if self._own_classes()
@@ -90,13 +89,13 @@ class LoadedScenario:
 
     @property
     def own_modules(self) -> tuple[Path, ...]:
-        """The files beside the scenario that hold what it names ``module:Class``; of packages, none."""
+        """The files of the user's modules that the scenario names. Packages are not included."""
         names = dict.fromkeys(name.partition(":")[0] for name in self._own_classes())
         modules = (folder / f"{name}.py" for folder in self._code_folders for name in names)
         return tuple(module for module in modules if module.is_file())
 
     def _own_classes(self) -> tuple[str, ...]:
-        """What is named ``module:Class``."""
+        """Return all ``module:name`` paths that the scenario refers to."""
         spec = self.spec
         own = [spec.utilities.class_] if isinstance(spec.utilities, CustomFamily) else []
         if isinstance(spec.utilities, MixedFamily):
@@ -109,22 +108,22 @@ class LoadedScenario:
 
     @property
     def environment(self) -> Environment:
-        """What there is and who wants it."""
+        """The scenario's environment."""
         return plugins.environment(self.spec.environment.kind)
 
     @property
     def family(self) -> Mechanism:
-        """How it is dealt out."""
+        """The scenario's mechanism."""
         return plugins.family(self.spec.mechanism.name)
 
     @property
     def rules(self) -> dict[str, Any]:
-        """As ``contract``; with ``own`` and ``graph`` a scenario is a ``Game`` to whoever takes one."""
+        """The public rules. With ``private`` and ``graph``, this lets a scenario be used as a ``Game``."""
         return self.contract()
 
     @property
     def own(self) -> dict[str, dict[str, Any]]:
-        """As ``utilities``."""
+        """Each agent's private input, under the field name that ``Game`` uses."""
         return self.utilities
 
     @property
@@ -133,7 +132,7 @@ class LoadedScenario:
         return self.utilities
 
     def game(self) -> Game:
-        """The same without its file."""
+        """Return the rules, private inputs and graph as a ``Game``."""
         return Game(self.contract(), self.utilities, self.graph)
 
     @property
@@ -143,21 +142,21 @@ class LoadedScenario:
 
     @property
     def labels(self) -> dict[str, str]:
-        """Agent -> what it is called, where that is not its id."""
+        """The display name of each agent whose name differs from its id."""
         return dict(self.graph.graph.get("labels", {}))
 
     @property
     def nodes(self) -> dict[str, Any]:
-        """Agent -> the node that it is in the graph of a program; empty if no program has brought one."""
+        """Each agent's node in the graph passed to ``vicinal.run``; empty if no graph was passed."""
         return dict(self.graph.graph.get("nodes", {}))
 
     @property
     def notes(self) -> tuple[str, ...]:
-        """What was merged, dropped or understood in a graph file, for whoever runs it."""
+        """Notices about input that was merged, dropped or interpreted during loading."""
         return tuple(self.graph.graph.get("notes", ()))
 
     def contract(self) -> dict[str, Any]:
-        """The public rules that every agent is told alike, as its family has them; JSON-able."""
+        """Return the public rules that every agent receives, as JSON data."""
         rules = self.family.rules(self.spec)
         if self.spec.recovery.capacity != "members":
             return rules
@@ -171,7 +170,7 @@ class LoadedScenario:
         return reason
 
     def parts(self, run: str) -> dict[str, AgentConfig]:
-        """What each agent is told in run ``run``: its own utility, its own neighbours, the public rules."""
+        """Return each agent's configuration for a run: its private input, its neighbours and the rules."""
         recovery, recorded = self.spec.recovery, self.recorded
         parts = self.game().parts(
             run,
@@ -184,7 +183,7 @@ class LoadedScenario:
 
     @property
     def recorded(self) -> frozenset[str]:
-        """The agents whose measurements are kept: all, or ``record.agents`` of them, spread over the ids."""
+        """The agents that are recorded: all, or ``record.agents`` of them, evenly spaced by id."""
         agents, most = self.agents, self.spec.record.agents
         if not self.spec.record.every:
             return frozenset()
@@ -193,7 +192,7 @@ class LoadedScenario:
         return frozenset(agents[k * len(agents) // most] for k in range(most))
 
     def resolved(self) -> dict[str, Any]:
-        """The scenario after defaults and draws: explicit graph, explicit utilities; JSON-able.
+        """Return the scenario as JSON data, with an explicit graph and explicit utilities.
 
         It is itself a scenario: saved as a .json file, ``load_scenario`` reads it back with an equal hash.
         A password in ``broker.url`` is left out.
@@ -207,15 +206,15 @@ class LoadedScenario:
         if spec.defaults == 1:
             del plain["defaults"]  # version 0.1 had no such key, and its runs must keep their hash
         if spec.record.agents == Record().agents:
-            del plain["record"]["agents"]  # runs recorded before there was such a key keep their hash
+            del plain["record"]["agents"]  # omit the default, so that older runs keep their hash
         if spec.recovery.on_down == "wait":
-            del plain["recovery"]["on_down"], plain["recovery"]["grace"]  # likewise
+            del plain["recovery"]["on_down"], plain["recovery"]["grace"]  # older runs lack these keys too
         plain["topology"] = {"nodes": list(self.agents), "edges": edges, "directed": self.directed}
         if self.labels:
             plain["topology"]["labels"] = self.labels
         plain |= spelt
         if not plain["mechanism"].get("unguaranteed"):
-            # Runs recorded before there was such a key keep their hash.
+            # Omit the default, so that older runs keep their hash.
             plain["mechanism"].pop("unguaranteed", None)
         if spec.broker.url is not None:
             parts = urlsplit(spec.broker.url)
@@ -224,21 +223,20 @@ class LoadedScenario:
 
 
 def _named(spec: Scenario) -> tuple[str, str]:
-    """What the file calls its environment and its mechanism."""
+    """Return the environment's kind and the mechanism's name."""
     return spec.environment.kind, spec.mechanism.name
 
 
 def load_scenario(source: str | Path, overrides: Overrides = (), seed: int | None = None) -> LoadedScenario:
-    """Read, check and resolve a scenario.
+    """Read, validate and resolve a scenario.
 
     Args:
-        source: path of a TOML file (or of a ``resolved.json`` that a run left), or the name of a bundled
-            scenario.
-        overrides: ``dotted.key=value``, one or several; the value is read as TOML, or as a bare string if it
-            is none. Or a mapping of dotted keys to values.
-        seed: takes the place of the scenario's ``seed``; sections with a seed of their own keep it.
+        source: the path of a TOML file or of a run's ``resolved.json``, or the name of a bundled scenario.
+        overrides: one or more ``dotted.key=value`` strings, or a mapping of dotted keys to values. A value is
+            parsed as TOML, and taken as a plain string if that fails.
+        seed: replaces the scenario's ``seed``. Sections with their own seed keep it.
     Raises:
-        ScenarioError: one line for each mistake: file, key path, value seen, what is expected.
+        ScenarioError: with one line per error, giving the file, key path, value and expected value.
     """
     path = find(source)
     text, data = read(path)
@@ -253,16 +251,16 @@ def resolve(
     origin: Mapping[str, str],
     seed: int | None = None,
 ) -> LoadedScenario:
-    """Check a scenario that has been read, build its graph and draw what is drawn.
+    """Validate a parsed scenario, build its graph and sample its random values.
 
     Args:
-        path: where it comes from, for messages and for the files that it names.
-        text: as it was read.
-        data: the same as tables; is changed.
-        origin: dotted key -> what set it, where that is not the file.
-        seed: as ``load_scenario`` has it.
+        path: the scenario's path, used in error messages and to locate the files that it names.
+        text: the scenario's text.
+        data: the parsed sections, which this function modifies.
+        origin: the option that set each dotted key that does not come from the file.
+        seed: as for ``load_scenario``.
     Raises:
-        ScenarioError: as ``load_scenario``.
+        ScenarioError: as for ``load_scenario``.
     """
     origin = dict(origin)
     if seed is not None:
@@ -305,7 +303,7 @@ def resolve(
 
 @contextlib.contextmanager
 def reporting(path: Path, data: Mapping[str, Any], origin: Mapping[str, str]) -> Iterator[None]:
-    """Mistakes that are found inside as a ``ScenarioError`` that says where they are."""
+    """Convert validation errors raised in the block into a ``ScenarioError`` that names the file."""
     try:
         yield
     except ValidationError as error:
@@ -317,7 +315,7 @@ def reporting(path: Path, data: Mapping[str, Any], origin: Mapping[str, str]) ->
 
 
 def read(path: Path) -> tuple[str, dict[str, Any]]:
-    """A scenario file as text and as tables.
+    """Return a scenario file's text and its parsed sections.
 
     Raises:
         ScenarioError: if it is neither TOML nor JSON.
@@ -344,7 +342,7 @@ def read(path: Path) -> tuple[str, dict[str, Any]]:
 
 
 def _line(text: str, message: str) -> str:
-    """The line that a parser complains about, to be quoted after its message."""
+    """Return the line that a parser's error message refers to, formatted as a suffix for that message."""
     match = re.search(r"at line (\d+)", message)
     if match is None:
         return ""
@@ -352,7 +350,7 @@ def _line(text: str, message: str) -> str:
 
 
 def find_own(data: Mapping[str, Any], folder: Path) -> None:
-    """Let a class beside the scenario be found that its environment or its mechanism names.
+    """Make custom environments and mechanisms importable from the scenario's folder.
 
     Raises:
         Invalid: if Python has another module of that name.
@@ -364,11 +362,7 @@ def find_own(data: Mapping[str, Any], folder: Path) -> None:
 
 
 def _check(spec: Scenario, environment: Environment, family: Mechanism) -> None:
-    """Whether the sections belong together.
-
-    Raises:
-        Invalid: naming the key that does not.
-    """
+    """Raise ``Invalid`` if the scenario's sections are inconsistent with each other."""
     kind, name = _named(spec)
     if kind not in family.environments:
         able = [n for n in plugins.names() if kind in plugins.family(n).environments]

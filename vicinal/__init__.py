@@ -1,9 +1,9 @@
-"""A distributed runtime for strategic agents that allocate by messages to graph neighbours only.
+"""A distributed runtime in which strategic agents allocate resources by messaging their graph neighbours.
 
 >>> import vicinal
 >>> result = vicinal.run("topologies/binary-tree-31.toml")  # doctest: +SKIP
 
-The names below are those of ``vicinal.runner``, loaded on first use: an agent's process needs none of them.
+The exported names come from ``vicinal.runner``. They are imported on first use, because agents need none.
 """
 
 from __future__ import annotations
@@ -22,7 +22,8 @@ if TYPE_CHECKING:
     from vicinal.runner import run as run
     from vicinal.runner import run_async as run_async
 
-# A checkout reaches the folders by links; an unpacked sdist has none, and the folders lie beside this one.
+# A checkout reaches the top-level folders through symbolic links. An unpacked sdist has no links, so search
+# the parent folder too.
 if not os.path.isdir(f"{__path__[0]}/node"):
     __path__.append(os.path.dirname(__path__[0]))
 

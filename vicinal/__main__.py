@@ -1,4 +1,4 @@
-"""``python -m vicinal``: the command, where its script is not on the PATH."""
+"""Run the command line as ``python -m vicinal``, for when the script is not on the PATH."""
 
 import sys
 
@@ -6,7 +6,7 @@ from vicinal.command import main
 
 if __name__ == "__main__":
     code = main()
-    # CPython takes a Ctrl-C that struck in the last executed string, as of a dataclass, for unhandled, and
-    # would end by the signal in place of this code.
+    # If Ctrl-C interrupted the most recent exec() of a string, as when a dataclass is created, CPython treats
+    # it as unhandled and exits by the signal instead of with this code.
     exec("")
     sys.exit(code)

@@ -1,4 +1,4 @@
-"""Where the command ``vicinal`` begins: its imports take a moment, and Ctrl-C ends it in order then, too."""
+"""The entry point of the ``vicinal`` command. It handles Ctrl-C cleanly even during the imports."""
 
 from __future__ import annotations
 
@@ -9,11 +9,11 @@ import sys
 
 def main() -> int:
     """Run the command line; returns the exit code."""
-    # Imports make a great many objects that stay, and Python would look through them at every 700.
+    # Imports create many long-lived objects, and the default threshold would collect after every 700.
     gc.set_threshold(200_000, 10, 10)
-    # Idle threads of OpenBLAS spin for 2^26 cycles and more by default, on processors that agents need.
+    # By default, idle OpenBLAS threads spin for at least 2^26 cycles on cores that the agents need.
     os.environ.setdefault("OPENBLAS_THREAD_TIMEOUT", "16")
-    # pydantic would search every installed package for tools that watch validations.
+    # Stop pydantic from searching every installed package for plugins.
     os.environ.setdefault("PYDANTIC_DISABLE_PLUGINS", "__all__")
     try:
         from vicinal.runner.commands.cli import main as command
@@ -23,4 +23,4 @@ def main() -> int:
         sys.stderr.write("vicinal: interrupted\n")
         return 130
     finally:
-        gc.freeze()  # the interpreter would look through all objects on its way out, several times
+        gc.freeze()  # skip the full garbage collections at interpreter exit

@@ -1,1 +1,1 @@
-"""A finished run held against what was promised; the runner knows the whole scenario, no agent does."""
+"""Evaluate finished runs. Unlike the agents, the runner knows the whole scenario."""

@@ -1,8 +1,7 @@
-"""Who played with whom in the end: the parts into which a network has fallen, by what the agents report.
+"""Reconstruct the network's final connected components from the agents' reports.
 
-A report (``vicinal.node.process.account.describe``) names the agent's epoch and the neighbours that it
-counted present. A run is settled when the reports fit together: what i says of j is what j says of i, in the
-same epoch.
+A report (``vicinal.node.process.account.describe``) gives the agent's epoch and the neighbours that it
+considers present. A run is settled when neighbours agree on each other's presence and on the epoch.
 """
 
 from __future__ import annotations
@@ -20,13 +19,13 @@ if TYPE_CHECKING:
 
 @dataclass(slots=True)
 class MembershipLog:
-    """Agents that left, died or joined late, filled in by whoever lets the agents play.
+    """The agents that left, died or joined late. The launcher or the simulator fills it in.
 
     Attributes:
-        left: agents that left for good, and said so -> when, in seconds.
-        died: agents that died for good -> when.
-        joined: agents that were started late -> when.
-        accounts: of those that are gone: their counters (``vicinal.runner.record.counters.IncarnationCounters.total``).
+        left: the time in seconds at which each agent announced that it leaves permanently.
+        died: the time at which each agent died permanently.
+        joined: the time at which each late agent started.
+        accounts: the message counters of departed agents, summed over their incarnations.
     """
 
     left: dict[str, float] = field(default_factory=dict)
@@ -36,20 +35,21 @@ class MembershipLog:
 
     @property
     def gone(self) -> dict[str, float]:
-        """Agents that are not there any more."""
+        """The departure time of each agent that left or died."""
         return {**self.died, **self.left}
 
 
 @dataclass(frozen=True, slots=True)
 class Component:
-    """Agents that came to one result together.
+    """A connected group of agents that computed one result together.
 
     Attributes:
-        agents: all that took part, ascending.
-        unheard: those of them that were gone before they had told their own result.
-        epoch: the computation, counted from 0.
-        diameter, rounds: of it; in free mode the ticks of the agent that had most. None if it is stranded.
-        stranded: why it has no result, in words; None if it has one.
+        agents: the members, in ascending order.
+        unheard: the members that departed before reporting their result.
+        epoch: the number of the computation, counted from 0.
+        diameter: the component's diameter, or None if it has no result.
+        rounds: its number of rounds (the largest tick count in asynchronous mode), or None without a result.
+        stranded: the reason why it has no result, or None if it has one.
     """
 
     agents: tuple[str, ...]
@@ -61,16 +61,16 @@ class Component:
 
     @property
     def size(self) -> int:
-        """How many took part."""
+        """The number of members."""
         return len(self.agents)
 
     @property
     def reported(self) -> tuple[str, ...]:
-        """Those whose result is known."""
+        """The members that reported a result."""
         return tuple(i for i in self.agents if i not in self.unheard) if self.unheard else self.agents
 
     def as_dict(self) -> dict[str, Any]:
-        """JSON-able data."""
+        """Return the component as JSON data."""
         return {
             "size": self.size,
             "epoch": self.epoch,
@@ -83,7 +83,7 @@ class Component:
 
 
 def current(reports: Reports, gone: Collection[str]) -> dict[str, Mapping[str, Any]]:
-    """The reports without those of agents that are gone and without whom the others started anew since."""
+    """Return the reports, omitting departed agents whose neighbours have since restarted without them."""
     stale = {
         j
         for i, report in reports.items()
@@ -95,7 +95,7 @@ def current(reports: Reports, gone: Collection[str]) -> dict[str, Mapping[str, A
 
 
 def contradiction(reports: Reports) -> str | None:
-    """What does not fit together in what the agents report; None if the run is settled."""
+    """Describe an inconsistency between the agents' reports, or return None if the run is settled."""
     silent: dict[str, tuple[str, int]] = {}
     for i, report in reports.items():
         for j in report["neighbours"]:
@@ -114,12 +114,12 @@ def contradiction(reports: Reports) -> str | None:
 def components_of(
     reports: Reports, links: Collection[tuple[str, str]], *, free: bool = False
 ) -> list[Component]:
-    """The parts of the network, the largest first.
+    """Return the network's connected components, the largest first.
 
     Args:
-        reports: of all that have told what came of them.
-        links: of the scenario's graph.
-        free: whether agents ran freely; ticks differ.
+        reports: the final reports that were received.
+        links: the edges of the scenario's graph.
+        free: whether the agents ran asynchronously, so that their tick counts may differ.
     Raises:
         RunFailed: if the reports contradict each other.
     """
@@ -156,7 +156,7 @@ def _connected(starts: Collection[str], present: Mapping[str, Collection[str]]) 
 def _with_unknown(
     present: Mapping[str, set[str]], reports: Reports, links: Collection[tuple[str, str]]
 ) -> dict[str, set[str]]:
-    """Two that are both gone may have been neighbours: nobody is left to say so."""
+    """Add the edges between pairs of departed agents, which no remaining agent can report."""
     absent = {j for report in reports.values() for j in report["absent"]}
     more = {i: set(others) for i, others in present.items()}
     for i, j in links:
@@ -169,12 +169,14 @@ def _with_unknown(
 def _overtaken(
     start: str, group: set[str], reports: Reports, links: Collection[tuple[str, str]]
 ) -> Component | None:
-    """A part whose result some that had found it with them have given up since: the agents between them have
-    left for good, so nobody could tell these. What they hold is of a computation that is no more.
+    """Return a component without a result if its result is obsolete, and None otherwise.
+
+    A result is obsolete when some agents that computed it have restarted in a later epoch, and the rest could
+    not learn of this because the agents between them left permanently.
 
     Args:
-        start: an agent of the part that has a result.
-        group: those of it that are known; fewer than took part.
+        start: an agent of the component that has a result.
+        group: the known members, which are fewer than took part.
     """
     epoch, known = reports[start]["epoch"], set(reports)
     across: dict[str, set[str]] = {}
@@ -220,11 +222,7 @@ def _component(members: list[str], reports: Reports, *, free: bool) -> Component
 
 
 def common(what: str, values: Mapping[str, Any]) -> Any:
-    """The value that all agents report, bit for bit.
-
-    Raises:
-        RunFailed: if they do not.
-    """
+    """Return the value that all agents report, or raise ``RunFailed`` unless they agree exactly."""
     first = next(iter(values.values()))
     if any(value != first for value in values.values()):
         raise RunFailed(f"the agents disagree on {what}: {dict(list(values.items())[:8])}")
@@ -232,5 +230,5 @@ def common(what: str, values: Mapping[str, Any]) -> Any:
 
 
 def _differ(reports: Reports, i: str, j: str) -> bool:
-    """Whether two that counted each other present ended in different computations."""
+    """Return whether agent i considers j present although they ended in different epochs."""
     return j in reports[i]["neighbours"] and reports[i]["epoch"] != reports[j]["epoch"]

@@ -1,4 +1,4 @@
-"""What is true of every run, whatever its agents played."""
+"""The statistics that every run has, regardless of its mechanism."""
 
 from __future__ import annotations
 
@@ -18,17 +18,17 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class RunReports:
-    """A run that has ended and that nobody has judged yet.
+    """The raw reports of a run that has ended and has not been judged yet.
 
     Attributes:
-        run: its run id.
+        run: the run's id.
         mode: ``processes``, ``virtual``, ``lockstep`` or ``observed``.
-        reports: agent -> its last account, as ``vicinal.node.process.account.describe``; of agents that are
-            gone, if they had a result.
-        seconds: wall (or virtual) time.
-        launched_at: monotonic time of the launch; None in virtual time.
-        run_dir: where the record is.
-        roll: who was not there all the time.
+        reports: each agent's final report (see ``vicinal.node.process.account.describe``). Departed agents
+            are included if they had a result.
+        seconds: the wall time or virtual time.
+        launched_at: the monotonic time of the launch; None in virtual time.
+        run_dir: the run's directory.
+        roll: the agents that left, died or joined late.
     """
 
     run: str
@@ -42,32 +42,31 @@ class RunReports:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RunStatistics:
-    """The network's side of a finished run.
+    """The communication statistics of a finished run.
 
     Attributes:
         run, scenario: the run's id and the scenario's name.
         mode: ``processes``, ``virtual`` or ``lockstep``.
-        synchrony: ``rounds`` or ``free``.
-        agents: how many have a result; without leaves, deaths and cuts all, N.
-        components: the parts that the network had fallen into when it ended, the largest first; usually one.
-            What follows is of all together, or of the largest where that cannot be.
-        left, died, joined: agents that left for good, died for good, were started late -> when, in seconds.
-        diameter: largest distance between two agents of a part, as they found it.
-        rounds: all rounds, survey and agreement included, of the last epoch; equal at every agent of a part,
-            and here those of the part that had most. Free mode: the ticks of the agent that had most.
-        stopped_in_round: the round, from 0, at whose end all agents stopped; in free mode of the stopping
-            rule, counted with the survey and the agreement.
-        messages, bytes: first copies received from neighbours, one per link and round, and their payloads (0
-            in lockstep, where nothing is encoded); in free mode those that were newest when they came.
-        published: messages published by agents for these, one per agent and round (or tick) on undirected
-            graphs.
-        retransmissions: further copies published.
-        seconds: wall time from the launch to the last result (virtual seconds in a virtual run).
-        first_round_seconds: wall time from the launch until every agent had completed its first round.
-        dropped: messages that agents dropped, by kind.
-        restarts: how often agents were started again. What is counted is that of all lives; of one that was
-            killed what it did after its last account, 0.2 s at most, is not known (in virtual time all is).
-        run_dir: where the record is; None if nothing was written.
+        synchrony: ``rounds``, or ``free`` for asynchronous mode.
+        agents: the number of agents with a result.
+        components: the final connected components, the largest first; usually one. The statistics below are
+            totals over all components where possible, and maxima otherwise.
+        left, died, joined: the time in seconds at which agents left, died permanently or started late.
+        diameter: the largest distance between two agents of a component, as the agents measured it.
+        rounds: the rounds of the last epoch, including discovery and agreement. In asynchronous mode, the
+            largest tick count of any agent.
+        stopped_in_round: the round, from 0, after which all agents stopped. In asynchronous mode, the round
+            of the stopping rule, including discovery and agreement.
+        messages, bytes: the messages received, not counting duplicates or, in asynchronous mode, outdated
+            ones; and their payload size, which is 0 in lockstep.
+        published: the messages published: one per agent and round (or tick) on undirected graphs.
+        retransmissions: the additional copies published.
+        seconds: the time from the launch to the last result; virtual seconds in a virtual run.
+        first_round_seconds: the wall time from the launch until every agent had completed its first round.
+        dropped: the number of messages that agents dropped, by reason.
+        restarts: the number of agent restarts. Counters cover all incarnations, except for the last 0.2 s of
+            a killed process. In virtual time they are exact.
+        run_dir: the run's directory, or None if nothing was written.
     """
 
     run: str
@@ -94,21 +93,21 @@ class RunStatistics:
 
     @property
     def stranded(self) -> list[str]:
-        """Agents that ended without a result, because too few were left with them."""
+        """The agents that ended without a result because their component was too small."""
         return [agent for part in self.components if part.stranded is not None for agent in part.reported]
 
     @property
     def component_size(self) -> dict[str, int]:
-        """Agent -> how many were connected with it in the end, itself included."""
+        """The size of each agent's final component, including the agent itself."""
         return {agent: part.size for part in self.components for agent in part.reported}
 
     @property
     def trouble(self) -> str:
-        """Who ended without a result, in words, to be put behind a verdict; "" if nobody has."""
+        """A suffix for the verdict that counts the agents without a result; empty if all have one."""
         return f"; {len(self.stranded)} agents have no result" if self.stranded else ""
 
     def as_dict(self) -> dict[str, Any]:
-        """JSON-able data."""
+        """Return the statistics as JSON data."""
         told = {f.name: plain(getattr(self, f.name)) for f in fields(self) if f.name != "components"}
         parts = [part.as_dict() for part in self.components]
         return {**told, "components": parts, "component_size": self.component_size}
@@ -117,13 +116,12 @@ class RunStatistics:
 def gather(
     loaded: LoadedScenario, ended: RunReports
 ) -> tuple[dict[str, Any], list[Component], dict[str, dict[str, Any]]]:
-    """Add up what the agents report of themselves.
+    """Aggregate the agents' final reports.
 
     Returns:
-        The fields of ``RunStatistics``, by name; the parts of the network that have a result; and agent -> its
-        result, of those whose result stands.
+        The fields of ``RunStatistics`` by name, the components that have a result, and their agents' results.
     Raises:
-        RunFailed: if the agents' accounts contradict each other, or nobody has a result.
+        RunFailed: if the reports contradict each other, or no agent has a result.
     """
     roll = ended.roll
     synchrony = str(loaded.spec.synchrony.mode)
@@ -132,7 +130,7 @@ def gather(
     if not free:
         for i, report in standing.items():
             if (report["result"] or {}).get("stopped") is not None:
-                # `vicinal record` may be given another scenario than the agents.
+                # `vicinal record` may have been given a different scenario from the one that the agents ran.
                 raise RunFailed(
                     f'agent {i} ran freely, but the scenario that judges it has synchrony.mode = "rounds"; '
                     "expected the scenario that the agents play"
@@ -185,16 +183,16 @@ def gather(
 
 
 def _stopped(reports: Mapping[str, Mapping[str, Any]], ticks: int) -> int:
-    """The round of the stopping rule; the last tick if ``max_rounds`` ended everybody."""
+    """Return the round in which the stopping rule fired, or the last tick if ``max_rounds`` ended the run."""
     stopped = {i: at for i, r in reports.items() if (at := r["result"]["stopped"]) is not None}
     return int(common("the round of the stopping rule", stopped)) if stopped else ticks - 1
 
 
 def counted(what: str, values: Mapping[str, int], parts: list[Component], synchrony: str) -> int:
-    """Rounds, the same at all agents of a part; or ticks, of the agent that had most. The most of all parts.
+    """Return the largest round count of any component, or the largest tick count in asynchronous mode.
 
     Raises:
-        RunFailed: if they differ and should not.
+        RunFailed: if the agents of one component report different round counts.
     """
     if synchrony == "free":
         return max(values.values())

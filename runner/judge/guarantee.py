@@ -1,7 +1,7 @@
-"""Before a run: what its agents will agree on, and whether that guarantees anything.
+"""Check before a run that the mechanism can solve the scenario.
 
-The runner knows the whole scenario, so it can tell what the agents will find out by messages, and refuse a
-run that they would refuse.
+The runner knows the whole scenario, so it can predict the parameters that the agents will agree on and refuse
+early a run that they would refuse.
 """
 
 from __future__ import annotations
@@ -17,15 +17,15 @@ if TYPE_CHECKING:
 
 
 def require(loaded: LoadedScenario, warn: Callable[[str], None]) -> Mapping[str, Any]:
-    """Refuse a run that cannot be played, or that has no guarantee and is not meant to have none.
+    """Refuse a run that is impossible, or that lacks a guarantee which the user has not waived.
 
     Args:
-        loaded: the whole scenario.
-        warn: called with what there is to know of a run that the user wants all the same.
+        loaded: the scenario.
+        warn: called with each notice about a run that goes ahead.
     Returns:
-        What was found out about it that belongs into its result.
+        The values from the pre-run check that belong in the result.
     Raises:
-        UserError: if the agents would refuse to play, or could not.
+        UserError: if the run is refused.
     """
     seen = loaded.family.forecast(loaded.game())
     if seen is None:

@@ -1,4 +1,4 @@
-"""What a run has left behind, read from its directory; nothing of what it says of itself is believed."""
+"""Read a finished run from its directory, so that it can be checked without trusting its stored verdict."""
 
 from __future__ import annotations
 
@@ -29,18 +29,17 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class RecordedRun:
-    """A finished run.
+    """A finished run, as read from its directory.
 
     Attributes:
-        directory: of the run.
-        run, mode: its id, and how it was run.
-        loaded: the scenario, resolved, explicit graph and utilities: of the agents that were there to the
-            end.
-        whole: the scenario of all that ever took part.
-        rules: the public rules of its contract.
-        accounts: agent -> what it reported at its end, ids ascending.
-        record: what was measured; empty if nothing was recorded.
-        components: the evidence of each component if the network ended split; otherwise empty.
+        directory: the run's directory.
+        run, mode: the run's id and its execution mode.
+        loaded: the resolved scenario, restricted to the agents that stayed until the end.
+        whole: the scenario with all agents that ever took part.
+        rules: the public rules.
+        accounts: each agent's final report, in ascending order of ids.
+        record: the measurements; empty if nothing was recorded.
+        components: one ``RecordedRun`` per component if the network ended split; otherwise empty.
     """
 
     directory: Path
@@ -55,31 +54,31 @@ class RecordedRun:
 
     @property
     def agents(self) -> tuple[str, ...]:
-        """Ids, ascending."""
+        """The agents' ids, in ascending order."""
         return self.loaded.agents
 
     @property
     def graph(self) -> nx.DiGraph:
-        """Who hears whom, of all that ever took part."""
+        """The communication graph of all agents that ever took part."""
         return self.whole.graph
 
     @property
     def free(self) -> bool:
-        """Whether agents kept no rounds."""
+        """Whether the agents ran asynchronously."""
         return bool(self.loaded.spec.synchrony.mode == "free")
 
     @property
     def results(self) -> dict[str, dict[str, Any]]:
-        """Agent -> the result in its account."""
+        """The result in each agent's final report."""
         return {agent: account["result"] for agent, account in self.accounts.items()}
 
     def judged(self) -> Result:
-        """The run judged again, thoroughly, by the accounts and the record alone."""
+        """Judge the run again, thoroughly, using only the final reports and the record."""
         ended = RunReports(self.run, self.mode, self.accounts, 0.0, run_dir=str(self.directory))
         return judge(self.loaded, ended, self.record, thorough=True)
 
     def missing_rounds(self) -> str | None:
-        """Why what happened round by round cannot be told of all agents; None if it can."""
+        """Return the reason why the record does not cover all agents, or None if it does."""
         if not self.loaded.spec.record.every:
             return "nothing was recorded (record.every = 0)"
         recorded = len(self.whole.recorded.intersection(self.agents))
@@ -88,7 +87,7 @@ class RecordedRun:
         return None
 
     def complete(self, name: str) -> tuple[NDArray[np.int64], NDArray[np.float64]]:
-        """A measurement in the rounds in which every agent has it.
+        """Return a measurement for the rounds in which every agent recorded it.
 
         Returns:
             rounds (R,) ascending; values (R, N, K), agents ascending.
@@ -103,8 +102,8 @@ def gather(directory: Path) -> RecordedRun:
     """Read a run's directory.
 
     Raises:
-        UserError: in one line naming the file: no run directory, incomplete, still being written, failed, of
-            another version, or files that belong to different runs.
+        UserError: if the directory is missing, incomplete, still being written or in an unknown format, if
+            the run failed, or if the files belong to different runs. The message names the file.
     """
     meta = read_meta(directory)
     result = _result(directory)
@@ -138,7 +137,7 @@ def gather(directory: Path) -> RecordedRun:
 
 
 def _result(directory: Path) -> dict[str, Any]:
-    """What the run says of itself; read only to know that it has ended, and how it was run."""
+    """Read ``result.json`` to confirm that the run has ended and to learn its execution mode."""
     if (directory / "failed.json").exists():
         error = read_object(directory / "failed.json").get("error")
         raise UserError(f"{directory / 'failed.json'}: the run did not end: {error}; expected a finished run")

@@ -1,5 +1,4 @@
-"""A finished run, whatever was played: the network's side of it, the numbers of its family, and what they
-come to."""
+"""The result of a run: its communication statistics, its mechanism's numbers and the verdict."""
 
 from __future__ import annotations
 
@@ -29,7 +28,7 @@ if TYPE_CHECKING:
     from vicinal.runner.show.frame import Library
     from vicinal.topologies import LoadedScenario
 
-# Counted by every agent for itself where there are no rounds.
+# In asynchronous mode each agent counts these separately, so they need not agree.
 _COUNTS = ("play_rounds", "rounds")
 # The views build on this module, so the convenience methods of ``Result`` look them up by name.
 _VIEWS = {
@@ -41,15 +40,17 @@ _VIEWS = {
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Result(RunStatistics):
-    """The facts of a finished run; ``--json`` prints the same ones.
+    """The result of a finished run, with the same data that ``--json`` prints.
 
-    Attributes (beside those of ``RunStatistics``):
-        mechanism: its name.
-        play_rounds: rounds (or ticks) of play among all.
-        stopped_unsatisfied: agents that were not at rest when they stopped.
-        numbers: what its family says of the outcome, as ``Mechanism.judge`` tells; each is an attribute, too.
-        nodes: agent -> the node that it is in the graph of a program; empty if the run had no such graph.
-        stalled: why the agents stopped for lack of progress; None if they did not.
+    It also has the attributes of ``RunStatistics``.
+
+    Attributes:
+        mechanism: the mechanism's name.
+        play_rounds: the number of rounds or ticks after the set-up phase.
+        stopped_unsatisfied: the number of agents that stopped without having converged.
+        numbers: the values from ``Mechanism.judge``. Each is also an attribute of the result.
+        nodes: each agent's node in the graph passed to ``vicinal.run``; empty if no graph was passed.
+        stalled: the reason why the agents stopped for lack of progress, or None if they did not.
         notices: warnings about the input and the run, in the order in which they arose.
     """
 
@@ -62,7 +63,7 @@ class Result(RunStatistics):
     notices: list[str] = field(default_factory=list, compare=False)
 
     def __repr__(self) -> str:
-        """One line with the verdict; ``as_dict`` has everything."""
+        """Return a one-line summary with the verdict."""
         how = "passed" if self.passed else f"FAILED: {self.verdict}"
         where = f"; {self.run_dir}" if self.run_dir is not None else ""
         if negative := self._count_negative_shares():
@@ -80,27 +81,26 @@ class Result(RunStatistics):
         return sum(x < -accuracy for x in shares)
 
     def _repr_html_(self) -> str:
-        """What a notebook shows: the tables of ``vicinal run --agents``."""
+        """Return the tables of ``vicinal run --agents`` as HTML for notebooks."""
         return str(resolve(_VIEWS["html"])(self))
 
     def to_frame(self, library: Library | None = None, *, of: Literal["agent", "link"] = "agent") -> Any:
-        """What everybody came to as a table with a row an agent, or a link.
+        """Return the final values as a data frame with one row per agent or link.
 
-        The columns are the quantities of the mechanism, as ``allocation``, ``price`` and ``tax``, and beside
-        them what they should be, ``allocation_target``; of several goods ``allocation.0``, ``allocation.1``,
-        ... Agents are called as in the graph that was run.
+        The columns are the mechanism's quantities, such as ``allocation``, ``price`` and ``tax``, and their
+        reference values, such as ``allocation_target``. Vectors become ``allocation.0``, ``allocation.1``,
+        ... Agents have the names of the graph's nodes.
 
         Args:
-            library: whose frame it is; None: pandas if it is installed, else polars, else pyarrow, which
-                always is.
-            of: what the rows are.
+            library: the data frame library. By default, the first installed of pandas, polars and pyarrow.
+            of: whether the rows are agents or links.
         Raises:
             UserError: if the library is not installed.
         """
         return resolve(_VIEWS["frame"])(self, library, of)
 
     def plot(self, what: str | Sequence[str] | None = None, *, ax: Any = None, **more: Any) -> Any:
-        """Draw the run from its record: see ``vicinal.plot``, which also compares several.
+        """Plot the run from its record. See ``vicinal.plot``, which can also compare several runs.
 
         >>> result.plot("allocations", ax=axes)  # doctest: +SKIP
         >>> result.plot(width="column", out="figure.pdf")  # doctest: +SKIP
@@ -109,7 +109,7 @@ class Result(RunStatistics):
 
     @classmethod
     def made(cls, **said: Any) -> Result:
-        """A result from its attributes, those of the network's side and the family's numbers alike."""
+        """Create a result from keyword arguments. Those that are not fields go into ``numbers``."""
         names = {known.name for known in fields(cls)}
         facts = {name: said.pop(name) for name in names & said.keys()}
         return cls(**facts, numbers=said)
@@ -118,7 +118,7 @@ class Result(RunStatistics):
     def of_play(
         cls, mechanism: str, whole: Component, first: Mapping[str, Any], numbers: Mapping[str, Any]
     ) -> Result:
-        """A result without a network's side: of play that was stepped, and not run."""
+        """Create a result without communication statistics, for protocols that were stepped directly."""
         rounds = whole.rounds or 0
         return cls(
             run="",
@@ -148,17 +148,17 @@ class Result(RunStatistics):
         if name != "numbers" and not name.startswith("__") and name in self.numbers:
             return self.numbers[name]
         if isinstance(getattr(type(self), name, None), property):
-            return object.__getattribute__(self, name)  # which says what it lacked itself
+            return object.__getattribute__(self, name)  # raise the property's own AttributeError
         raise AttributeError(f"a result of {self.mechanism!r} has no {name!r}" if name != "numbers" else name)
 
     @property
     def family(self) -> Mechanism:
-        """What was played."""
+        """The mechanism that was run."""
         return plugins.family(self.mechanism)
 
     @property
     def checks(self) -> list[Check]:
-        """What was promised, each with its verdict, and what else there is to see."""
+        """The checks with their verdicts, including numbers that are only displayed."""
         shared = self.numbers.get("shared_capacity")
         return [*self.family.checks(self), *([judge_shared_capacity(shared)] if shared else [])]
 
@@ -178,12 +178,12 @@ class Result(RunStatistics):
 
     @property
     def quantities(self) -> list[Quantity]:
-        """What agents came to."""
+        """The quantities that tables and figures display."""
         return list(self.family.quantities(self))
 
     @property
     def passed(self) -> bool:
-        """Whether every agent was at rest and has a result, and no law is broken."""
+        """Whether every agent converged and has a result, and no check failed."""
         return not (self.stopped_unsatisfied or self.stalled or self.stranded or self._broken)
 
     @property
@@ -192,7 +192,7 @@ class Result(RunStatistics):
 
     @property
     def verdict(self) -> str:
-        """In words: "kept", or what a broken promise comes to."""
+        """The string "kept" if the run passed, and otherwise a description of the failures."""
         if self.passed:
             return "kept"
         broken = [
@@ -203,10 +203,10 @@ class Result(RunStatistics):
         return "; ".join([*broken, f"{self.stopped_unsatisfied} agents stopped unsatisfied"]) + self.trouble
 
     def as_dict(self) -> dict[str, Any]:
-        """JSON-able data."""
+        """Return the result as JSON data."""
         facts = RunStatistics.as_dict(self)
         numbers = facts.pop("numbers")
-        del facts["nodes"]  # whatever a program has for nodes
+        del facts["nodes"]  # nodes can be arbitrary Python objects
         laws = [law.as_dict() for law in self.checks]
         return {**facts, **numbers, "kept_promise": self.passed, "verdict": self.verdict, "laws": laws}
 
@@ -219,16 +219,17 @@ def judge(
     foreseen: Mapping[str, Any] | None = None,
     thorough: bool = False,
 ) -> Result:
-    """Hold what the agents report against what somebody who knows everything would say.
+    """Evaluate the agents' reports with full knowledge of the scenario.
 
     Args:
         loaded: the scenario.
-        ended: the run.
-        record: what was measured.
-        foreseen: what was found out before it (``vicinal.runner.judge.guarantee.require``).
-        thorough: as ``FinishedRun`` has it.
+        ended: the reports of the run.
+        record: the per-round measurements.
+        foreseen: the values that the pre-run check, ``guarantee.require``, returned.
+        thorough: whether to include checks that take seconds.
     Raises:
-        RunFailed: if the agents' accounts contradict each other.
+        RunFailed: if the reports contradict each other.
+        UserError: if a user's mechanism omits a declared field or returns a reserved name.
     """
     family, free = loaded.family, loaded.spec.synchrony.mode == "free"
     ended = replace(ended, reports=complete_reports(family, ended.reports, loaded.graph))
@@ -278,10 +279,10 @@ def _evaluate(mechanism: Mechanism, run: FinishedRun) -> dict[str, Any]:
 
 
 def read(path: Path, data: dict[str, Any], loaded: LoadedScenario) -> Result:
-    """A result as a runner wrote it, this version's or an earlier one's.
+    """Rebuild a result from the ``result.json`` of this or an earlier version.
 
     Raises:
-        UserError: if it is none.
+        UserError: if required keys are missing.
     """
     found = {"mechanism": loaded.spec.mechanism.name, **loaded.family.upgraded(data)}
     known = {f.name: f for f in fields(Result) if f.name not in ("numbers", "nodes")}
@@ -290,7 +291,7 @@ def read(path: Path, data: dict[str, Any], loaded: LoadedScenario) -> Result:
         raise UserError(f"{path}: {missing[0]!r} is missing; expected what a run writes when it has ended")
     if isinstance(found.get("components"), list):
         found["components"] = [_component(path, part) for part in found["components"]]
-    for said in ("finished", "component_size", "kept_promise", "verdict", "laws"):  # beside the numbers
+    for said in ("finished", "component_size", "kept_promise", "verdict", "laws"):  # not fields of Result
         found.pop(said, None)
     return Result.made(**found)
 

@@ -1,7 +1,7 @@
-"""What every simulated run promises, checked by one who knows everything: never early, never wrong.
+"""Check that a simulated run neither stopped early nor reached a wrong result.
 
-Given are all parts, all results, and what every agent recorded in every round of the run in lockstep; the
-other runs must equal that one bit for bit, so what holds for it holds for them.
+The checks take the configurations, results and per-round records of the lockstep run. Runs under faults must
+equal that run bit for bit, so the checks cover them too.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ Check = Callable[[Mapping[AgentId, AgentConfig], Mapping[AgentId, Any], Records]
 def lawful(
     parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
 ) -> Iterator[str]:
-    """N and D are those of the graph, and the laws of the family hold."""
+    """Yield a violation for a wrong agent count or diameter, and for each failed check of the mechanism."""
     first, size = next(iter(results.values())), (len(parts), diameter(parts))
     reported = getattr(first, "agents", None), getattr(first, "diameter", None)
     if any(value not in (None, actual) for value, actual in zip(reported, size, strict=True)):
@@ -39,7 +39,7 @@ def lawful(
 def kept(
     parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
 ) -> Iterator[str]:
-    """The laws of the family, if all agents were satisfied."""
+    """Yield a violation for each failed check of the mechanism, provided that all agents converged."""
     rules = dict(next(iter(parts.values())).contract)
     family, graph = plugins.family(rules["mechanism"]), graph_of(parts)
     plain = complete_results(family, {i: asdict(results[i]) for i in sorted(results)}, graph, len(records))
@@ -58,7 +58,7 @@ def kept(
 
 
 def settles(taxes: Sequence[float]) -> Iterator[str]:
-    """The sum of all taxes is the same number, bit for bit, whoever adds it up and in which order."""
+    """Yield a violation if the sum of the taxes is not finite or depends on the order of summation."""
     rng, order = random.Random(0), list(taxes)
     sums = {math.fsum(order)}
     for _ in range(5):
@@ -69,13 +69,13 @@ def settles(taxes: Sequence[float]) -> Iterator[str]:
 
 
 def diameter(parts: Mapping[AgentId, AgentConfig]) -> int:
-    """The largest distance between two agents."""
+    """Return the diameter of the communication graph."""
     graph = graph_of(parts)
     return int(nx.diameter(graph))
 
 
 def graph_of(parts: Mapping[AgentId, AgentConfig]) -> nx.DiGraph:
-    """Who hears whom."""
+    """Return the communication graph that the agents' configurations describe."""
     graph: nx.DiGraph = nx.DiGraph([(i, j) for i, part in parts.items() for j in part.hears])
-    graph.add_nodes_from(parts)  # somebody may be all alone
+    graph.add_nodes_from(parts)  # an agent may have no neighbours
     return graph

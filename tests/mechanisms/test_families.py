@@ -1,4 +1,4 @@
-"""Families of mechanisms: bundled, beside a scenario, of packages; and what is wrong with some."""
+"""Loading mechanisms that are bundled, next to a scenario or in a package, and the errors in doing so."""
 
 from __future__ import annotations
 
@@ -19,13 +19,13 @@ OWN = Path(__file__).parent / "own"
 
 
 def small(name, plain):
-    """A bundled scenario among few agents and for few rounds, where it bears that."""
+    """Load a bundled scenario, reduced to few agents and rounds where it allows that."""
     chosen = []
     if plain["topology"].get("agents", 0) > 9 and plain["topology"]["generator"] != "explicit":
         chosen.append("topology.agents=7")
-        if "counts" in plain["environment"]:  # of agents of each type
+        if "counts" in plain["environment"]:  # the number of agents of each type
             chosen.append("environment.counts=[5,2]")
-        if "eps" in plain.get("mechanism", {}):  # as much as so few can implement
+        if "eps" in plain.get("mechanism", {}):  # reduce eps to a value that is implementable with few agents
             chosen.append("mechanism.eps=1.0")
     if "rounds" in plain.get("mechanism", {}):
         chosen.append("mechanism.rounds=20")
@@ -37,7 +37,7 @@ def small(name, plain):
 
 
 def smallest():
-    """Family -> the bundled scenario among fewest agents that plays it."""
+    """Return the smallest bundled scenario of each mechanism."""
     found = {}
     for name, _, path in bundled():
         plain = tomllib.loads(Path(path).read_text("utf-8"))
@@ -50,7 +50,7 @@ def smallest():
     return {played: chosen for played, (_, chosen) in sorted(found.items())}
 
 
-# The equilibria of multicast take longest to search, and tests/mechanisms/network has them.
+# Multicast equilibria take longest to search, and tests/mechanisms/network covers them.
 CHOSEN = [chosen for played, chosen in smallest().items() if played != "multicast"]
 
 
@@ -65,7 +65,7 @@ def test_every_family_has_a_bundled_scenario():
 
 @pytest.fixture
 def beside(tmp_path):
-    """A scenario with a family of the user's own in its folder."""
+    """A scenario with a user's mechanism in its folder."""
     return shutil.copytree(OWN, tmp_path / "own") / "road.toml"
 
 
@@ -129,13 +129,13 @@ def test_a_check_of_words_that_raises_is_found_with_the_word():
     rules = {"life": f"{__name__}:careless"}
     parts = {i: AgentConfig(i, "run", (j,), (j,), {}, rules) for i, j in ("ab", "ba")}
     found = malformed.answered(parts)
-    assert found.number == 2  # a dict and an array
+    assert found.number == 2  # the validator raises for a dict and for an array
     assert found.reason.startswith("agent a, round 0 (wishes): TypeError")
     assert found.reason.endswith("when b says ({},)")
 
 
 class Entry:
-    """An entry point of a package that is installed."""
+    """A fake entry point of an installed package."""
 
     def __init__(self, name, value, package="other"):
         self.name, self.value, self.dist = name, value, type("Dist", (), {"name": package})
@@ -143,7 +143,7 @@ class Entry:
 
 @pytest.fixture
 def installed(monkeypatch):
-    """Makes it seem that packages bring mechanisms."""
+    """Simulate installed packages that provide mechanisms."""
 
     def install(*entries):
         asked = lambda group: entries if group == "vicinal.mechanisms" else ()  # noqa: E731

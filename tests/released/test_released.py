@@ -1,4 +1,4 @@
-"""What was released goes on: programs written against it run, and what they stored opens."""
+"""Programs written for released versions still run, and the data that they stored still opens."""
 
 from __future__ import annotations
 
@@ -70,7 +70,7 @@ def test_a_run_s_result_reads_as_its_numbers_are(run):
     stored = json.loads((run / "result.json").read_text())
     (opened,) = open_runs([run])
     found = opened.result.as_dict()
-    # Laws are derived from the numbers on reading. They may be corrected or added, but none may disappear.
+    # Checks are derived from the numbers on reading. They may be corrected or added, but not removed.
     assert {law["name"] for law in stored.pop("laws", ())} <= {law["name"] for law in found["laws"]}
     assert {key: found[key] for key in stored if key not in ("finished", "errors", "regrets")} == {
         key: value for key, value in stored.items() if key not in ("finished", "errors", "regrets")

@@ -1,4 +1,4 @@
-"""What is installed is what is here: a wheel holds every module, once, and works outside the checkout."""
+"""The wheel contains every module exactly once and works outside the checkout."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def test_the_wheel_holds_every_file_of_the_package(wheel):
 def test_an_installed_wheel_runs_the_main_job_outside_the_checkout(wheel, tmp_path):
     with zipfile.ZipFile(wheel) as archive:
         archive.extractall(tmp_path / "site")
-    # In front of the checkout, which tests have on their path.
+    # Put the wheel before the checkout, which is on the tests' import path.
     code = f"""
 import sys
 sys.path.insert(0, {str(tmp_path / "site")!r})

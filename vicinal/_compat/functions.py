@@ -1,7 +1,6 @@
-"""Functions that programs written for earlier versions call, and nothing of ours does; each says what took
-its place.
+"""Functions of the first release that only users' programs call. Each docstring names the replacement.
 
-``vicinal._compat.unprefixed`` finds them, and what has moved to another module, by their old names.
+``vicinal._compat.unprefixed`` serves them under their former module names.
 """
 
 from __future__ import annotations
@@ -29,19 +28,19 @@ if TYPE_CHECKING:
 
 
 def judge(loaded: LoadedScenario, ended: RunReports) -> Result:
-    """``vicinal.runner.judge.result.judge``, whatever was played."""
+    """Judge a run of any mechanism. Replaced by ``vicinal.runner.judge.result.judge``."""
     from vicinal.runner.judge import result
 
     return result.judge(loaded, ended)
 
 
 def judged(loaded: LoadedScenario, ended: RunReports, warn: Callable[[str], None]) -> Result:
-    """``vicinal.runner.judge.result.judge``; ``vicinal.runner.api.finish`` puts the accounts on file."""
+    """Judge a run without saving its reports. Replaced by ``vicinal.runner.api.finish``."""
     return judge(loaded, ended)
 
 
 def of_series(key: str) -> Callable[[Run], list[Series]]:
-    """``vicinal.runner.show.figures.series.called``."""
+    """Return a reader of one recorded quantity. Replaced by ``vicinal.runner.show.figures.series.called``."""
 
     def found(run: Run) -> list[Series]:
         from vicinal.runner.show.figures.series import called
@@ -57,77 +56,77 @@ counts, loads = of_series("counts"), of_series("loads")
 
 
 def sought(result: Result) -> str:
-    """``Quantity.target`` of the first quantity."""
+    """Describe a run's reference solution. Replaced by ``Quantity.target``."""
     return result.quantities[0].target
 
 
 def places(graph: Any, directed: bool = False) -> Any:
-    """``vicinal.runner.show.placing.place``."""
+    """Lay out a graph. Replaced by ``vicinal.runner.show.placing.place``."""
     from vicinal.runner.show.placing import place
 
     return place(graph, tuple(graph))
 
 
 def outlook(loaded: LoadedScenario) -> ContractionEstimate | None:
-    """``Mechanism.forecast``."""
+    """Predict a run's contraction bound. Replaced by ``Mechanism.forecast``."""
     from vicinal.mechanisms.goods import precheck
 
     return precheck.outlook(loaded.game()) if "xi" in _facts(loaded) else None
 
 
 def summary_outlook(loaded: LoadedScenario) -> SummaryParameters:
-    """``Mechanism.forecast``."""
+    """Predict the summary mechanism's parameters. Replaced by ``Mechanism.forecast``."""
     from vicinal.mechanisms.summary.mechanism import foreseen_terms
 
     return foreseen_terms(loaded.game())
 
 
 def robust(loaded: LoadedScenario) -> str | None:
-    """``Mechanism.forecast``."""
+    """Check a graph's robustness. Replaced by ``Mechanism.forecast``."""
     seen = loaded.family.forecast(loaded.game())
     return None if seen is None else seen.doubt
 
 
 def require(loaded: LoadedScenario) -> None:
-    """``vicinal.runner.judge.guarantee.require``."""
+    """Check a scenario before its run. Replaced by ``vicinal.runner.judge.guarantee.require``."""
     from vicinal.runner.judge import guarantee
 
     guarantee.require(loaded, lambda text: None)
 
 
 def is_network(what: Scenario | LoadedScenario) -> bool:
-    """``environment.kind`` says it."""
+    """Return whether the scenario describes a network. Replaced by ``environment.kind``."""
     return bool(getattr(what, "spec", what).environment.kind == "network")
 
 
 def check_rules(spec: Scenario) -> None:
-    """``Mechanism.check``."""
+    """Validate a scenario's sections. Replaced by ``Mechanism.check``."""
     from vicinal.interface import plugins
 
     plugins.family(spec.mechanism.name).check(spec)
 
 
 def check_graph(spec: Scenario, graph: Any, directed: bool) -> None:
-    """``Mechanism.check_graph``."""
+    """Validate a scenario's graph. Replaced by ``Mechanism.check_graph``."""
     from vicinal.interface import plugins
 
     plugins.family(spec.mechanism.name).check_graph(spec, graph, directed)
 
 
 def contract(spec: Scenario, shared: Mapping[str, Any] | None = None) -> dict[str, Any]:
-    """``Mechanism.rules``."""
+    """Return the public rules. Replaced by ``Mechanism.rules``."""
     from vicinal.interface import plugins
 
     return plugins.family(spec.mechanism.name).rules(spec)
 
 
 def lines(evidence: RecordedRun) -> list[Check]:
-    """``Mechanism.verify``."""
+    """Check a recorded run. Replaced by ``Mechanism.verify``."""
     return list(evidence.loaded.family.verify(evidence))
 
 
 def last_step_of(result: Mapping[str, Any] | None) -> int | None:
-    """``vicinal.mechanisms.network.judging.record.last_step``."""
+    """Find a run's last step. Replaced by ``vicinal.mechanisms.network.judging.record.last_step``."""
     from vicinal.mechanisms.network.judging.record import last_step
 
     if result is None or "link_prices" not in result:
@@ -141,7 +140,7 @@ def _facts(loaded: LoadedScenario) -> Mapping[str, Any]:
 
 
 def load_network(spec: Scenario, folder: Path) -> tuple[Any, bool, dict[str, dict[str, Any]]]:
-    """``Environment.graph`` and ``Environment.build``."""
+    """Build a network scenario. Replaced by ``Environment.graph`` and ``Environment.build``."""
     from vicinal.mechanisms.network.environment import rules
 
     rules.check(spec)
@@ -150,20 +149,20 @@ def load_network(spec: Scenario, folder: Path) -> tuple[Any, bool, dict[str, dic
 
 
 def locate_network(loc: tuple[str | int, ...]) -> tuple[tuple[str | int, ...], Any]:
-    """``Section.located``."""
+    """Locate a validation error. Replaced by ``Section.located``."""
     from vicinal.mechanisms.network.environment.sections import NetworkEnvironment
 
     keys, model = NetworkEnvironment.located(loc[2:])
     return ("environment", *keys), model
 
 
-# Of a strategy that draws numbers the mean over so many draws.
+# The number of samples over which a randomised strategy's payoff is averaged.
 DRAWS = 64
 
 
 @dataclass(frozen=True, slots=True)
 class Held:
-    """Somebody's payoff at a message of its own, the others' as they are.
+    """An agent's payoff from a unilateral deviation, with the others' messages fixed.
 
     Attributes:
         payoff: (strategy, round) -> v_i(x_i) - t_i.
@@ -172,23 +171,23 @@ class Held:
     payoff: Callable[[Strategy, int], float]
 
     def of(self, strategy: Strategy) -> float:
-        """The payoff of a strategy, its mean if it draws numbers."""
+        """Return the payoff of a strategy, averaged if the strategy is randomised."""
         draws = DRAWS if strategy.random and strategy.size != strategy.honest else 1
         return math.fsum(self.payoff(strategy, k) for k in range(1, draws + 1)) / draws
 
 
 @dataclass(slots=True)
 class Watch:
-    """Honest agents that remember what they saw last, for one who knows them all.
+    """An observer that stores each honest agent's last view of its neighbours.
 
     Attributes:
-        last: agent -> its side of the contract and what it read out of the last messages it answered.
+        last: each agent's contract and the last view that it responded to.
     """
 
     last: dict[str, tuple[Any, Any]] = field(default_factory=dict)
 
     def answering(self, agent: str) -> Answering:
-        """An agent's best responses."""
+        """Return an agent's best-response function, wrapped to store its views."""
 
         def of(contract: Any) -> Answer:
             def answer(round_: int, view: Any) -> Any:
@@ -200,7 +199,7 @@ class Watch:
         return of
 
     def held(self, agent: str, value: Value) -> Held:
-        """The agent against the messages it saw last."""
+        """Return an agent's unilateral payoff against its last view."""
         contract, view = self.last[agent]
 
         def payoff(strategy: Strategy, round_: int) -> float:
@@ -216,7 +215,7 @@ class Watch:
 def on_network(
     stage: ExperimentSetup, results: Mapping[str, Mapping[str, Any]], agents: tuple[str, ...]
 ) -> dict[str, Held]:
-    """``DeviationModel.unilateral_payoffs``."""
+    """Return unilateral payoffs on a network. Replaced by ``DeviationModel.unilateral_payoffs``."""
     return {
         i: Held(pay) for i, pay in stage.lies.unilateral_payoffs(stage.loaded.game(), results, agents).items()
     }

@@ -1,4 +1,4 @@
-"""Three classes that results had before there was one: what they are good for is to ask what was played."""
+"""The first release's three result classes. ``isinstance`` with them tests a ``Result``'s mechanism."""
 
 from __future__ import annotations
 
@@ -10,10 +10,10 @@ __all__ = ["ConsensusResult", "NetworkResult", "RunResult"]
 
 
 class _Kind(type):
-    """Results of certain mechanisms are instances."""
+    """A metaclass whose classes count the results of certain mechanisms as their instances."""
 
     mechanisms: tuple[str, ...]
-    usual: dict[str, Any]  # numbers that could be left out
+    usual: dict[str, Any]  # defaults for the constructor's optional arguments
 
     def __instancecheck__(cls, one: Any) -> bool:
         return isinstance(one, Result) and one.mechanism in cls.mechanisms
@@ -28,25 +28,25 @@ if TYPE_CHECKING:
 else:
 
     class RunResult(metaclass=_Kind):
-        """Of mechanisms over private and public goods."""
+        """The result of a mechanism for private or public goods. ``vicinal.Result`` covers all mechanisms."""
 
         mechanisms: ClassVar = ("private-goods", "public-goods", "summary")
         usual: ClassVar = {"spectral_radius": None}
 
     class ConsensusResult(metaclass=_Kind):
-        """Of consensus."""
+        """The result of a consensus run."""
 
         mechanisms: ClassVar = ("consensus",)
         usual: ClassVar = {"rounds_to_tolerance": None, "expected_in": [], "inputs_in": []}
 
     class NetworkResult(metaclass=_Kind):
-        """Of mechanisms on networks."""
+        """The result of a network mechanism."""
 
         mechanisms: ClassVar = ("unicast", "multicast", "linear")
         usual: ClassVar = {"temptation": None, "loss": None}
 
 
-# What results could be asked before they had laws -> the law that says it.
+# Former attribute of a result -> the check that replaces it.
 ASKED = {
     "balanced": "taxes",
     "steady": "best-deviation",
@@ -56,7 +56,7 @@ ASKED = {
 
 
 def asked(result: Result, name: str) -> Any:
-    """An attribute that results had once; raises KeyError if they had none of this name."""
+    """Return a former attribute of a result, or raise KeyError for an unknown name."""
     if name == "targets":
         return dict(result.quantities[0].targets)
     return all(law.verdict != "fail" for law in result.checks if law.name == ASKED[name])

@@ -1,9 +1,8 @@
-"""Modules by the names that they had before there was ``vicinal``: ``node.part`` is
-``vicinal.node.protocol.part``.
+"""Serve the first release's module names, such as ``node.part`` for ``vicinal.node.protocol.part``.
 
-A package that is imported by its old name (from a checkout's folder, or from the file that the wheel puts
-beside ``vicinal``) calls ``stand_in``. Only then is anything here at work: a module of the user's own that is
-called ``node`` or ``runner`` comes first, and nothing of ours asks for these names.
+A top-level package calls ``stand_in`` when it is imported by its old name, from a checkout or from the stub
+in the wheel. This module is inactive until then, so a user's own ``node`` or ``runner`` takes precedence. The
+tables map to the names of version 0.1, from which ``finder`` leads to the current ones.
 """
 
 from __future__ import annotations
@@ -18,8 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from types import CodeType
 
-# Folders that moved with what was in them. Old names without ``vicinal.``, as programs have them; new ones,
-# too.
+# Former package -> its successor, both without the ``vicinal.`` prefix.
 FOLDERS = {
     "node.learning": "mechanisms.learning",
     "node.mechanisms": "mechanisms",
@@ -39,7 +37,7 @@ FOLDERS = {
     "runner.sweep": "runner.commands.sweep",
 }
 
-# New folder -> the modules that came into it; ``=name`` where they got another one.
+# Package -> the former modules that moved into it, with ``=name`` if they were also renamed.
 MODULES = {
     "mechanisms.consensus": """
         runner.check.consensus=judge runner.consensus=judge topologies.consensus=scenario
@@ -159,8 +157,8 @@ FORMER = FOLDERS | {
 }
 
 
-# Old module -> names that are not in its successor, and where they are; ``released`` where a function took
-# its place that is called in another way.
+# Former module -> the locations of names that its successor lacks. ``released`` refers to the adapters in
+# ``functions``, for replacements with a different signature.
 NAMES = {
     "runner.check.consensus": "released:lines",
     "runner.sweep.journal": "runner.commands.sweep.finished_cells:FinishedCells=Journal",
@@ -216,14 +214,14 @@ NAMES = {
 
 
 def stand_in(name: str) -> None:
-    """Let the package that is being imported by this old name give what it gave."""
+    """Replace a package that is being imported by its former name with a proxy for its former contents."""
     sys.modules[name] = _Package(name)
     if _Finder not in sys.meta_path:
         sys.meta_path.insert(0, _Finder)
 
 
 def new_name(name: str) -> str:
-    """What a module is called today; the longest part that moved counts."""
+    """Return the successor of a former module. The longest prefix that has moved decides."""
     head, tail = name, ""
     while head:
         if head in FORMER:
@@ -234,10 +232,10 @@ def new_name(name: str) -> str:
 
 
 class _Package(ModuleType):
-    """A package by its old name: its modules of then, and otherwise the names that the new one hands on.
+    """A proxy for a former package, which serves its former submodules and its successor's attributes.
 
-    An object of its own, because importing a module sets it as an attribute of its package, and another
-    module may have that name today.
+    It must be a separate object: importing a submodule sets an attribute on the package, and the successor
+    may use that name for a different module.
     """
 
     def __init__(self, name: str) -> None:
@@ -254,7 +252,7 @@ class _Package(ModuleType):
 
 
 class _Module(ModuleType):
-    """A module by its old name that had more names than its successor has."""
+    """A proxy for a former module whose contents are now spread over several modules."""
 
     def __getattr__(self, name: str) -> Any:
         for place in NAMES[self.__name__].split():
@@ -266,12 +264,12 @@ class _Module(ModuleType):
 
 
 class _Finder:
-    """Finds modules by old names and loads them by new ones."""
+    """An import hook that loads a module's successor when its former name is imported."""
 
     @classmethod
     def find_spec(cls, name: str, path: Sequence[str] | None, target: Any = None) -> ModuleSpec | None:
         if not isinstance(sys.modules.get(name.rpartition(".")[0]), _Package):
-            return None  # nothing of ours, or a package of the user's own
+            return None  # the parent package is not one of these proxies
         found = _found(new_name(name))
         if found is None:
             return None
@@ -281,7 +279,7 @@ class _Finder:
 
     @staticmethod
     def create_module(spec: ModuleSpec) -> None:
-        """An empty one, until ``exec_module`` puts the right one in its place."""
+        """Request an empty placeholder module, which ``exec_module`` replaces."""
 
     @staticmethod
     def exec_module(module: ModuleType) -> None:
@@ -294,13 +292,13 @@ class _Finder:
 
     @staticmethod
     def get_code(name: str) -> CodeType:
-        """For ``python -m``."""
+        """Return the successor's code, for ``python -m``."""
         loader: Any = getattr(_found(new_name(name)), "loader", None)
         code: CodeType = loader.get_code(new_name(name))
         return code
 
 
 def _found(name: str) -> ModuleSpec | None:
-    from importlib.util import find_spec  # takes longer than all the rest
+    from importlib.util import find_spec  # slow to import, and rarely needed
 
     return find_spec(name)

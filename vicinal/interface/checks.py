@@ -1,4 +1,4 @@
-"""What is promised, held against what happened: one ``Check`` for each promise, whoever asks for it."""
+"""Checks that compare a run with its mechanism's guarantees. All commands share them."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Any, Literal
 
 Verdict = Literal["pass", "fail", "does not apply", "not checked", "shown"]
 
-# The laws that most mechanisms have, by the names that people meet everywhere.
+# The names of the checks that most mechanisms have, as they appear in all output.
 EFFICIENCY = "efficiency"
 NASH = "nash-message"
 DEVIATION = "best-deviation"
@@ -20,19 +20,18 @@ CONTRACTION = "contraction"
 
 @dataclass(frozen=True, slots=True)
 class Check:
-    """One promise held against one run: a row of the table, a line of ``check``, a violation in ``simulate``,
-    and what the exit code says.
+    """The verdict on one property of one run. A failed check makes the exit code 1.
 
     Attributes:
-        name: efficiency, feasibility, taxes, best-deviation, ... or one of the family's own.
-        verdict: ``pass`` or ``fail``; ``does not apply``: the mechanism has no such law; ``not checked``: it
-            has one, and what is there does not suffice to judge it; ``shown``: a number, and no promise.
-        number: what was found; None if there is nothing to measure.
-        tolerance: what it may be at most.
-        reason: what the number is, and why the tolerance is what it is; or why there is no verdict.
-        flaw: what is wrong whatever the tolerance; the law is then broken.
-        value: the number as people read it; empty: in its usual form.
-        group: the part of the table that it stands in.
+        name: a common name such as ``efficiency``, or one that the mechanism chooses.
+        verdict: ``pass`` or ``fail``; ``does not apply`` if the mechanism lacks the property; ``not checked``
+            if the data cannot decide; ``shown`` for a number without a guarantee.
+        number: the measured value, or None if there is nothing to measure.
+        tolerance: the largest value that passes.
+        reason: the meaning of the number and the reason for the tolerance, or for the lack of a verdict.
+        flaw: a defect that fails the check at any tolerance.
+        value: the formatted number; empty for the default format.
+        group: the section of the result table that shows the check.
     """
 
     name: str
@@ -46,13 +45,13 @@ class Check:
 
     @property
     def text(self) -> str:
-        """The number as people read it."""
+        """The number, formatted for display."""
         if self.value or self.number is None:
             return self.value
         return f"{self.number:.9g}" if self.verdict == "shown" else f"{self.number:.1e}"
 
     def as_dict(self) -> dict[str, Any]:
-        """JSON-able data; a number that is not finite becomes null."""
+        """Return the check as JSON data. Numbers that are not finite become null."""
         found = {
             key: getattr(self, key) for key in ("name", "verdict", "number", "tolerance", "reason", "flaw")
         }
@@ -62,7 +61,7 @@ class Check:
         return found
 
     def within(self, tolerance: float) -> Check:
-        """The same law under a tolerance of the user's; unchanged if no number is judged."""
+        """Return the check judged by another tolerance. A check without a judged number is unchanged."""
         if self.number is None or self.tolerance is None or self.verdict not in ("pass", "fail"):
             return self
         reason = f"{self.reason}; tolerance as asked for"
@@ -72,21 +71,21 @@ class Check:
 def measured(
     name: str, number: float, tolerance: float, reason: str, flaw: str | None = None, **more: str
 ) -> Check:
-    """A law that is kept if the number is at most the tolerance (and is one) and nothing else is wrong."""
+    """Return a check that passes if ``number <= tolerance`` and there is no flaw. NaN fails."""
     good = flaw is None and number <= tolerance
     return Check(name, "pass" if good else "fail", number, tolerance, reason, flaw, **more)
 
 
 def shown(name: str, number: float | None, reason: str = "", **more: str) -> Check:
-    """A number that nothing is promised of."""
+    """Return a number that is displayed without a verdict."""
     return Check(name, "shown", number, None, reason, **more)
 
 
 def inapplicable(name: str, reason: str) -> Check:
-    """The mechanism has no such law."""
+    """Return a check for a property that the mechanism does not guarantee."""
     return Check(name, "does not apply", None, None, reason)
 
 
 def unchecked(name: str, reason: str, number: float | None = None, tolerance: float | None = None) -> Check:
-    """There is such a law, and what is there does not suffice to judge it."""
+    """Return a check that applies but that the available data cannot decide."""
     return Check(name, "not checked", number, tolerance, reason)

@@ -1,8 +1,7 @@
-"""What a contract is: message space, allocation, price, tax and best response, from one agent's side.
+"""The interface of a contract: one agent's message space, allocation, price, tax and best response.
 
-A contract knows its agent's utility and the public rules, and reads its neighbours' messages, nothing else.
-Messages are float64 arrays of K (goods) or P (features) columns. ``vicinal.mechanisms.game.play`` plays any
-contract.
+A contract uses only its agent's utility, the public rules and the neighbours' messages. Messages are float64
+arrays with one column per good (K) or feature (P). ``vicinal.mechanisms.game.play`` runs any contract.
 """
 
 from __future__ import annotations
@@ -25,7 +24,7 @@ OWN: AgentId = ""
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """What a contract gives and takes at one profile of messages.
+    """One agent's allocation, price and tax at a given message profile.
 
     Attributes:
         allocation: x_i, shape (K,).
@@ -39,7 +38,7 @@ class Outcome:
 
 
 class Contract(Protocol[View]):
-    """One agent's side of a mechanism.
+    """One agent's local view of a mechanism's allocation and tax rules.
 
     The best response must depend on the neighbours' messages alone, so that ``view`` is computed once a round
     and both ``outcome`` and ``best_response`` read it.
@@ -50,47 +49,52 @@ class Contract(Protocol[View]):
         """The agent's private valuation."""
 
     def opening(self) -> Matrix:
-        """The first message."""
+        """Return the agent's first message."""
         ...
 
     def accepts(self, body: Any, src: AgentId) -> bool:
-        """Whether a body is a message that neighbour ``src`` could say under this contract."""
+        """Return whether ``body`` is a valid message from neighbour ``src``."""
         ...
 
     def view(self, said: Mapping[AgentId, Matrix]) -> View:
-        """What is read out of the messages of all neighbours; nothing of the own message enters."""
+        """Extract the values that the contract needs from the neighbours' messages, without the
+        agent's own.
+        """
         ...
 
     def best_response(self, view: View) -> Matrix:
-        """The unique message that maximises v_i(x_i) - t_i against the neighbours'."""
+        """Return the unique message that maximises v_i(x_i) - t_i, given the neighbours' messages."""
         ...
 
     def outcome(self, message: Matrix, view: View) -> Outcome:
-        """Allocation, price and tax when this agent says ``message`` against the neighbours' messages."""
+        """Return the agent's allocation, price and tax if it sends ``message``."""
         ...
 
     def residual(self, reply: Matrix, message: Matrix, view: View) -> float:
-        """How far the own message is from the best response, in the norm in which the dynamics contract.
+        """Return the distance of a message from the best response, in the norm in which the dynamics
+        contract.
 
-        All agents' residuals together must be the norm of beta(m) - m.
+        The residuals of all agents must combine to the norm of beta(m) - m, where beta is the best-response
+        map.
 
         Args:
             reply: the best response.
-            message: what was said.
-            view: of the messages said in the same round.
+            message: the message that the agent sent.
+            view: the view of the neighbours' messages of the same round.
         """
         ...
 
     def size(self, message: Matrix) -> float:
-        """The size of a message in the same norm."""
+        """Return the norm of a message, using the same norm as ``residual``."""
         ...
 
     def spread(self, remembered: Callable[[AgentId], float]) -> float:
-        """For dynamics that remember: a bound, in the same norm, on how far what is remembered of messages is
-        from the newest ones. All agents' bounds together must cover every number of every message.
+        """Bound the distance between remembered messages and the newest ones, in the norm of ``residual``.
+
+        Learning dynamics with memory need this. Together, the agents' bounds must cover every message entry.
 
         Args:
-            remembered: for an agent it hears, or ``OWN``, max |.| over the numbers of all its remembered
-                messages less the newest.
+            remembered: maps a neighbour, or ``OWN``, to the largest absolute difference between its
+                remembered messages and its newest one.
         """
         ...

@@ -11,36 +11,36 @@ if TYPE_CHECKING:
 
 
 class DeviationModel:
-    """What an agent may do instead of what the rule says, for ``vicinal deviate``.
+    """The ways in which an agent can deviate from a mechanism, for ``vicinal deviate``.
 
     Class attributes:
-        life: ``module:function`` of (part, resume, strategy).
-        strategies: name -> class with sizes and an honest one (``vicinal.interface.strategies.Strategy``).
+        protocol: ``module:function`` that a deviating agent calls with (config, resume, strategy).
     """
 
     protocol: ClassVar[str]
 
     @property
     def strategies(self) -> Mapping[str, type[Any]]:
-        """What can be tried; by default what all families share."""
+        """The available ``Strategy`` classes by name; by default the bundled ones."""
         from vicinal.interface.strategies import STRATEGIES
 
         return STRATEGIES
 
     def stopping(self, rules: Rules) -> Rules:
-        """The stopping rule that runs with liars in them have."""
+        """Return the stopping rule for runs with deviating agents."""
         return dict(rules["stopping"])
 
     def unilateral_payoffs(
         self, game: Game, results: Results, agents: Sequence[AgentId]
     ) -> Mapping[AgentId, Payoff]:
-        """Agent -> what a strategy pays it while all others keep their last messages."""
+        """Return each agent's payoff as a function of its strategy, with the others' last messages fixed."""
         raise NotImplementedError
 
     def naive(self, game: Game, liars: Mapping[AgentId, Any]) -> Mapping[AgentId, float]:
-        """Payoffs of the same lies where no mechanism stands in their way; empty: there is no such
-        baseline."""
+        """Return the payoffs of the same deviations without the mechanism's incentives, if there is a
+        baseline.
+        """
         return {}
 
 
-Payoff = Callable[[Any, int], float]  # (strategy, round) -> v_i(x_i) - t_i
+Payoff = Callable[[Any, int], float]  # maps (strategy, round) to the payoff v_i(x_i) - t_i

@@ -21,17 +21,17 @@ if TYPE_CHECKING:
 
 
 class Environment:
-    """What there is and who wants it.
+    """Base class for environments, which define the resources and the agents' private inputs.
 
     Class attributes:
-        kind: ``environment.kind``.
-        section: the model of the section.
-        mechanism: the name of the mechanism that is meant if a scenario names none; None: it has to.
-        takes_utilities: whether [utilities] belongs to it.
-        wants: dotted key of the scenario's table that says for every agent what it wants, for programs that
-            bring a table with a row an agent; None: there is no such table.
-        all_want: whether every agent must be in it.
-        capacity_rule: key of the rules whose number or list ``recovery.capacity = "members"`` scales.
+        kind: the value of ``environment.kind``; by default the name that the class was loaded by.
+        section: the model of ``[environment]``; by default one key per annotated class attribute.
+        mechanism: the default mechanism, or None if the scenario must name one.
+        takes_utilities: whether the scenario may have a ``[utilities]`` section.
+        agent_table: the dotted scenario key that receives the ``utilities`` argument of ``vicinal.run``, or
+            None if there is no table of agents.
+        all_want: whether that table must list every agent.
+        capacity_rule: the key of the rules whose number or list ``recovery.capacity = "members"`` scales.
     """
 
     kind: ClassVar[str]
@@ -43,11 +43,11 @@ class Environment:
     capacity_rule: ClassVar[str | None] = None
 
     def shared(self, capacities: Mapping[str, float], agents: Sequence[AgentId]) -> dict[str, Any]:
-        """Keys of its section which say that these agents share so much of each good (name -> amount)."""
+        """Return the section's keys for agents that share the given amount of each named good."""
         return {"capacities": list(capacities.values())}
 
     def match_names(self, section: dict[str, Any], table: NamedValues) -> Mapping[AgentId, Any]:
-        """Convert values that a program gives by name into the agents' entries under ``wants``.
+        """Convert values that a program gives by name into the agents' entries under ``agent_table``.
 
         By default a single column is the entry itself, and several become lists in one common order.
         ``section`` is the environment before validation, and may be changed. Raises Invalid.
@@ -55,25 +55,32 @@ class Environment:
         return {i: row[0] if len(row) == 1 else row for i, row in table.match_all().items()}
 
     def graph(self, spec: Scenario, folder: Path) -> tuple[nx.DiGraph, bool] | None:
-        """The communication graph and whether it is directed, where it follows from the environment; None:
-        [topology] says it. Raises Invalid."""
+        """Return the communication graph and whether it is directed, or None to use ``[topology]``.
+
+        Raises ``Invalid`` for errors in the scenario.
+        """
         return None
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[AgentId, PrivateInput]:
-        """What every agent alone is told, drawn or given; raises Invalid."""
+        """Return each agent's private input, given or sampled. Raise ``Invalid`` for errors in the
+        scenario.
+        """
         raise NotImplementedError(f"environment {self.kind!r} has no build()")
 
     def resolve(self, spec: Scenario, own: Mapping[AgentId, PrivateInput]) -> dict[str, Any]:
-        """Sections with everything drawn spelt out, for ``resolved.json``: loaded again, they give the
-        same."""
+        """Return the sections to store in ``resolved.json``, with sampled or loaded values written out.
+
+        Loading them again must give the same private inputs. By default the sections are stored as given,
+        which is enough unless ``build`` reads other files.
+        """
         return {}
 
     def classes(self, spec: Scenario) -> Mapping[str, str]:
-        """Key -> ``module:Class`` that its section names, as ``Mechanism.classes``."""
+        """Return scenario key -> ``module:Class`` for the user's classes; see ``Mechanism.classes``."""
         return {}
 
     def among(self, game: Game, agents: Iterable[AgentId]) -> Game:
-        """What is left to these agents."""
+        """Return the game restricted to these agents."""
         return game.among(agents)
 
     def why_indivisible(self, game: Game) -> str | None:
@@ -95,26 +102,26 @@ class Environment:
         }
 
     def optimum(self, game: Game) -> Amounts | None:
-        """What a planner would choose; None: there is no such thing, or not one."""
+        """Return the central planner's allocation, or None if there is no unique one."""
         return None
 
     def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
-        """What it is worth to an agent."""
+        """Return the utility of these amounts to an agent with the private input ``own``."""
         raise NotImplementedError(f"environment {self.kind!r} has no value()")
 
     def worth(self, game: Game, amounts: Amounts) -> Mapping[AgentId, float]:
-        """What it is worth to everybody; by default to each what it has itself."""
+        """Return each agent's utility. By default it depends only on the agent's own amounts."""
         return {i: self.value(game.private[i], x) for i, x in amounts.items()}
 
     def welfare(self, game: Game, amounts: Amounts) -> float:
-        """What it is worth to all, exactly rounded."""
+        """Return the social welfare: by default the correctly rounded sum of utilities."""
         worth = self.worth(game, amounts)
         return math.fsum(worth[i] for i in sorted(worth))
 
     def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
-        """A headline for what is private, and one agent's part of it, for ``vicinal show``."""
+        """Return a heading and one agent's private input for display by ``vicinal show``."""
         return "[environment]  private", own
 
     def legend(self, game: Game) -> Legend:
-        """The names that pictures of a run have for what is played about; by default none but the agents'."""
+        """Return the names of goods, links and roles for figures and the page. By default there are none."""
         return Legend()

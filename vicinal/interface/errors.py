@@ -1,4 +1,4 @@
-"""What is wrong with a scenario, said so that its author can fix it."""
+"""Errors in scenarios, and helpers that format their messages."""
 
 from __future__ import annotations
 
@@ -13,19 +13,19 @@ from vicinal.interface.nearest import did_you_mean as did_you_mean
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping, Sequence
 
-_BARE = re.compile(r"[A-Za-z0-9_-]+\Z")  # what TOML lets stand without quotes
+_BARE = re.compile(r"[A-Za-z0-9_-]+\Z")  # a key that TOML allows without quotes
 _CREDENTIALS = re.compile(r"://[^\s\"]*@")
-_SHOWN = 80  # characters of a value in a message: enough to recognise it
+_SHOWN = 80  # the most characters of a value that an error message quotes
 
 
 @dataclass(frozen=True, slots=True)
 class Problem:
-    """One mistake.
+    """One error in a scenario.
 
     Attributes:
-        key: key path as in the file, ``topology.edges[3]``.
-        got: what was seen, in words or as a value.
-        expected: what would be right.
+        key: the key path as in the file, such as ``topology.edges[3]``.
+        got: the value that was found, or a description of it.
+        expected: a description of the valid values.
     """
 
     key: str
@@ -36,7 +36,7 @@ class Problem:
         return f"{self.key}: {self.got}; expected {self.expected}"
 
     def blaming(self, origin: Mapping[str, str]) -> Problem:
-        """The same problem; if its key was set on the command line, it says by which option."""
+        """Return the problem with the command-line option that set its key added, if an option did."""
         for key, option in origin.items():
             if self.key == key or self.key.startswith((f"{key}.", f"{key}[")):
                 return replace(self, got=f"{self.got} (from {option})")
@@ -44,12 +44,14 @@ class Problem:
 
 
 class ScenarioError(Exception):
-    """A scenario cannot be used; the text has one line per mistake, each with file, key path, value and
-    what is expected. The fault is in the file or on the command line, never in the program."""
+    """A scenario cannot be used because of errors in the file or on the command line.
+
+    The message has one line per error, with the file, the key path, the value and the expected value.
+    """
 
     @classmethod
     def of(cls, where: str, problems: Iterable[Problem], origin: Mapping[str, str]) -> ScenarioError:
-        """The error that reports ``problems`` of the file ``where``, one line each.
+        """Create the error that reports the ``problems`` of the file ``where``, one per line.
 
         Args:
             where: the file.
@@ -60,7 +62,7 @@ class ScenarioError(Exception):
 
 
 class Invalid(Exception):
-    """Mistakes found below the level at which the file's name is known; becomes a ``ScenarioError`` there."""
+    """Errors in a scenario, raised without the file's name. The loader converts it to ``ScenarioError``."""
 
     def __init__(self, *problems: Problem) -> None:
         super().__init__("\n".join(map(str, problems)))
@@ -68,12 +70,12 @@ class Invalid(Exception):
 
 
 def invalid(key: str, got: str, expected: str) -> Invalid:
-    """One mistake, to be raised."""
+    """Return an ``Invalid`` exception for a single error."""
     return Invalid(Problem(key, got, expected))
 
 
 def key_path(keys: Iterable[str | int]) -> str:
-    """Write keys and list positions the way a reader finds them in the file."""
+    """Format keys and list indices as a path such as ``topology.edges[3]``."""
     path = ""
     for key in keys:
         if isinstance(key, int):
@@ -85,7 +87,7 @@ def key_path(keys: Iterable[str | int]) -> str:
 
 
 def shown(value: Any) -> str:
-    """A value as the file would spell it, shortened, and without the credentials of a URL."""
+    """Format a value for an error message: in the file's syntax, shortened, and without URL credentials."""
     if isinstance(value, float) and not math.isfinite(value):
         return "nan" if math.isnan(value) else ("inf" if value > 0 else "-inf")
     try:
@@ -97,13 +99,15 @@ def shown(value: Any) -> str:
 
 
 def listed(names: Sequence[str], most: int = 8) -> str:
-    """Names for a message: all if few, otherwise the first ones and how many more."""
+    """Format a list of names, replacing those beyond the first ``most`` with their count."""
     rest = len(names) - most
     return ", ".join(names[:most]) + (f" and {rest} more" if rest > 0 else "")
 
 
 def not_everybody(key: str, given: Collection[str], agents: Sequence[str], each: str) -> list[Problem]:
-    """What is wrong with a table that is to have ``each`` for every agent, and for nobody else."""
+    """Return the errors of a table that must have exactly one entry per agent. ``each`` describes
+    an entry.
+    """
     problems = [
         Problem(
             f"{key}.{agent}",

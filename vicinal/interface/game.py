@@ -19,19 +19,20 @@ if TYPE_CHECKING:
     from vicinal.runner.record.parquet import Record
 
 
-Rules = dict[str, Any]  # public, the same at every agent; JSON-able
-PrivateInput = dict[str, Any]  # what one agent alone is told; JSON-able
-Results = Mapping[str, Mapping[str, Any]]  # what agents report in the end, as plain data
-Amounts = Mapping[str, Sequence[float]]  # agent (or link) -> its numbers
+Rules = dict[str, Any]  # public parameters as JSON data, the same for every agent
+PrivateInput = dict[str, Any]  # JSON data that only one agent receives
+Results = Mapping[str, Mapping[str, Any]]  # each agent's final result as plain data
+Amounts = Mapping[str, Sequence[float]]  # the numbers of each agent or link
 
 
 @dataclass(frozen=True, slots=True)
 class Game:
-    """A scenario without its file: what is played, drawn, judged, checked and lied in.
+    """A problem instance, independent of the scenario file that it came from.
 
     Attributes:
-        rules: public. own: everybody's.
-        graph: edge i -> j: i listens to j.
+        rules: the public rules.
+        own: each agent's private input, also available as ``private``.
+        graph: the communication graph. An edge i -> j means that i receives messages from j.
     """
 
     rules: Rules
@@ -44,7 +45,7 @@ class Game:
         return self.own
 
     def among(self, agents: Iterable[AgentId]) -> Game:
-        """What is left of it to these agents; an environment may have to say more (``Environment.among``)."""
+        """Return the game restricted to these agents. ``Environment.among`` may restrict it further."""
         there = set(agents)
         own = {i: own for i, own in self.own.items() if i in there}
         return replace(
@@ -52,7 +53,7 @@ class Game:
         )
 
     def parts(self, run: str, **more: Any) -> dict[AgentId, AgentConfig]:
-        """What each agent is told; ``more`` are further attributes of every part."""
+        """Return each agent's configuration. ``more`` sets further fields of every ``AgentConfig``."""
         from vicinal.node.protocol.part import AgentConfig
 
         return {
@@ -71,15 +72,16 @@ class Game:
 
 @dataclass(frozen=True, slots=True)
 class FinishedRun:
-    """A finished run as its judge sees it.
+    """A finished run, as passed to ``Mechanism.judge``.
 
     Attributes:
-        game: what was played, with all that took part.
-        components: the parts that the network has fallen into, the largest first; usually one.
-        results: agent -> what it reports; ids ascending.
-        free: whether agents kept no rounds.
-        record: what was measured round by round; None if nothing was, or not yet.
-        thorough: whether to look for what takes seconds, too: ``vicinal check``.
+        game: the game, including agents that later left.
+        components: the connected components at the end of the run, the largest first; usually one.
+        results: each agent's result, in ascending order of ids.
+        free: whether the agents ran asynchronously.
+        record: the per-round measurements, or None if they are not available.
+        thorough: whether to include checks that take seconds, as ``vicinal check`` does.
+        environment: the game's environment, if the caller knows it.
     """
 
     game: Game
@@ -92,20 +94,21 @@ class FinishedRun:
 
     @property
     def finished_components(self) -> list[Component]:
-        """Those that have a result."""
+        """The components that reached a result."""
         return [part for part in self.components if part.stranded is None]
 
 
 @dataclass(frozen=True, slots=True)
 class Precheck:
-    """What is known of a run before it starts.
+    """The findings of the check that precedes a run.
 
     Attributes:
-        title: what the facts are, for ``vicinal show``.
-        facts: what agents will agree on. Numbers among them that are ``kept`` stand in the result, too.
-        refuse: why it cannot be played at all: key, what was seen and what was expected.
-        doubt: why nothing is promised; it is then played only with ``mechanism.unguaranteed``.
-        remark: what the user should know of a run that is played.
+        title: the heading of ``facts`` in ``vicinal show``.
+        facts: the values that the agents will agree on.
+        kept: the values to add to the run's result.
+        refuse: the reason why the run is impossible, naming the key, its value and the expected value.
+        doubt: the reason why convergence is not guaranteed. The run then needs ``mechanism.unguaranteed``.
+        remark: a notice for the user that does not prevent the run.
     """
 
     title: str = "what the agents will find out before they play"
@@ -118,19 +121,21 @@ class Precheck:
 
 @dataclass(frozen=True, slots=True)
 class Workload:
-    """How a family is simulated.
+    """A source of random instances of a mechanism for ``vicinal simulate``.
 
     Attributes:
-        draw: (graph, generator) -> public rules and everybody's own.
-        promises: (parts, results, records) -> broken promises, in words; None: the family's laws.
-        graph: what it is played on, made of the graph that was drawn.
-        directed: whether it can be drawn for directed graphs.
-        tick: seconds between two ticks of an agent that runs freely; None: it keeps rounds.
-        may_lose: (rules) -> whether agents may leave such a game.
-        hops, extra: free mode: how far the stopping rule counts (None: the diameter), and in how many rounds
-            more than one all must have been at rest.
-        windows: (rules) -> free mode: whether it stops by a window of estimates, and not by counters.
-        invariant: (part, say) -> what is wrong with what an agent says in free mode; None: nothing.
+        draw: maps (graph, random generator) to the public rules and the private inputs.
+        promises: maps (configs, results, records) to descriptions of violated guarantees. None uses the
+            mechanism's checks.
+        graph: maps the sampled graph to the graph that the mechanism runs on.
+        directed: whether directed graphs are supported.
+        tick: the seconds between two ticks in asynchronous mode, or None for rounds.
+        may_lose: maps the rules to whether agents may leave.
+        hops: asynchronous mode: the number of hops that the stopping rule counts; None for the diameter.
+        extra: asynchronous mode: the number of additional rounds for which all agents must stay converged.
+        windows: asynchronous mode: maps the rules to whether a window of estimates replaces the stop
+            counters.
+        invariant: asynchronous mode: maps (config, message) to a description of a violation, or to None.
     """
 
     draw: Callable[[nx.DiGraph, random.Random], tuple[Rules, dict[AgentId, PrivateInput]]]

@@ -1,4 +1,4 @@
-"""What is shown of a run: numbers that agents come to, and what pictures call things."""
+"""The quantities and names that tables, figures and the page display."""
 
 from __future__ import annotations
 
@@ -15,25 +15,26 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Quantity:
-    """Numbers that agents (or links) come to: a column of the table, a panel of the figures, on the page.
+    """A value per agent or link, displayed as a table column and as a panel in figures and on the page.
 
     Attributes:
-        name: of the measurement in the record (``name.0`` and so on for several numbers).
-        key: how ``vicinal plot --what`` calls it.
-        title: over a panel. unit: in words.
-        values: agent or link -> its numbers in the end; empty: known from the record alone.
-        targets: what they should be; empty: nobody knows.
-        target: what that is, in words.
-        each: what its several numbers are of: a good, a feature.
-        of: what the keys are.
-        log: whether it is a distance itself, which shrinks by factors.
-        relative: whether its distance from the targets is relative to the largest of them.
-        distance: what that distance is, in words.
-        together: it has no target, but agents of a part are to come to the same.
-        money: it adds up to zero.
-        share: whether it is what agents get: a negative number is then given away.
-        read: (record, game, part) -> rounds (R,), values (R, L) and names (L,), where it takes more than to
-            read one measurement; ``part`` is the largest part of the network that has a result.
+        name: the measurement's name in the record (``name.0``, ``name.1``, ... for a vector).
+        key: its name in ``vicinal plot --what``.
+        title: the panel's title.
+        unit: the unit, as text.
+        values: the final values by agent or link; empty if only the record has them.
+        targets: the reference values; empty if they are unknown.
+        target: a description of the reference values.
+        each: the meaning of one entry of a vector, such as a good or a feature.
+        of: whether the keys are agents or links.
+        log: whether the quantity is itself an error, to be plotted on a logarithmic axis.
+        relative: whether the distance from the targets is relative to the largest target.
+        distance: a description of that distance.
+        together: whether the agents of a component should agree on it, although it has no target.
+        money: whether it is a payment whose sum should be zero.
+        share: whether it is an allocation, so that a negative value means that the agent supplies.
+        read: derives the series when it is not one measurement. It maps (record, game, largest finished
+            component) to rounds (R,), values (R, L) and names (L,).
     """
 
     name: str
@@ -55,7 +56,7 @@ class Quantity:
 
     @property
     def off(self) -> float | None:
-        """The distance in the end; None where there are no targets."""
+        """The final distance from the targets, or None if there are no targets."""
         wanted = {name: self.targets[name] for name, x in self.values.items() if x and name in self.targets}
         if not wanted:
             return None
@@ -66,13 +67,13 @@ class Quantity:
 
 @dataclass(frozen=True, slots=True)
 class Link:
-    """Something with a capacity that agents share: a link, a row of constraints, a pool.
+    """A shared resource with a capacity, such as a network link, a linear constraint or a pool.
 
     Attributes:
-        name: as in quantities of links.
-        capacity: None: it follows from play, as what suppliers offer does.
-        users: agent -> how much of the capacity a unit of its amount takes; empty: nobody's business.
-        ends: the two places that it joins; None if it joins none.
+        name: the link's key in quantities of links.
+        capacity: None if the run determines it, as with the offers of suppliers.
+        users: the capacity that one unit of each agent's amount uses; empty if this is private.
+        ends: the two locations that the link connects, if any.
     """
 
     name: str
@@ -83,14 +84,13 @@ class Link:
 
 @dataclass(frozen=True, slots=True)
 class Legend:
-    """The names that an environment has for what is played about. All public.
+    """The public names of an environment's goods, links and roles.
 
     Attributes:
-        names: what several numbers are of (``Quantity.each``) -> their names, in order; absent: they go by
-            number.
-        links: what agents share.
-        roles: agent -> what it is, in a few words.
-        givers: agents whose amounts are what they give, and not what they get.
+        names: ``Quantity.each`` -> the names of a vector's entries. Entries without names are numbered.
+        links: the shared resources.
+        roles: a short description of each agent's role.
+        givers: the agents that supply their amounts instead of receiving them.
     """
 
     names: Mapping[str, Sequence[str]] = field(default_factory=dict)
@@ -100,6 +100,6 @@ class Legend:
 
 
 def ends_of(name: str) -> tuple[str, str] | None:
-    """The places of a link that is called after them: ``Denver--Seattle``."""
+    """Return the endpoints of a link with a name like ``Denver--Seattle``, or None for other names."""
     first, _, second = name.partition("--")
     return (first, second) if first and second and "--" not in second else None

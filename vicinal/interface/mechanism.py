@@ -1,9 +1,9 @@
-"""What a family of mechanisms is: everything that differs from one to another, and nothing else.
+"""The base class for mechanisms.
 
-Two objects, since they are combined freely: an ``Environment`` (what there is, and who wants it) and a
-``Mechanism`` (how it is dealt out). Both belong to the runner. Of the agents' side a family has names only
-(``lives``), so that agents import neither this module nor what reads scenario files.
-docs/adding-a-mechanism.md builds one.
+A scenario combines an ``Environment``, which defines the resources and the private inputs, with a
+``Mechanism``, which defines the protocol and evaluates its outcome. The runner uses both. A mechanism refers
+to its protocols by import path, so that agents need not import the code that reads scenario files. See
+docs/adding-a-mechanism.md.
 """
 
 from __future__ import annotations
@@ -39,10 +39,10 @@ PRIVATE_INPUTS = "private-inputs"
 
 
 def later(place: str) -> Any:
-    """A method of a family that is ``module:function``, which does not take the family itself; or one that
-    gives ``module:CONSTANT``.
+    """Return a method that imports ``module:name`` when it is called.
 
-    It is imported when it is called: whoever reads a scenario need not wait for what judges it.
+    The method calls a function without passing ``self``, and returns a constant unchanged. The late import
+    keeps the judge's dependencies out of the time that it takes to load a scenario.
     """
 
     def method(self: Any, *arguments: Any, **options: Any) -> Any:
@@ -55,25 +55,28 @@ def later(place: str) -> Any:
 
 
 class Mechanism:
-    """How it is dealt out. What a method has no use for it leaves to these defaults.
+    """Base class for mechanisms. Declare ``protocols`` and ``outcome``, and override only the methods you
+    need.
 
     Class attributes:
-        name: ``mechanism.name``.
-        environments: kinds that it can be played on, the usual one first.
-        section: the model of [mechanism].
-        lives: ``rounds`` and, if it can, ``free`` -> ``module:function`` of (part, resume), which agents
-            play. Its result has ``agents``, ``diameter``, ``play_rounds`` and ``satisfied``.
-        agreed: keys of results that are the same at all agents of a part of the network.
-        diagnostics: fields of an agent's result that describe the search and not its outcome.
-            ``vicinal check`` must recompute all other fields.
-        outcome_keys: keys of ``judge`` that hold the outcome. ``vicinal check`` compares them with
-            ``result.json``; keys that ``judge`` does not return are ignored.
-        takes_learning: whether [learning] belongs to it.
-        leaving: after what the others go on: ``leave`` (for good, and said so), ``silence``.
-        lies: absent where there is no payoff.
-        lacks: laws that most mechanisms have and this one does not -> why.
-        measures: columns that it adds to a ``vicinal sweep`` -> what they are; keys of ``judge``.
-        says: what a message of play holds, in a clause that follows "a message holds".
+        name: the value of ``mechanism.name``; by default the name that the class was loaded by.
+        environments: the supported environment kinds, the default first.
+        section: the model of ``[mechanism]``; by default one key per annotated class attribute.
+        protocols: synchrony mode (``rounds``, optionally ``free``) -> ``module:function``. Each agent calls
+            the function with (config, resume). The protocol returns a dataclass, usually an ``AgentResult``.
+        outcome: the columns of the outcome. Without it, ``judge`` and ``checks`` must be implemented.
+        agreed: the result fields that must be equal at all agents of a connected component.
+        diagnostics: the result fields that describe the search and not its outcome. ``vicinal check`` must
+            recompute all other fields.
+        outcome_keys: further keys of ``judge`` that ``vicinal check`` compares with ``result.json``. Keys
+            that ``judge`` does not return are ignored.
+        takes_learning: whether the scenario may have a ``[learning]`` section.
+        leaving: the departures that the remaining agents survive: ``leave`` (permanent and announced) and
+            ``silence``.
+        deviations: the model for ``vicinal deviate``, or None if agents have no payoffs.
+        not_applicable: the name of a common check -> the reason why it does not apply.
+        measures: a key of ``judge`` that ``vicinal sweep`` adds as a column -> its description.
+        says: a description of a message for the page, completing the sentence "A message holds ...".
     """
 
     name: ClassVar[str]
@@ -94,42 +97,48 @@ class Mechanism:
     measures: ClassVar[Mapping[str, str]] = {}
     says: ClassVar[str] = ""
 
-    # -- a scenario ----------------------------------------------------------------------------------
+    # Methods that read the scenario.
 
     def check(self, spec: Scenario) -> None:
-        """Whether its sections belong together; raises Invalid."""
+        """Raise ``Invalid`` if the scenario's sections are inconsistent."""
 
     def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
-        """Whether it can be played on this graph; raises Invalid."""
+        """Raise ``Invalid`` if the mechanism cannot run on this graph."""
 
     def classes(self, spec: Scenario) -> Mapping[str, str]:
-        """Key -> ``module:Class`` that its section names, beside the one that is the mechanism: each is
-        found in the scenario's folder, also by agents, before any method but ``check`` is asked."""
+        """Return scenario key -> ``module:Class`` for the user's classes that the section names.
+
+        The runner and the agents import them from the scenario's folder. Only ``check`` is called before they
+        are importable.
+        """
         return {}
 
     def rules(self, spec: Scenario) -> Rules:
-        """The public rules: by default the mechanism's section, where it is played, and when to stop."""
+        """Return the public rules: by default the section's keys, the protocol's path and the
+        stopping rule.
+        """
         stopping = spec.stopping.model_dump(include={"tolerance", "max_rounds"}, exclude_none=True)
         own = spec.mechanism.model_dump(mode="json", exclude={"name"}, exclude_none=True)
         life = self.protocols[spec.synchrony.mode]
         return {"mechanism": spec.mechanism.name, "life": life, **own, "stopping": stopping}
 
     def forecast(self, game: Game, *, thorough: bool = False) -> Precheck | None:
-        """What is known before the run.
+        """Check a game before it runs, and predict the parameters that the agents will agree on.
 
         Args:
-            thorough: for somebody who reads it, and not only to know whether the run may start.
+            thorough: also compute figures that are only displayed and do not decide whether the run may
+                start.
         """
         return None
 
-    # -- a finished run --------------------------------------------------------------------------------
+    # Methods that evaluate a finished run.
 
     def judge(self, run: FinishedRun) -> Mapping[str, object] | DataclassInstance:
         """Evaluate a finished run and return its numbers, as a dataclass or a mapping of JSON data.
 
-        Each number becomes an attribute of the ``Result`` and a key of ``result.json``, so its name must differ
-        from the attributes of ``Result``. The runner adds the columns of ``outcome``. By default, compare the
-        welfare with that of the environment's optimum.
+        Each number becomes an attribute of the ``Result`` and a key of ``result.json``, so its name must
+        differ from the attributes of ``Result``. The runner adds the columns of ``outcome``. By default,
+        compare the welfare with that of the environment's optimum.
         """
         from vicinal.interface._defaults import evaluate
 
@@ -152,36 +161,39 @@ class Mechanism:
         return any(base.__module__.startswith("vicinal.mechanisms.") for base in type(self).__mro__)
 
     def silent(self, rules: Rules) -> bool:
-        """Whether agents measure nothing on the way, so that a run without a record is whole."""
+        """Return whether the agents may record nothing, so that a run without a record is complete."""
         return self._declared_outcome is not None and not self._bundled
 
     def upgraded(self, found: Mapping[str, Any]) -> dict[str, Any]:
-        """What ``result.json`` of an earlier version holds, with what this one says beside it."""
+        """Return the contents of an earlier version's ``result.json`` with the current keys added."""
         return dict(found)
 
     def counted(self, record: Record, found: Mapping[str, Any]) -> Record:
-        """The part of a record that leads to the outcome.
+        """Return the record without any rounds after the outcome was determined.
 
         Args:
-            found: as ``result.json`` holds it.
+            found: the contents of ``result.json``.
         """
         return record
 
     def quantities(self, found: Result) -> Iterable[Quantity]:
-        """What came out, for table, figures and page. The first one is what the distance is measured of."""
+        """Return the quantities that tables, figures and the page show. The first measures convergence."""
         from vicinal.interface._defaults import list_quantities
 
         outcome = self._declared_outcome
         return () if outcome is None else list_quantities(outcome, found)
 
     def target(self, game: Game) -> Quantity | None:
-        """The first of ``quantities`` with its targets alone, for a page that shows a run while it goes
-        on."""
+        """Return the first quantity with only its targets set, so that the page can show a run in
+        progress.
+        """
         return None
 
     def verify(self, evidence: RecordedRun) -> Iterable[Check]:
-        """The laws by what a run has left on file, for ``vicinal check``: nothing that it says of itself is
-        believed. By default those of ``laws``, judged again and thoroughly."""
+        """Return the checks of ``vicinal check``, recomputed from a run's files without trusting its verdict.
+
+        By default, judge the run again thoroughly, and compare the declared outcome with a replay.
+        """
         from vicinal.interface._defaults import check_replay
 
         checks = list(self.checks(evidence.judged()))
@@ -189,8 +201,8 @@ class Mechanism:
             checks.append(check_replay(self._declared_outcome, evidence))
         return checks
 
-    # -- simulation ------------------------------------------------------------------------------------
+    # Methods for ``vicinal simulate``.
 
     def workloads(self) -> Mapping[str, Workload]:
-        """``rounds`` and, if it can, ``free`` -> how it is simulated; empty: it is not."""
+        """Return a generator of random instances for each synchrony mode; empty if there is none."""
         return {}

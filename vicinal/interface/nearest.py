@@ -1,4 +1,4 @@
-"""The valid name that somebody may have meant: what every message about an unknown name ends with."""
+"""Suggest the closest valid name for a misspelt one."""
 
 from __future__ import annotations
 
@@ -10,14 +10,13 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
 _ZEROS = re.compile(r"(?<!\d)0+(?=\d)")
-_ALIKE = 0.6  # of difflib's ratio, its own default: two letters exchanged in a word of five are alike
+_ALIKE = 0.6  # difflib's default cutoff, which accepts two swapped letters in a word of five
 
 
 def nearest(seen: str, known: Iterable[str]) -> str | None:
-    """The name of ``known`` that looks most like ``seen``, whatever the case of letters and the zeros before
-    numbers (``a3``, ``a03``); None if none does.
+    """Return the known name that is most similar to ``seen``, or None if none is close.
 
-    A name that begins with what was typed counts, too, if it is the only one.
+    Letter case and leading zeros (``a3``, ``a03``) are ignored. A unique prefix also matches.
     """
     names = {_plain(name): name for name in sorted(known, reverse=True)}
     typed = _plain(seen)
@@ -34,6 +33,6 @@ def _plain(name: str) -> str:
 
 
 def did_you_mean(seen: str, known: Iterable[str]) -> str:
-    """`` (did you mean NAME?)`` to be put behind a list of what is expected; empty if nothing is near."""
+    """Return `` (did you mean NAME?)`` for the end of an error message, or "" if no name is close."""
     near = nearest(seen, known)
     return f" (did you mean {near}?)" if near is not None else ""

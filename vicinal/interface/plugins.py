@@ -1,9 +1,8 @@
-"""Every family of mechanisms and every environment, by name: those in folders here, those of installed
-packages, and a class beside the scenario.
+"""Find mechanisms and environments by name: bundled, in installed packages, or next to the scenario.
 
-A folder says in its ``__init__.py`` what is in it, ``FAMILIES = {"name": "module:Class"}`` and
-``ENVIRONMENTS`` likewise; a package by entry points of the groups ``vicinal.mechanisms`` and
-``vicinal.environments``. Nothing of a family is imported before its name is asked for.
+A bundled folder lists its plugins in ``__init__.py``, as ``FAMILIES = {"name": "module:Class"}`` and
+``ENVIRONMENTS``. Other packages use the entry-point groups ``vicinal.mechanisms`` and
+``vicinal.environments``. A plugin is imported when it is first requested.
 """
 
 from __future__ import annotations
@@ -28,11 +27,11 @@ if TYPE_CHECKING:
     from vicinal.interface.reproduction import Reproduction
     from vicinal.interface.section import Section
 
-# What the processes of agents must not import: it takes longer than all the rest of their start.
+# Agents must not import these modules, which take longer to load than the rest of an agent's start-up.
 HEAVY = ("pydantic", "networkx", "pyarrow", "matplotlib", "rich", "vicinal.runner", "vicinal.topologies")
 
 
-# Of the environment, and of the mechanism, that a scenario means that names none.
+# The default environment and mechanism.
 USUAL = "private-goods"
 
 # The package that is searched for bundled plugins.
@@ -45,15 +44,16 @@ _ADAPTERS = {
 
 
 class BadFamily(Exception):
-    """A family or an environment that cannot be used; one line that names it and where it comes from."""
+    """A mechanism or environment cannot be used. The message names the plugin and its source."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Place:
-    """Where something is.
+    """The location of a plugin.
 
     Attributes:
-        source: the package that brings it, in words. name: as ``module:Class``.
+        source: a description of the package that provides it.
+        name: its import path, ``module:Class``.
     """
 
     source: str
@@ -62,10 +62,10 @@ class _Place:
 
 @functools.cache
 def _places(kind: str) -> Mapping[str, _Place]:
-    """Name -> where; ``kind`` is ``mechanisms``, ``environments`` or ``reproductions``.
+    """Return the locations of all ``mechanisms``, ``environments`` or ``reproductions`` by name.
 
     Raises:
-        BadFamily: if two have one name.
+        BadFamily: if two plugins have the same name.
     """
     brought = _entry_points().select(group=f"vicinal.{kind}")
     found: dict[str, _Place] = {}
@@ -79,8 +79,8 @@ def _places(kind: str) -> Mapping[str, _Place]:
 
 @functools.cache
 def _entry_points() -> Any:
-    """Of all groups, for each look reads a file of every package that is installed."""
-    from importlib.metadata import entry_points  # late: it brings `socket` and some 60 modules
+    """Return the entry points of all groups. A lookup reads a file of every installed package."""
+    from importlib.metadata import entry_points  # imported late: it loads `socket` and about 60 modules
 
     return entry_points()
 
@@ -93,31 +93,31 @@ def _bundled(kind: str) -> Iterator[tuple[str, _Place]]:
     attribute = {"mechanisms": "FAMILIES", "environments": "ENVIRONMENTS"}.get(kind, "REPRODUCTIONS")
     mechanisms = import_module(_BUNDLED)
     for folder in sorted(module.name for module in pkgutil.iter_modules(mechanisms.__path__) if module.ispkg):
-        # Not by its full name, for which the folder would be imported.
+        # Search by path, because a search by the full module name would import the package.
         if PathFinder.find_spec("mechanism", [f"{path}/{folder}" for path in mechanisms.__path__]) is None:
-            continue  # what families share
+            continue  # the folder holds shared code and no mechanism
         package = import_module(f"{_BUNDLED}.{folder}")
         for name, place in getattr(package, attribute, {}).items():
             yield name, _Place("vicinal", f"{package.__name__}.{place}")
 
 
 def names() -> tuple[str, ...]:
-    """The names that ``mechanism.name`` may have, beside ``module:Class``."""
+    """Return the names of all registered mechanisms."""
     return tuple(_places("mechanisms"))
 
 
 def kinds() -> tuple[str, ...]:
-    """The names that ``environment.kind`` may have, beside ``module:Class``."""
+    """Return the kinds of all registered environments."""
     return tuple(_places("environments"))
 
 
 @functools.cache
 def family(name: str) -> Mechanism:
-    """The family of this name.
+    """Return the mechanism with this name or ``module:Class`` path.
 
     Raises:
-        KeyError: if there is none.
-        BadFamily: if it cannot be used.
+        KeyError: if no mechanism has this name.
+        BadFamily: if the mechanism cannot be used.
     """
     place = _place("mechanisms", name)
     found: Mechanism = _made(place, Mechanism)
@@ -156,7 +156,7 @@ def family(name: str) -> Mechanism:
 
 @functools.cache
 def environment(kind: str) -> Environment:
-    """The environment of this kind; raises as ``family``."""
+    """Return the environment of this kind. Raises the same errors as ``family``."""
     found: Environment = _made(_place("environments", kind), Environment)
     _apply_defaults(found, "kind", kind)
     return found
@@ -173,19 +173,19 @@ def _apply_defaults(plugin: Mechanism | Environment, key: str, name: str) -> Non
 
 
 def sections(name: str) -> tuple[type[Section], ...]:
-    """The models that the section ``environment`` or ``mechanism`` may have, each once."""
+    """Return the distinct models of the section ``environment`` or ``mechanism``."""
     if name == "environment":
         return tuple(dict.fromkeys(environment(kind).section for kind in kinds()))
     return tuple(dict.fromkeys(family(each).section for each in names()))
 
 
 def reproductions() -> Mapping[str, _Place]:
-    """The published figures that ``vicinal reproduce`` knows, by name."""
+    """Return the locations of the reproductions that ``vicinal reproduce`` offers, by name."""
     return _places("reproductions")
 
 
 def reproduction(name: str) -> Reproduction:
-    """One of them; raises as ``family``."""
+    """Return the reproduction with this name. Raises the same errors as ``family``."""
     found: Reproduction = _made(_place("reproductions", name), object)
     return found
 
@@ -200,7 +200,7 @@ def _made(place: _Place, kind: type[Any]) -> Any:
     try:
         found = resolve(place.name)
         made = found() if isinstance(found, type) else found
-    except Exception as error:  # of somebody else's module: whatever it is
+    except Exception as error:  # importing a user's module can raise any exception
         raise BadFamily(f"{place.source}: {place.name} cannot be loaded: {error}") from error
     if not isinstance(made, kind):
         raise BadFamily(
@@ -211,7 +211,7 @@ def _made(place: _Place, kind: type[Any]) -> Any:
 
 
 def heavy(module: str) -> str | None:
-    """What a module imports at its top that agents must not, itself or by modules of its own package."""
+    """Return the first ``HEAVY`` import at the top of a module or of the sibling modules that it imports."""
     package, seen, todo = module.partition(".")[0], set[str](), [module]
     while todo:
         name = todo.pop()

@@ -1,4 +1,4 @@
-"""Which protocol a run's mechanism is played by. Agents import this: names only, whatever they lead to."""
+"""Find the protocol that a run's public rules select. Agents import this module, so it loads lazily."""
 
 from __future__ import annotations
 
@@ -16,8 +16,8 @@ if TYPE_CHECKING:
 
 _ALLOCATE = ("goods.agent:allocate", "goods.free_play:allocate_freely")
 _NETWORK = ("network.agent.protocol:network", None)
-# Contracts of these name their mechanism only, and agents' stores hold their fingerprints: mechanism -> what
-# is played in rounds, and freely. All others name what is played as ``life``.
+# Mechanism -> (protocol in rounds, asynchronous protocol). Other mechanisms name their protocol under the
+# rule ``life``. These cannot, because existing stores hold a digest of their rules.
 _LIVES: Mapping[str, tuple[str, str | None]] = {
     "private-goods": _ALLOCATE,
     "public-goods": _ALLOCATE,
@@ -25,7 +25,7 @@ _LIVES: Mapping[str, tuple[str, str | None]] = {
     "consensus": ("consensus.agent:consensus", "consensus.agent:consensus_freely"),
     **dict.fromkeys(("unicast", "multicast", "linear"), _NETWORK),
 }
-# What agents with a strategy play by these contracts, as ``module:function`` of (part, resume, strategy).
+# The protocols of deviating agents for the same mechanisms, called with (config, resume, strategy).
 _LYING: Mapping[str, str] = {
     **dict.fromkeys(("private-goods", "public-goods"), "answers:allocating"),
     "summary": "answers:scaling",
@@ -33,23 +33,23 @@ _LYING: Mapping[str, str] = {
 }
 
 
-# Lives that all agents of a host may lead as one party, and the module of their program for many agents: with
-# ``fits(part)``, whether it plays by these public rules, ``block(parts)`` and ``longest(part, agents)``.
+# Protocol -> the module of its vectorised implementation, which runs all agents of a host as one group. The
+# module provides ``fits(config)``, which says whether it supports the rules, ``block`` and ``longest``.
 _TOGETHER: Mapping[str, str] = {
     "summary.agent:scalable": "summary.block",
     "goods.agent:allocate": "goods.block",
     "consensus.agent:consensus": "consensus.block",
     "trading.agent:trading": "trading.arrays.block",
 }
-# These begin with a census, in which a block says everybody's id.
+# These protocols start with a census, in which a group sends the ids of all agents.
 _COUNTED = ("consensus.agent:consensus", "trading.agent:trading")
 
 
 def life_of(contract: Mapping[str, Any], *, free: bool = False) -> str:
-    """What agents play by these public rules, as ``module:function`` of (part, resume).
+    """Return the ``module:function`` path of the protocol that these public rules select.
 
     Raises:
-        ValueError: for an unknown mechanism, and one that cannot be played freely.
+        ValueError: if the mechanism is unknown, or has no asynchronous protocol and ``free`` is set.
     """
     if "life" in contract:
         return str(contract["life"])
@@ -65,7 +65,7 @@ def life_of(contract: Mapping[str, Any], *, free: bool = False) -> str:
 
 
 def lying(contract: Mapping[str, Any]) -> str:
-    """What an agent with a strategy plays by the public rules of a mechanism that has no ``life``.
+    """Return the path of a deviating agent's protocol, for a mechanism whose rules have no ``life`` key.
 
     Raises:
         ValueError: for a mechanism without strategies.
@@ -77,7 +77,7 @@ def lying(contract: Mapping[str, Any]) -> str:
 
 
 def protocol_of(part: AgentConfig, resume: Any = None) -> Protocol:
-    """The protocol of ``part.contract``, from a snapshot or from the start.
+    """Start an agent's protocol, from a snapshot or from the beginning.
 
     Raises:
         ValueError: for an unknown mechanism.
@@ -88,13 +88,13 @@ def protocol_of(part: AgentConfig, resume: Any = None) -> Protocol:
 def block_of(
     parts: Mapping[AgentId, AgentConfig], protocol: Callable[[AgentConfig, Any], Protocol] = protocol_of
 ) -> Block:
-    """Agents that are stepped together: as arrays if their mechanism has a program for that, else in turn.
+    """Return a group of agents that are stepped together, vectorised if their mechanism supports that.
 
     Args:
-        parts: member -> what it knows; the public rules are the same for all.
-        protocol: what every member plays.
+        parts: each member's configuration. All must have the same public rules.
+        protocol: the function that starts a member's protocol.
     Raises:
-        ValueError: as ``protocol_of``.
+        ValueError: for an unknown mechanism.
     """
     first = next(iter(parts.values()))
     module = _TOGETHER.get(_life(first)) if protocol is protocol_of else None
@@ -106,22 +106,22 @@ def block_of(
 
 
 def longest(part: AgentConfig, agents: int) -> int | None:
-    """How many bytes a member of a block says in a round at most; None: that is not known.
+    """Return the most bytes that one member of a group sends per round, or None if there is no known bound.
 
     Args:
-        part: of the agent.
-        agents: how many there are; their ids are about as long as its own.
+        part: the member's configuration.
+        agents: the number of agents, whose ids are assumed to be about as long as the member's.
     """
     module = _TOGETHER.get(_life(part))
     return None if module is None else int(resolve(f"vicinal.mechanisms.{module}:longest")(part, agents))
 
 
 def longest_shared(parts: Mapping[AgentId, AgentConfig]) -> int:
-    """How many bytes a block of some of these agents says for all its members in a round at most."""
+    """Return the most bytes per round that a group sends once on behalf of all its members."""
     return sum(len(i) + 2 for i in parts) if _life(next(iter(parts.values()))) in _COUNTED else 0
 
 
 def _life(part: AgentConfig) -> str:
     if MEMBERS_SHARE in part.rules:
-        return MEMBERS_SHARE  # has no vectorised form
+        return MEMBERS_SHARE  # this wrapper has no vectorised implementation
     return life_of(part.rules, free=part.free).removeprefix("vicinal.mechanisms.")

@@ -1,4 +1,4 @@
-"""What a reproduction is, and a claim: published, ours, verdict."""
+"""The interface for reproducing a paper's published results."""
 
 from __future__ import annotations
 
@@ -14,16 +14,16 @@ Verdict = Literal["same", "differs", "open"]
 
 @dataclass(frozen=True, slots=True)
 class Claim:
-    """One claim.
+    """A published result, compared with the reproduced one.
 
     Attributes:
-        where: what it is about.
-        claim: in words.
-        published: what is printed, or what is expected.
-        ours: what the recorded runs give.
-        verdict: ``same``; ``differs``; ``open`` if the record does not decide it.
-        note: why, or what to run.
-        known: whether it is known to differ, documented with its reason; the exit code is then no failure.
+        where: the figure, table or subject that the claim belongs to.
+        claim: the statement.
+        published: the published or expected value.
+        ours: the value from the recorded runs.
+        verdict: ``same``, ``differs``, or ``open`` if the record cannot decide.
+        note: an explanation, or the command that would decide the claim.
+        known: whether the difference is documented with its reason, so that it does not fail the command.
     """
 
     where: str
@@ -35,21 +35,21 @@ class Claim:
     known: bool = False
 
 
-Line = Claim  # as it was called
+Line = Claim  # the name of this class in the first release
 
 
 @dataclass(frozen=True, slots=True)
 class ReproduceOptions:
-    """What the user asked for.
+    """The options of ``vicinal reproduce``.
 
     Attributes:
-        out: a new directory.
-        seeds: as ``--seeds`` has them; None: those of the reproduction.
-        quick: whether to leave out what takes longest.
-        over: ``broker`` for a part of it over a real broker; None: without.
-        jobs: processes.
-        quiet: whether to show no progress.
-        told: called with a line when something is done.
+        out: a new directory for the results.
+        seeds: the value of ``--seeds``, or None for the reproduction's default.
+        quick: whether to skip the slowest cases.
+        over: ``broker`` to run some cases over a real broker, or None.
+        jobs: the number of worker processes.
+        quiet: whether to hide progress.
+        told: called with a line of text after each completed step.
     """
 
     out: Path
@@ -62,16 +62,16 @@ class ReproduceOptions:
 
 
 class Reproduction(Protocol):
-    """Published figures of one source, played again. Named in ``REPRODUCTIONS`` of a family's package.
+    """A reproduction of one paper's results, listed in ``REPRODUCTIONS`` of a mechanism's package.
 
-    One whose attribute ``bars`` is true shows itself on a terminal how far it is.
+    A reproduction whose attribute ``bars`` is true displays its own progress bars on a terminal.
     """
 
     def play(self, wish: ReproduceOptions) -> None:
-        """Play everything and keep what was measured in ``wish.out``; raises UserError, RunFailed."""
+        """Run all cases and store the measurements in ``wish.out``. Raises UserError or RunFailed."""
 
     def report(self, where: Path, warn: Callable[[str], None]) -> tuple[Sequence[Claim], Sequence[Path]]:
-        """Judge and draw what a directory holds, and nothing else; raises RecordError, OSError.
+        """Evaluate and plot the measurements stored in a directory. Raises RecordError or OSError.
 
         Returns:
             The claims, in order, and the figures.

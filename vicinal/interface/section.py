@@ -10,14 +10,16 @@ from pydantic import BaseModel, ConfigDict, Field, Tag, create_model
 
 
 class Section(BaseModel):
-    """A table of a scenario file: no unknown keys, no coercion, no NaN or infinity, frozen."""
+    """An immutable table of a scenario file. It rejects unknown keys, wrong types, NaN and infinity."""
 
     model_config = ConfigDict(extra="forbid", strict=True, allow_inf_nan=False, frozen=True, defer_build=True)
 
     @classmethod
     def located(cls, rest: tuple[str | int, ...]) -> tuple[tuple[str | int, ...], type[BaseModel]]:
-        """Where a mistake in this section is: pydantic's location, which may hold the tags of unions, as keys
-        of the file, and the model of the innermost table that they lead into."""
+        """Convert a pydantic error location into scenario keys, and return the innermost table's model too.
+
+        Pydantic's location may contain the tags of unions, which do not appear in the file.
+        """
         if not rest or (info := cls.model_fields.get(str(rest[0]))) is None:
             return rest, cls
         keys, model = _within(info.annotation, rest[1:])
@@ -25,7 +27,7 @@ class Section(BaseModel):
 
 
 def _within(kind: Any, rest: tuple[str | int, ...]) -> tuple[tuple[str | int, ...], type[BaseModel] | None]:
-    """The same within a value of some type; None if that leads into no table with keys of its own."""
+    """Follow an error location into a value of type ``kind``. The model is None if no table is reached."""
     if not rest:
         return rest, None
     if isinstance(kind, type) and issubclass(kind, Section):
@@ -40,7 +42,7 @@ def _within(kind: Any, rest: tuple[str | int, ...]) -> tuple[tuple[str | int, ..
                 return _within(member, rest[1:])
         found = (_within(member, rest) for member in members)
         return next((each for each in found if each != (rest, None)), (rest, None))
-    if origin in (dict, list, tuple):  # a name of the user's, or a place in a list
+    if origin in (dict, list, tuple):  # the next key is a name that the user chose, or a list index
         keys, model = _within(members[origin is dict], rest[1:])
         return (rest[0], *keys), model
     return rest, None

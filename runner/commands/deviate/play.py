@@ -1,4 +1,4 @@
-"""One run with or without deviators, judged by the true utilities."""
+"""Run one trial, with or without deviating agents, and evaluate it by the true utilities."""
 
 from __future__ import annotations
 
@@ -31,22 +31,25 @@ if TYPE_CHECKING:
     Value = Callable[[Vector], float]
 
 PROTOCOL = "vicinal.interface.strategies.deviating:protocol_of"
-# Of play that does not come to rest the last part is judged, but no more rounds than these.
+# A run that does not converge is averaged over the last 1/PART of its rounds, and at most MOST rounds.
 PART, MOST = 4, 1000
 
 
 @dataclass(frozen=True, slots=True)
 class TrialResult:
-    """How a run ended and what came of it.
+    """The outcome of one trial.
+
+    If the trial did not converge, the values are means over its last rounds, or the final values if no rounds
+    were recorded. If it diverged, they are empty or None.
 
     Attributes:
-        rest: whether every agent was at rest when all stopped.
-        how: the same in words.
-        rounds: the length of play, in ``unit``.
-        allocation: agent -> K numbers; taxes: agent -> money. Of play that did not come to rest the means
-            over its last part, or the last ones; empty if it diverged.
-        payoffs: agent -> v_i(x_i) - t_i with its true utility; likewise.
-        welfare: ``Environment.welfare``, likewise; None if it diverged. tax_sum: sum of taxes.
+        rest: whether every agent converged.
+        how: a description of how the trial ended.
+        rounds: the length of the trial, in ``unit``.
+        allocation, taxes: each agent's amounts and payment.
+        payoffs: each agent's v_i(x_i) - t_i, using its true utility.
+        welfare: the value of ``Environment.welfare``.
+        tax_sum: the sum of all payments.
         unit: ``rounds``, the ``play_rounds`` of a run; or the ``steps`` of a network mechanism.
     """
 
@@ -61,19 +64,19 @@ class TrialResult:
     unit: str = "rounds"
 
     def as_dict(self) -> dict[str, Any]:
-        """JSON-able data."""
+        """Return the outcome as JSON data."""
         return asdict(self)
 
 
 @dataclass(frozen=True, slots=True)
 class ExperimentSetup:
-    """What all runs of an experiment have in common.
+    """The settings that all trials of an experiment share.
 
     Attributes:
         loaded: the scenario.
-        values: agent -> its true v, where that hangs on its own amounts only.
+        values: each agent's true utility function, if it depends only on the agent's own amounts.
         over: ``lockstep``, ``virtual`` or ``broker``.
-        directory: where runs over a broker leave their traces; None elsewhere.
+        directory: the output directory for trials over a broker; otherwise None.
     """
 
     loaded: LoadedScenario
@@ -85,12 +88,12 @@ class ExperimentSetup:
     def of(
         cls, loaded: LoadedScenario, over: str = "lockstep", directory: Path | None = None
     ) -> ExperimentSetup:
-        """The stage of a scenario that allocates."""
+        """Create the setup for a scenario whose mechanism allocates something."""
         return cls(loaded, values_of(loaded), over, directory)
 
     @property
     def lies(self) -> DeviationModel:
-        """What can be done instead of what the rule says."""
+        """The mechanism's deviation model."""
         found = self.loaded.family.deviations
         assert found is not None
         return found
@@ -111,7 +114,7 @@ class ExperimentSetup:
         return float(fields[outcome.payment.name]) if outcome.payment.name in fields else None
 
     def parts(self, bound: int | None) -> dict[str, AgentConfig]:
-        """Everybody's part of a run of at most so many rounds of play."""
+        """Return each agent's configuration for a trial of at most ``bound`` rounds."""
         rules = self.loaded.contract()
         stopping = self.lies.stopping(rules)
         if bound is not None:
@@ -122,7 +125,7 @@ class ExperimentSetup:
 
 
 def values_of(loaded: LoadedScenario) -> dict[str, Value]:
-    """Agent -> its true v, of an array of K numbers."""
+    """Return each agent's true utility as a function of an array of amounts."""
     environment = loaded.environment
 
     def of(own: dict[str, Any]) -> Value:
@@ -138,18 +141,18 @@ def play(
     name: str = "run",
     far: float = math.inf,
 ) -> tuple[TrialResult, dict[str, dict[str, Any]]]:
-    """Let everybody play to the end.
+    """Run one trial to its end.
 
     Args:
-        stage: where.
-        parts: everybody's.
-        protocol: what everybody plays, in this process.
-        name: of the run, over a broker.
-        far: play that does not rest and has come to larger allocations than this diverges.
+        stage: the experiment's setup.
+        parts: each agent's configuration.
+        protocol: the function that starts an agent's protocol, for trials in this process.
+        name: the run's name, for trials over a broker.
+        far: a trial that has not converged counts as diverged if an allocation exceeds this.
     Returns:
-        How it ended, and every agent's own account of it; none if it diverged.
+        The outcome, and each agent's result; no results if the trial diverged.
     Raises:
-        RunFailed: naming the agent that cannot go on.
+        RunFailed: if an agent fails. The message names the agent.
     """
     limit = next(iter(parts.values())).contract["stopping"].get("max_rounds")
     try:
@@ -191,7 +194,7 @@ def _diverged(how: str, rounds: int) -> TrialResult:
 def _in_lockstep(
     stage: ExperimentSetup, parts: Mapping[str, AgentConfig], protocol: ProtocolOf, limit: int | None
 ) -> tuple[dict[str, dict[str, Any]], dict[str, deque[tuple[Vector, float]]]]:
-    """Results, and agent -> allocation and tax of the last rounds."""
+    """Run in lockstep, and return the results and each agent's allocations and taxes of the last rounds."""
     most = min(MOST, max(1, limit // PART)) if limit else 1
     seen: dict[str, deque[tuple[Vector, float]]] = {i: deque(maxlen=most) for i in parts}
 
@@ -256,11 +259,7 @@ def _over_broker(
 def _results(
     parts: Mapping[str, AgentConfig], reports: Mapping[str, Mapping[str, Any]]
 ) -> dict[str, dict[str, Any]]:
-    """Everybody's.
-
-    Raises:
-        RunFailed: if somebody has none.
-    """
+    """Return every agent's result, or raise ``RunFailed`` if an agent has none."""
     absent = [i for i in parts if not reports.get(i, {}).get("result")]
     if absent:
         raise RunFailed(
@@ -270,7 +269,7 @@ def _results(
 
 
 def _reraise(error: RunFailed) -> None:
-    """Agents elsewhere say in words what has ended them."""
+    """Raise the error again, as ``Diverged`` if its text says so. Drivers report errors only as text."""
     if "Diverged" in str(error):
         raise Diverged(str(error)) from error
     raise error
@@ -319,7 +318,7 @@ def _judged(
 
 
 def _still(rows: Mapping[str, list[tuple[Vector, float]]]) -> bool:
-    """Whether allocations stand still, to what payoffs are told by."""
+    """Return whether the allocations stayed constant to within the precision used for payoffs."""
     tracks = [np.array([x for x, _ in row]) for row in rows.values()]
     largest = max(float(np.abs(track).max(initial=0.0)) for track in tracks)
     return max(float(np.ptp(track, axis=0).max(initial=0.0)) for track in tracks) <= 1e-9 * largest

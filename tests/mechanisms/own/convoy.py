@@ -1,4 +1,4 @@
-"""A convoy as an environment and a mechanism."""
+"""An example environment and mechanism in which the vehicles of a convoy agree on a speed."""
 
 from typing import ClassVar
 

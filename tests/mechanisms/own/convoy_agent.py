@@ -1,4 +1,4 @@
-"""What agents play: all go at the pace of the slowest."""
+"""The convoy's protocol: every vehicle adopts the speed of the slowest."""
 
 from dataclasses import dataclass
 

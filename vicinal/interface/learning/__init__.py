@@ -1,4 +1,4 @@
-"""Adaptive best-response dynamics; ``build`` makes the one that a scenario names."""
+"""Adaptive best-response dynamics. ``build`` creates the dynamics that a scenario names."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ def _imported(name: str) -> Learning:
     made = resolve(name)
     try:
         learning: Learning = made()
-    except Exception as error:  # the user's code: whatever it raises is the reason
+    except Exception as error:  # a user's constructor can raise any exception
         raise ValueError(f"{name!r}: making one raised {type(error).__name__}: {error}") from error
     missing = [method for method in _METHODS if not callable(getattr(learning, method, None))]
     if missing:

@@ -1,4 +1,4 @@
-"""Agents that do not play by the rule. A strategy has one number, its size; ``build`` makes it by name."""
+"""Strategies by which agents deviate from a mechanism. Each has one parameter, its size."""
 
 from __future__ import annotations
 
@@ -33,10 +33,10 @@ STRATEGIES: Mapping[str, type[Strategy]] = {
 
 
 def kind_of(name: str) -> type[Strategy]:
-    """The class that a name means: one of ``STRATEGIES``, or ``module:Class``.
+    """Return the strategy class for a key of ``STRATEGIES`` or a ``module:Class`` path.
 
     Raises:
-        ValueError: for another name, and what cannot be imported or is no strategy.
+        ValueError: if the name is unknown, cannot be imported or is not a strategy.
     """
     if name in STRATEGIES:
         return STRATEGIES[name]
@@ -49,7 +49,7 @@ def kind_of(name: str) -> type[Strategy]:
 
 
 def build(spec: Mapping[str, Any]) -> Strategy:
-    """Make the strategy that a part describes.
+    """Create a strategy from its description in an agent's configuration.
 
     Args:
         spec: ``name``, ``size`` and ``seed``.

@@ -1,4 +1,4 @@
-"""The strategies that come along. Each has one number, its size; most have one at which they are honest."""
+"""The bundled deviation strategies. Most are honest at one value of their size."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 
 class Scale(Strategy):
-    """Misreport: play as if the utility were ``size`` times as large; > 0, honest at 1."""
+    """Misreport the utility as ``size`` times its true value; size > 0, honest at 1."""
 
     honest = 1.0
     sizes = (0.4, 0.55, 0.7, 0.8, 0.9, 1.0, 1.1, 1.25, 1.5, 2.0)
@@ -22,24 +22,26 @@ class Scale(Strategy):
         super().__init__(positive(size), seed)
 
     def lie(self, public: bool) -> Lie:
-        """size v(x)."""
+        """Report the utility size * v(x)."""
         return Lie(scale=self.size)
 
 
 class Shift(Strategy):
-    """Misreport: play as if every unit were worth ``size`` more, in money; honest at 0. With a negative size
-    it is the classic free rider of a public good, to whom the good is worth less, it says, than it is."""
+    """Misreport every unit as worth ``size`` more, in money; honest at 0.
+
+    A negative size gives the classic free rider, which understates its value for a public good.
+    """
 
     honest = 0.0
     sizes = (-4.0, -2.0, -1.0, -0.5, -0.25, 0.0, 0.25, 0.5, 1.0, 2.0, 4.0)
 
     def lie(self, public: bool) -> Lie:
-        """v(x) + size times the sum of x."""
+        """Report the utility v(x) + size * sum(x)."""
         return Lie(shift=self.size)
 
 
 class Exaggerate(Strategy):
-    """Ask for ``size`` times what is wanted; >= 0, honest at 1. Below 1 it hides demand."""
+    """Request ``size`` times the honest amounts; size >= 0, honest at 1. A size below 1 hides demand."""
 
     honest = 1.0
     sizes = (0.4, 0.55, 0.7, 0.8, 0.9, 1.0, 1.1, 1.25, 1.5, 2.0)
@@ -50,24 +52,26 @@ class Exaggerate(Strategy):
         super().__init__(size, seed)
 
     def ask(self, wanted: Vector, seen: StrategyContext) -> Vector:
-        """size times what is wanted."""
+        """Multiply the honest amounts by the size."""
         return self.size * wanted
 
 
 class Constant(Strategy):
-    """Ask for ``size`` units of every good, whatever they cost. Honest only where it happens to be right."""
+    """Request ``size`` units of every good at any price. No size is honest in general."""
 
     sizes = (0.0, 0.25, 0.5, 0.75, 1.0, 1.25, 1.5, 2.0)
 
     def ask(self, wanted: Vector, seen: StrategyContext) -> Vector:
-        """size units."""
+        """Return ``size`` units of every good."""
         return np.full_like(wanted, self.size)
 
 
 class FreeRide(Strategy):
-    """Let the others carry the part ``size`` of it; 0 to 1, honest at 0. Of a public good: claim that it is
-    worth 1 - size of what it is. Else: want as before, and withhold that part of what the others need to
-    hear: of the proxies and sums to be passed on, or on networks of the prices by which the others pay."""
+    """Shift the fraction ``size`` of the cost to the other agents; size from 0 to 1, honest at 0.
+
+    For a public good, understate its value by that fraction. Otherwise request the honest amounts, but
+    withhold that fraction of the relayed proxies and sums, or of the quoted prices that others pay.
+    """
 
     honest = 0.0
     sizes = (0.0, 0.05, 0.1, 0.2, 0.35, 0.5, 0.75, 1.0)
@@ -76,20 +80,19 @@ class FreeRide(Strategy):
         super().__init__(share(size), seed)
 
     def lie(self, public: bool) -> Lie:
-        """(1 - size) v(x) of a public good."""
+        """Report (1 - size) * v(x) for a public good, and the truth otherwise."""
         return Lie(scale=1.0 - self.size) if public else Lie()
 
     def repeat(self, owed: Matrix, seen: StrategyContext) -> Matrix:
-        """The part 1 - size, unless the good is public."""
+        """Relay only the fraction 1 - size of each value, unless the good is public."""
         return owed if seen.public else (1.0 - self.size) * owed
 
 
 class PriceTake(Strategy):
-    """Take the price as given: the part ``size`` of the way from the best response to the demand at the
-    price; 0 to 1, honest at 0.
+    """Move the fraction ``size`` from the best response to the price taker's demand; 0 to 1, honest at 0.
 
-    For private goods the price does not contain the own message, and the best response takes it as given
-    anyway. Agents of a network mechanism are price takers by the rule.
+    This changes nothing for private goods, where an agent's price does not depend on its own message, or for
+    network mechanisms, whose agents are already price takers.
     """
 
     honest = 0.0
@@ -99,7 +102,7 @@ class PriceTake(Strategy):
         super().__init__(share(size), seed)
 
     def ask(self, wanted: Vector, seen: StrategyContext) -> Vector:
-        """Between what is wanted and argmax v(x) - p.x."""
+        """Interpolate between the honest amounts and argmax v(x) - p.x."""
         if not hasattr(seen.utility, "demand"):
             return wanted
         taken: Vector = seen.utility.demand(seen.price)
@@ -107,8 +110,10 @@ class PriceTake(Strategy):
 
 
 class Randomise(Strategy):
-    """Ask for exp(``size`` z) times what is wanted, z drawn anew every round from the normal distribution;
-    >= 0, honest at 0. Play does not come to rest."""
+    """Multiply the honest amounts by exp(``size`` z) for a normal random z; size >= 0, honest at 0.
+
+    A new z is sampled in every round, so the run does not converge.
+    """
 
     honest = 0.0
     sizes = (0.0, 0.05, 0.1, 0.2, 0.4)
@@ -120,5 +125,5 @@ class Randomise(Strategy):
         super().__init__(size, seed)
 
     def ask(self, wanted: Vector, seen: StrategyContext) -> Vector:
-        """What is wanted, times a factor of its own for every good."""
+        """Multiply the honest amount of each good by an independent random factor."""
         return wanted * np.exp(self.size * self.rng(seen).normal(size=wanted.shape))

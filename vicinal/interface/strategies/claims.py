@@ -1,4 +1,4 @@
-"""A false utility made of a true one: scale v(x) + shift.x, wherever a mechanism asks for a utility."""
+"""The utility that a misreporting agent passes to a mechanism: scale v(x) + shift.x."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class ReportedUtility:
-    """A ``vicinal.node.utilities.Utility`` that is not the agent's own.
+    """A ``Utility`` that applies a misreport to an agent's true utility.
 
     Attributes:
-        true: what it is made of.
-        lie: how.
+        true: the true utility.
+        lie: the scale and shift to apply.
     """
 
     true: Utility
@@ -28,33 +28,35 @@ class ReportedUtility:
 
     @property
     def goods(self) -> int:
-        """K."""
+        """The number of goods."""
         return self.true.goods
 
     @property
     def separable(self) -> bool:
-        """As the true one."""
+        """Whether the true utility is separable."""
         return self.true.separable
 
     @property
     def curvature(self) -> tuple[Vector, Vector]:
-        """Scaled."""
+        """The curvature bounds of the true utility, multiplied by the scale."""
         lowest, highest = self.true.curvature
         return self.lie.scale * lowest, self.lie.scale * highest
 
     def value(self, x: Vector) -> float:
-        """scale v(x) + shift times the sum of x."""
+        """Return scale * v(x) + shift * sum(x)."""
         return self.lie.scale * self.true.value(x) + self.lie.shift * math.fsum(x.tolist())
 
     def gradient(self, x: Vector) -> Vector:
-        """scale grad v(x) + shift."""
+        """Return scale * grad v(x) + shift."""
         return self.lie.scale * self.true.gradient(x) + self.lie.shift
 
     def demand(self, price: Vector, ridge: Vector | float = 0.0) -> Vector:
-        """argmax of scale v(x) + shift.x - p.x - ridge x^2/2: that of v at (p - shift)/scale and ridge/scale.
+        """Return the maximiser of scale v(x) + shift.x - p.x - ridge x^2/2.
+
+        This is the true demand at the price (p - shift)/scale with the ridge divided by the scale.
 
         Raises:
-            ValueError: if neither the utility nor the ridge bends.
+            ValueError: if both the scale and the ridge are zero, so that demand is unbounded.
         """
         net, scale = price - self.lie.shift, self.lie.scale
         if scale > 0.0:

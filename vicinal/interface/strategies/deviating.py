@@ -1,4 +1,4 @@
-"""Which protocol an agent plays if it may have a strategy: the protocol of a run with deviators in it."""
+"""Select each agent's protocol in a run in which some agents deviate."""
 
 from __future__ import annotations
 
@@ -16,22 +16,22 @@ if TYPE_CHECKING:
     from vicinal.interface.strategies import Strategy
     from vicinal.node.protocol import AgentConfig, Protocol
 
-# Where a part says so: beside the private utility, for it is nobody else's business.
+# The strategy is stored under this key of the private input, so that other agents do not see it.
 KEY = "strategy"
 
 
 def with_strategy(part: AgentConfig, spec: Mapping[str, Any]) -> AgentConfig:
-    """The same part, of an agent that plays a strategy.
+    """Return a copy of an agent's configuration with a strategy added.
 
     Args:
-        spec: as ``vicinal.interface.strategies.build`` takes it; ``life`` names what liars play by this
-            mechanism, as ``module:function`` of (part, resume, strategy), unless the mechanism is an old one.
+        spec: the argument of ``build``. Its key ``life`` names the deviating protocol as ``module:function``,
+            and is optional for the mechanisms that the registry lists.
     """
     return replace(part, utility={**part.private, KEY: dict(spec)})
 
 
 def protocol_of(part: AgentConfig, resume: Any = None) -> Protocol:
-    """As ``vicinal.interface.registry.protocol_of``; with the strategy that the part names, if it names one.
+    """Start an agent's protocol, with the strategy in its configuration if there is one.
 
     Raises:
         ValueError: as ``vicinal.interface.strategies.build`` and ``deviating``.
@@ -46,10 +46,10 @@ def protocol_of(part: AgentConfig, resume: Any = None) -> Protocol:
 def deviating(
     part: AgentConfig, strategy: Strategy, resume: Any = None, *, life: str | None = None
 ) -> Protocol:
-    """The life of an agent that plays a strategy.
+    """Start the protocol of a deviating agent.
 
     Raises:
-        ValueError: for a mechanism without strategies, and in free mode.
+        ValueError: for a mechanism without strategies, and in asynchronous mode.
     """
     if part.free:
         raise ValueError("strategies are played in rounds; expected no free-running agents")

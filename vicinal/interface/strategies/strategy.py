@@ -1,15 +1,14 @@
-"""What an agent may do instead of what the rule says.
+"""The base class for deviation strategies.
 
-A strategy is a pure object: no I/O, no clock, no global randomness. It acts in three places, and where it
-says nothing the agent is honest:
+A strategy uses no I/O, clock or global randomness. It can override three methods, and is honest otherwise:
 
-``lie``     the agent plays the rule with another utility than its own;
-``ask``     it asks for other amounts than those that the rule would have it ask for;
-``repeat``  it repeats something else than what it owes to the others: the proxies of their demands (private
-            and public goods), the sums behind it and the echo (summary), the prices it quotes (networks).
+- ``lie``: follow the mechanism with a false utility.
+- ``ask``: request other amounts than the mechanism prescribes.
+- ``repeat``: alter the values relayed to others: demand proxies (goods), subtree sums and the echo
+  (summary), or quoted prices (networks).
 
-It deviates in play. Whatever comes before (survey, agreement, the spanning tree, the depth of the tables) it
-does honestly, with its true curvature: so the parameters of the contract are those of honest play.
+An agent is honest during set-up (discovery, agreement, spanning tree and table depth) and reports its true
+curvature there, so the contract has the same parameters as in an honest run.
 """
 
 from __future__ import annotations
@@ -27,11 +26,11 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Lie:
-    """A false utility, scale v(x) + shift.x, made of the true one.
+    """A misreport that replaces the true utility v(x) with scale v(x) + shift.x.
 
     Attributes:
-        scale: >= 0; 0 claims not to care, which only a public good has an answer to.
-        shift: added to the marginal utility of every good, money per unit.
+        scale: a factor >= 0. Zero claims indifference, which has a best response only for a public good.
+        shift: added to the marginal utility of every good, in money per unit.
     Raises:
         ValueError: for numbers out of range.
     """
@@ -45,20 +44,19 @@ class Lie:
 
     @property
     def truth(self) -> bool:
-        """Whether it is none."""
+        """Whether the report equals the true utility."""
         return self.scale == 1.0 and self.shift == 0.0
 
 
 @dataclass(frozen=True, slots=True)
 class StrategyContext:
-    """What a strategy may look at: all that its agent knows.
+    """The information available to a strategy when it chooses a message.
 
     Attributes:
-        agent: its id.
-        round: of play, from 1 for the first answer; on networks the step, from 1 for the first quote.
-        price: the price that the agent faces, shape (K,), money per unit.
-        utility: its true one: a ``vicinal.node.utilities.Utility``, on networks a
-            ``vicinal.mechanisms.network.contracts.valuations.Valuation``.
+        agent: the agent's id.
+        round: the number of the response, from 1; for network mechanisms, the number of the quote.
+        price: the price that the agent faces, shape (K,), in money per unit.
+        utility: the agent's true ``Utility``; for network mechanisms, its ``Valuation``.
         public: whether the good is public.
     """
 
@@ -70,21 +68,20 @@ class StrategyContext:
 
 
 class Strategy:
-    """The honest strategy, and the base of all others.
+    """The honest strategy, and the base class of all others.
 
-    A class of the user's own derives from it and overrides what it likes; it is made as
-    ``Class(size, seed)``.
+    Subclass it and override any of ``lie``, ``ask`` and ``repeat``. It is created as ``Class(size, seed)``.
 
     Args:
-        size: how large the lie is; every strategy says in which unit.
-        seed: of whatever it draws.
+        size: the size of the deviation, in a unit that each strategy defines.
+        seed: the seed of the strategy's random numbers.
     Raises:
         ValueError: if the size is out of range.
 
     Class attributes:
-        honest: the size at which it is no lie; None if there is none.
-        sizes: what is tried if nobody says.
-        random: whether it draws numbers, so that one round tells little.
+        honest: the size at which the strategy is honest, or None if there is none.
+        sizes: the sizes that are tried by default.
+        random: whether the strategy is randomised, so that its payoff must be averaged over rounds.
     """
 
     honest: ClassVar[float | None] = None
@@ -97,7 +94,7 @@ class Strategy:
         self.size, self.seed = float(size), seed
 
     def lie(self, public: bool) -> Lie:
-        """The utility that it plays as if it were its own.
+        """Return the misreport that the agent applies to its utility.
 
         Args:
             public: whether the good is public.
@@ -105,48 +102,38 @@ class Strategy:
         return Lie()
 
     def ask(self, wanted: Vector, seen: StrategyContext) -> Vector:
-        """The amounts it asks for, shape (K,), given those that best response to the others (on networks:
-        demand at the price) would have it ask for."""
+        """Return the amounts to request, shape (K,), given the amounts that an honest agent would request.
+
+        ``wanted`` is the best response or, for network mechanisms, the demand at the current price.
+        """
         return wanted
 
     def repeat(self, owed: Matrix, seen: StrategyContext) -> Matrix:
-        """What it repeats, given what it owes; any shape, the same one back."""
+        """Return the values to relay in place of the true values ``owed``, in the same shape."""
         return owed
 
     def rng(self, seen: StrategyContext) -> np.random.Generator:
-        """Random numbers that depend on seed, agent and round alone."""
+        """Return a random generator that depends only on the seed, the agent and the round."""
         name = int.from_bytes(hashlib.sha256(seen.agent.encode()).digest()[:8], "big")
         return np.random.default_rng([self.seed, name, seen.round])
 
 
 def positive(size: float) -> float:
-    """The size, if it is > 0.
-
-    Raises:
-        ValueError: if it is not.
-    """
+    """Return the size, or raise ``ValueError`` if it is not positive."""
     if not size > 0.0:
         raise ValueError(f"size {size:g}: expected a number > 0")
     return size
 
 
 def share(size: float) -> float:
-    """The size, if it is within [0, 1].
-
-    Raises:
-        ValueError: if it is not.
-    """
+    """Return the size, or raise ``ValueError`` if it is outside [0, 1]."""
     if not 0.0 <= size <= 1.0:
         raise ValueError(f"size {size:g}: expected a number from 0 to 1")
     return size
 
 
 def checked(given: Any, instead_of: Matrix, method: str) -> Matrix:
-    """What a strategy gave, if it can stand where it is to stand.
-
-    Raises:
-        ValueError: if it cannot.
-    """
+    """Return a strategy's output as an array, or raise ``ValueError`` if it is misshapen or not finite."""
     array = np.asarray(given, dtype=np.float64)
     if array.shape != instead_of.shape or not np.isfinite(array).all():
         raise ValueError(
