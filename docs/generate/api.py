@@ -1,96 +1,151 @@
-"""The reference of the Python interface: which docstrings stand on which page."""
+"""Generate the pages of the Python reference, as directives for mkdocstrings."""
 
 from __future__ import annotations
 
+import ast
+import inspect
+import pkgutil
 from functools import partial
 from typing import TYPE_CHECKING
+
+from vicinal.interface import plugins
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-# Page -> title, what to read first, and the modules, classes and functions below `vicinal`, in order.
+# Page -> (title, introduction, entries). An entry names a module, class or function below `vicinal`.
+# `package.*` stands for every name in the package's `__all__`.
 _PAGES = {
     "runner": (
         "Running from Python",
-        "Explained in [From Python](../python.md) and [Test a protocol](../testing.md).",
-        """
-        runner.api.run runner.api.run_async runner.show.figures.python.plot runner.api.Options
-        runner.judge.result.Result mechanisms.goods.judge.judge mechanisms.consensus.judge.judge
-        mechanisms.network.judging.judge.judge runner.judge.facts.Facts runner.errors
-        runner.testing.Network runner.testing.Trace runner.testing.Delivery runner.testing.parts_of
-        runner.testing.run_in_processes
-        """,
+        "See [From Python](../python.md) for examples.",
+        "* runner.api.Options runner.judge.facts.RunStatistics runner.errors",
     ),
     "topologies": (
         "Scenarios from Python",
-        "The file format is in [Scenario files](../scenarios.md).",
+        "See [Scenario files](../scenarios.md) for the file format.",
+        "topologies.* topologies.catalog topologies.faults.schedule",
+    ),
+    "mechanisms": (
+        "Writing mechanisms",
+        "Import these names from `vicinal.mechanisms`. See [Add a mechanism](../adding-a-mechanism.md).",
+        "mechanisms.*",
+    ),
+    "interface": (
+        "Contracts and plugins",
+        "Lower-level parts of the interface that [`vicinal.mechanisms`](mechanisms.md) does not export.",
         """
-        topologies.scenario.load_scenario topologies.scenario.LoadedScenario
-        topologies.errors.ScenarioError topologies.catalog topologies.drawing.draw
-        topologies.faults.schedule
+        interface.contract interface.game interface.legend interface.checks interface.reproduction
+        interface.plugins interface.registry mechanisms.game.play
+        """,
+    ),
+    "bundled": (
+        "Bundled mechanisms",
+        "See [Which mechanism for my problem?](../which.md) for their guarantees.",
+        """
+        mechanisms.goods.agent mechanisms.goods.private_goods mechanisms.goods.public_goods
+        mechanisms.goods.optimum mechanisms.goods.judge.judge mechanisms.summary.contracts
+        mechanisms.network.contracts.unicast mechanisms.network.contracts.multicast
+        mechanisms.network.contracts.linear mechanisms.network.judging.judge.judge
+        mechanisms.consensus.judge.judge
         """,
     ),
     "protocols": (
         "Protocols",
-        "Explained in [Write a protocol](../protocol.md).",
-        """
-        node.protocol node.protocol.in_rounds node.protocol.part node.protocol.lockstep
-        mechanisms.goods.protocol mechanisms.game.play mechanisms.registry node.driver.store
-        """,
+        "See [Write a protocol](../protocol.md). `Say`, `Heard`, `AgentConfig` and `shapes` are listed under "
+        "[Writing mechanisms](mechanisms.md).",
+        "node.protocol.* node.protocol.in_rounds node.protocol.lockstep node.driver.store",
     ),
     "consensus": (
         "Consensus primitives",
-        "Which one for what: [Consensus](../consensus.md).",
+        "See [Consensus](../consensus.md) to choose one.",
         """
         node.consensus.extremes node.consensus.flooding node.consensus.sealed node.consensus.survey
         node.consensus.spanning_tree node.consensus.ratio node.consensus.metropolis
         node.consensus.flow node.consensus.trimmed node.consensus.counters node.consensus.windows
         """,
     ),
-    "mechanisms": (
-        "Mechanisms",
-        "Formulas and guarantees: [Sharing goods](../mechanism.md), [networks](../networks.md).",
-        """
-        mechanisms.family mechanisms.legend mechanisms.laws mechanisms.families
-        mechanisms.game.contract
-        mechanisms.goods.private_goods mechanisms.goods.public_goods mechanisms.summary.contracts
-        mechanisms.network.contracts.unicast mechanisms.network.contracts.multicast
-        mechanisms.network.contracts.linear mechanisms.goods.optimum
-        """,
-    ),
     "learning": (
         "Learning and utilities",
-        "Explained in [Learning](../learning.md) and [Utilities](../utilities.md).",
+        "See [Learning](../learning.md) and [Utilities](../utilities.md).",
         """
-        mechanisms.learning.dynamics node.utilities.utility
-        node.utilities.quadratic node.utilities.log_cosh
-        node.utilities.custom
+        interface.learning.* interface.learning.dynamics node.utilities.* node.utilities.utility
+        node.utilities.quadratic node.utilities.log_cosh node.utilities.custom
         """,
     ),
     "testing": (
-        "Conformance kit",
-        "Explained in [Check a mechanism](../conformance.md).",
+        "Testing",
+        "See [Check a mechanism](../conformance.md) and [Test a protocol](../testing.md).",
         """
-        mechanisms.testing.mechanisms.check_mechanism mechanisms.testing.dynamics.check_learning
-        mechanisms.testing.valuations.check_utility mechanisms.testing.problems
-        mechanisms.testing.norms.Contraction mechanisms.testing.report mechanisms.testing.samples
+        mechanisms.testing.* mechanisms.testing.problems mechanisms.testing.report mechanisms.testing.samples
+        runner.pytest_plugin.virtual_network runner.pytest_plugin.process_network
+        runner.pytest_plugin.embedded_broker runner.testing.Network runner.testing.Trace
+        runner.testing.Delivery runner.testing.parts_of runner.testing.run_in_processes
         """,
     ),
     "broker": (
-        "The wire",
-        "What travels where: [Architecture](../architecture.md). What it reveals: [Privacy](../privacy.md).",
-        """
-        broker.transport broker.topics broker.codec broker.access broker.embedded broker.virtual
-        broker.tls
-        """,
+        "Transport",
+        "See [Architecture](../architecture.md) and [Privacy](../privacy.md).",
+        "broker.transport broker.topics broker.codec broker.access broker.embedded broker.virtual broker.tls",
     ),
 }
 
 
-def _page(title: str, explained: str, names: str) -> str:
-    return "\n\n".join([f"# {title}", explained, *(f"::: vicinal.{name}" for name in names.split())]) + "\n"
+def _statements(module: str) -> list[ast.stmt]:
+    """Parse a module. Its source is used because at run time it also offers the names of former versions."""
+    return ast.parse(inspect.getsource(pkgutil.resolve_name(module))).body
 
 
-PAGES: dict[str, Callable[[], str]] = {
-    f"reference/{name}.md": partial(_page, *parts) for name, parts in _PAGES.items()
-}
+def _expand(entry: str) -> list[str]:
+    """Return the full dotted paths that an entry of ``_PAGES`` stands for."""
+    package, _, name = f"vicinal.{entry}".rpartition(".")
+    if name != "*":
+        return [f"{package}.{name}"]
+    (names,) = (
+        ast.literal_eval(node.value)
+        for node in _statements(package)
+        if isinstance(node, ast.Assign) and ast.unparse(node.targets[0]) == "__all__"
+    )
+    return [f"{package}.{name}" for name in sorted(names, key=str.isupper)]
+
+
+def _exported_paths() -> dict[int, str]:
+    """Map the id of each exported object to the first of its paths in the reference."""
+    entries = [entry for page in _PAGES.values() for entry in page[2].split() if entry.endswith("*")]
+    paths = [path for entry in entries for path in _expand(entry)]
+    return {id(pkgutil.resolve_name(path)): path for path in reversed(paths)}
+
+
+def _directive(path: str, exported: dict[int, str]) -> str:
+    """Return the Markdown for one path. An object with several paths is documented under the first."""
+    target = pkgutil.resolve_name(path)
+    first = exported.get(id(target), path)
+    if first != path:
+        return f"## `{path}`\n\nSee [`{first}`][{first}]."
+    if not inspect.ismodule(target):
+        return f"::: {path}\n    options:\n      show_if_no_docstring: {not inspect.isclass(target)}"
+    if id(target) in exported:
+        return f"::: {path}\n    options:\n      show_if_no_docstring: true"
+    defined = [node.name for node in _statements(path) if isinstance(node, ast.ClassDef | ast.FunctionDef)]
+    public = [name for name in defined if not name.startswith("_")]
+    remaining = [name for name in public if id(getattr(target, name)) not in exported]
+    if remaining == public:
+        return f"::: {path}"
+    return f"::: {path}\n    options:\n      members: {remaining}" if remaining else ""
+
+
+def _bundled_classes() -> list[str]:
+    """Return the paths of the classes of all bundled mechanisms and environments."""
+    places = [place for kind in ("mechanisms", "environments") for _, place in plugins._bundled(kind)]
+    return sorted({place.name.replace(":", ".") for place in places})
+
+
+def _page(name: str) -> str:
+    title, introduction, entries = _PAGES[name]
+    paths = _bundled_classes() if name == "bundled" else []
+    paths += [path for entry in entries.split() for path in _expand(entry)]
+    exported = _exported_paths()
+    return "\n\n".join([f"# {title}", introduction, *(_directive(path, exported) for path in paths)]) + "\n"
+
+
+PAGES: dict[str, Callable[[], str]] = {f"reference/{name}.md": partial(_page, name) for name in _PAGES}
