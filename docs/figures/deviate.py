@@ -1,8 +1,8 @@
-"""Draws deviate-corn.png and deviate-public.png and prints the tables of docs/deviate.md.
+"""Draw deviate-corn.png and deviate-public.png, and print the deviation tables of benchmarks/mechanisms.md.
 
     python docs/figures/deviate.py
 
-A few minutes.
+This takes a few minutes.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from vicinal.topologies import load_scenario
 HERE = Path(__file__).resolve().parent
 CORN = (0.4, 0.5, 0.6, 0.7, 0.8, 0.9, 1.0, 1.1, 1.25, 1.5, 2.0)
 PUBLIC = (0.2, 0.4, 0.6, 0.8, 1.0, 1.2, 1.4, 1.6, 1.8, 2.0)
-# Who free-rides where, and how much of it.
+# Free-riding experiments: (scenario, overrides, deviating agent, description).
 RIDES = (
     ("star-9", (), "a00", "the hub repeats 10 % too little"),
     ("star-9", (), "a02", "a leaf repeats 10 % too little"),
@@ -31,7 +31,7 @@ RIDES = (
 
 
 def main() -> None:
-    """Draw and print."""
+    """Run the experiments, draw the figures and print the tables."""
     corn = tried("network-corn-5", (), "a3", "exaggerate", CORN)
     figure.draw(corn, HERE / "deviate-corn.png")
     public = tried("public-tree-31", (), "a07", "scale", PUBLIC)
@@ -58,7 +58,7 @@ def main() -> None:
 def tried(
     source: str, overrides: tuple[str, ...], agent: str, strategy: str, sizes: tuple[float, ...] | None
 ) -> DeviationReport:
-    """One experiment."""
+    """Run a deviation experiment for one agent and strategy."""
     from vicinal.interface.strategies import kind_of
 
     wish = DeviateOptions((agent,), strategy, sizes if sizes is not None else kind_of(strategy).sizes)
@@ -66,7 +66,7 @@ def tried(
 
 
 def most(source: str, mechanism: str, agents: int) -> str:
-    """The best of many shifts, while the others learn."""
+    """Describe the most profitable ``shift`` of agent a01 when the other agents adapt to it."""
     overrides = [f"topology.agents={agents}", "seed=1"]
     if mechanism == "private":
         overrides.append(f"environment.capacities=[{float(agents)}]")
@@ -82,7 +82,7 @@ def most(source: str, mechanism: str, agents: int) -> str:
 
 
 def show(report: DeviationReport) -> None:
-    """A table in Markdown."""
+    """Print a report as a Markdown table."""
     naive = " no mechanism |" if report.naive else ""
     say(f"\n{report.scenario}, {report.strategy}; honest {report.honest.payoffs[report.agents[0]]:.6g}")
     say(f"| size | others held | others learn |{naive} all others | welfare |")
@@ -95,7 +95,7 @@ def show(report: DeviationReport) -> None:
 
 
 def say(text: str) -> None:
-    """One line."""
+    """Print a line."""
     sys.stdout.write(text + "\n")
 
 

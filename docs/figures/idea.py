@@ -1,9 +1,9 @@
-"""Draws idea.png, the picture on the first page of the documentation.
+"""Draw idea.png, the picture on the first page of the documentation.
 
     python docs/figures/idea.py
 
-Seven agents on a binary tree. The curves beside them are their utilities, the lines on the right the record
-of a run of theirs (over the virtual network, which gives the same numbers as a broker).
+The left panel shows seven agents on a binary tree with their utilities. The right panel shows their
+allocations in a run over the virtual network, which gives the same numbers as a broker.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ OVERRIDES = [
     "utilities.theta={uniform=[-1.2, -0.4]}",
 ]
 
-# Okabe and Ito's palette, told apart with every common form of colour blindness; black for the root.
+# Okabe and Ito's palette, which is safe for common forms of colour blindness. The root is black.
 COLOURS = ("#222222", "#0072B2", "#D55E00", "#009E73", "#CC79A7", "#E69F00", "#56B4E9")
 INK, SOFT, PAPER, DENIED = "#222222", "#6b6b6b", "#eef2f6", "#c62828"
 PLACES = ((5.0, 7.0), (2.75, 4.85), (7.25, 4.85), (1.5, 2.4), (4.0, 2.4), (6.0, 2.4), (8.5, 2.4))
@@ -43,7 +43,7 @@ RADIUS = 0.37
 
 
 def main() -> None:
-    """Run the seven agents and draw them."""
+    """Run the scenario and save the figure."""
     with tempfile.TemporaryDirectory() as scratch:
         out = Path(scratch) / "run"
         result = run(SCENARIO, overrides=OVERRIDES, virtual=True, plot=False, out=out)
@@ -69,7 +69,7 @@ def _utilities() -> dict[str, Any]:
 
 
 def _allocations(recorded: Any, result: Result) -> tuple[np.ndarray, np.ndarray]:
-    """Rounds of play from 0, shape (R,), and allocations, shape (R, N)."""
+    """Return the round numbers from 0, shape (R,), and the allocations, shape (R, N)."""
     rounds, values, _ = recorded.series("allocation")
     return rounds - rounds[0], values
 
@@ -85,10 +85,10 @@ def _network(axes: Axes, utilities: dict[str, Any]) -> None:
     )
     for a, b in EDGES:
         _both_ways(axes, a, b)
-    # The message, spelt out on one edge.
+    # Label the messages on one edge.
     axes.text(4.55, 5.5, r"$y_1,\;q_1$", color=COLOURS[1], ha="center", va="center", fontsize=12)
     axes.text(3.2, 6.35, r"$y_0,\;q_0$", color=COLOURS[0], ha="center", va="center", fontsize=12)
-    # What the broker refuses.
+    # Draw a blocked message between two agents that are not neighbours.
     axes.add_patch(
         FancyArrowPatch(
             PLACES[1], PLACES[2], connectionstyle="arc3,rad=0.28", shrinkA=24, shrinkB=24,
@@ -126,7 +126,7 @@ def _both_ways(axes: Axes, a: int, b: int) -> None:
 
 
 def _utility(axes: Axes, k: int, utility: dict[str, Any]) -> None:
-    """A little curve of v(x), beside or below its agent; the same scales for all."""
+    """Draw agent k's utility in a small box next to its node. All boxes use the same scales."""
     x0, y0 = PLACES[k]
     dx, dy = ((0.62, -0.3), (-1.95, -0.25), (0.62, -0.25))[k] if k < 3 else (-0.6, -1.12)
     width, height = 1.2, 0.68
@@ -167,7 +167,7 @@ def _outcome(axes: Axes, rounds: np.ndarray, allocation: np.ndarray, result: Res
 
 
 def _spread(values: list[float], gap: float) -> list[float]:
-    """Move label heights, ascending, apart to at least ``gap``."""
+    """Move sorted label heights apart until neighbours differ by at least ``gap``."""
     heights = list(values)
     for _ in range(200):
         for k in range(len(heights) - 1):

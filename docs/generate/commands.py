@@ -1,4 +1,4 @@
-"""The reference of the command line, from the parsers themselves."""
+"""Generate the command-line reference from the argparse parsers."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""What MkDocs calls while it builds the site: generated pages, links into the code, formulas, drawings.
+"""MkDocs hooks for generated pages, links to source files, formulas and inline SVG.
 
-Nothing here fetches anything. Every page is also legible where it lies: links go to files of the checkout,
-and only the site turns them into pages of its own.
+The build needs no network. Markdown links point to files in the checkout, so pages can also be read there.
+These hooks redirect such links to pages of the site.
 """
 
 from __future__ import annotations
@@ -23,19 +23,19 @@ if TYPE_CHECKING:
     from mkdocs.structure.pages import Page
 
 GENERATED = {"reference/scenario.md": scenario_keys.page, "reference/commands.md": commands.page, **api.PAGES}
-# A drawing that is put into the page itself takes the colours of the theme, light or dark.
+# Matches an SVG image. Once inlined, it takes the colours of the light or dark theme.
 _DRAWING = re.compile(r'<img alt="([^"]*)" src="([^"]*\.svg)" ?/?>')
 
 
 def on_config(config: MkDocsConfig) -> MkDocsConfig:
-    """Formulas: a block fenced as ``math`` becomes a drawing."""
+    """Register the renderer for blocks fenced as ``math``."""
     fences = config.mdx_configs.setdefault("pymdownx.superfences", {}).setdefault("custom_fences", [])
     fences.append({"name": "math", "class": "math", "format": formulas.block})
     return config
 
 
 def on_files(files: Files, config: MkDocsConfig) -> Files:
-    """Add what is generated: references, pages of the project's other texts, and the sources linked to."""
+    """Add the reference, the Markdown files outside ``docs/``, and a page for each linked source file."""
     for path, page in GENERATED.items():
         files.append(File.generated(config, path, content=page()))
     pages = {
@@ -49,17 +49,17 @@ def on_files(files: Files, config: MkDocsConfig) -> Files:
 
 
 def on_page_markdown(markdown: str, page: Page, **_: Any) -> str:
-    """Links out of ``docs/`` lead to the page that the site has for that file."""
+    """Redirect links that leave ``docs/`` to the site's page for the target file."""
     return sources.rewritten(markdown, page.file.src_uri)
 
 
 def on_page_content(html: str, page: Page, config: MkDocsConfig, **_: Any) -> str:
-    """Drawings are put into the page, so that their text can be read by machines and takes its colours."""
+    """Inline SVG images, so that their text is machine-readable and they use the theme's colours."""
     folder = (Path(config.docs_dir) / page.file.src_uri).parent
 
     def inlined(match: re.Match[str]) -> str:
         path = folder / match[2]
-        # Pages are files: the address of a picture is relative to the page, as in the source.
+        # Directory URLs are off, so an image's URL is the same relative path as in the Markdown source.
         drawing = path.resolve().read_text("utf-8")
         return f'<div class="drawing" role="img" aria-label="{match[1]}">{drawing}</div>'
 

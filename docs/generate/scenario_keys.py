@@ -1,7 +1,7 @@
-"""The reference of the scenario file, from the pydantic models that read it: every key of every table.
+"""Generate the reference of scenario keys from the pydantic models.
 
-A model says type, range and default of a key and, in its description, what is expected there, in the words of
-the message about a wrong value. What the key is for is said by ``meanings``.
+A model provides each key's type, range, default and description. Error messages use the same description.
+The module ``meanings`` provides the key's purpose.
 """
 
 from __future__ import annotations
@@ -34,17 +34,17 @@ examples, and [network mechanisms](../networks.md#scenarios) those of networks. 
 the words with which a wrong value is refused.
 
 """
-_OBVIOUS = {"", "a table", "true or false"}  # what the column of types says
-_LEFT_OUT = {"kind", "generator", "name", "family"}  # the key that tells the variants of a table apart
+_OBVIOUS = {"", "a table", "true or false"}  # descriptions that only repeat the type column
+_LEFT_OUT = {"kind", "generator", "name", "family"}  # keys that select the variant of a table
 
 
 @dataclass(frozen=True)
 class Table:
-    """One table of the file.
+    """A table of the scenario file.
 
     Attributes:
-        header: as it is written in a file, ``[topology]`` or ``[[faults.event]]``.
-        models: the variants that it has; most tables have one.
+        header: the TOML header, such as ``[topology]`` or ``[[faults.event]]``.
+        models: one model per variant of the table.
     """
 
     header: str
@@ -52,13 +52,13 @@ class Table:
 
 
 def tables() -> list[Table]:
-    """All tables of a scenario file, each before those inside it, in the order of the models."""
+    """Return all tables in the order of the models' fields, each followed by its nested tables."""
     return [Table("top level", (Scenario,)), *_below(Scenario, "")]
 
 
 def _below(model: type[Section], prefix: str) -> Iterator[Table]:
     for key, field in model.model_fields.items():
-        if model is Scenario and key in PICKED:  # what it is made of says one of its keys
+        if model is Scenario and key in PICKED:  # plugins provide the models of this table
             inside = plugins.sections(key)
         else:
             inside = tuple(dict.fromkeys(_sections(_annotation(field))))
@@ -79,12 +79,12 @@ def _below(model: type[Section], prefix: str) -> Iterator[Table]:
 
 
 def page() -> str:
-    """The page as Markdown."""
+    """Return the page as Markdown."""
     return _HEAD + "\n".join(_table(table) for table in _merged(tables()))
 
 
 def _merged(found: list[Table]) -> list[Table]:
-    """Tables of one header together: ``[utilities.agents.ID]`` is inside every family."""
+    """Merge tables with the same header, such as the ``[utilities.agents.ID]`` of all utility families."""
     by_header: dict[str, tuple[type[Section], ...]] = {}
     for table in found:
         by_header[table.header] = tuple(dict.fromkeys((*by_header.get(table.header, ()), *table.models)))
@@ -106,7 +106,7 @@ def _table(table: Table) -> str:
 
 
 def _variant(model: type[Section]) -> str:
-    """What a table has to say to be of this variant; its keys, if it says so by having them."""
+    """Return a variant's heading: the key and value that select it, or else its required keys."""
     for key in ("generator", "kind", "family", "name"):
         if key in model.model_fields and get_origin(model.model_fields[key].annotation) is Literal:
             values = " or ".join(f'"{value}"' for value in get_args(model.model_fields[key].annotation))
@@ -140,7 +140,7 @@ def _rows(model: type[Section]) -> list[str]:
 
 
 def described(field: FieldInfo) -> str:
-    """What is expected, said at the field or at the type that it is made of."""
+    """Return the description of a field, falling back to that of its annotated type."""
     if field.description:
         return field.description
     for note in _notes(field):
@@ -150,7 +150,7 @@ def described(field: FieldInfo) -> str:
 
 
 def _annotation(field: FieldInfo) -> Any:
-    """The type of a field without None."""
+    """Return the type of a field with None removed from the union."""
     options = [option for option in _options(field.annotation) if option is not type(None)]
     return options[0] if len(options) == 1 else typing.Union[tuple(options)]  # noqa: UP007 - built at run time
 
@@ -178,7 +178,7 @@ def _sections(annotation: Any) -> Iterator[type[Section]]:
 
 
 def _notes(field: FieldInfo) -> list[Any]:
-    """All that is said about a field's values, at the field or inside ``X | None``."""
+    """Return a field's metadata, including the metadata of ``X`` in ``X | None``."""
     notes = list(field.metadata)
     for option in _options(field.annotation):
         if get_origin(option) is typing.Annotated:
@@ -188,7 +188,7 @@ def _notes(field: FieldInfo) -> list[Any]:
 
 
 class Word(enum.StrEnum):
-    """Types as a reader of TOML calls them."""
+    """Names of types as the reference shows them."""
 
     TABLE = "table"
     LIST = "list"

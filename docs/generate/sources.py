@@ -1,7 +1,7 @@
-"""Pages of the site for files outside of ``docs/`` that its pages link to.
+"""Generate site pages for the files outside ``docs/`` that the documentation links to.
 
-A text such as CONTRIBUTING.md becomes a page, a module becomes a page with its code, a folder becomes a list
-of its modules. So no link leaves the site, and none needs a server that shows the repository.
+A Markdown file becomes a page, a module becomes a code listing, and a folder becomes a list of its modules.
+The site therefore works without a server that hosts the repository.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
 ROOT = Path(__file__).parents[2]
-# Texts of the project that have a place in the navigation.
+# Markdown files outside docs/ that appear in the navigation, with their paths in the site.
 TEXTS = {
     "README.md": "project/readme.md",
     "CONTRIBUTING.md": "project/contributing.md",
@@ -24,30 +24,30 @@ TEXTS = {
     "benchmarks/README.md": "project/benchmarks.md",
     "benchmarks/mechanisms.md": "project/rounds.md",
 }
-# [text](target), ![text](target); not inside code, which is cut out first.
+# Matches the target of [text](target) and ![text](target). Apply it only to text outside code.
 _LINK = re.compile(r"(\]\()([^)\s#]*)(#[^)\s]*)?(\))")
 _CODE = re.compile(r"(^(?P<fence>`{3,}|~{3,}).*?^(?P=fence)[ \t]*$|`+[^`\n]+`+)", re.MULTILINE | re.DOTALL)
-# A link that shows the file's name shows the page's title on the site.
+# Matches a link whose text is a file name. The site shows the page's title instead.
 _NAMED = re.compile(r"\[[\w./-]+\.md\]\(([^)\s#]*\.md)")
 _TITLE = re.compile(r"^# (.+)$", re.MULTILINE)
 _LANGUAGES = {".py": "python", ".toml": "toml", ".yaml": "yaml", ".yml": "yaml", ".sh": "bash"}
 
 
 def pages(written: Mapping[str, str]) -> dict[str, str]:
-    """The pages that are needed besides those written.
+    """Generate the pages for ``TEXTS`` and for every linked source file and folder.
 
     Args:
-        written: path of a page in the checkout, ``docs/...``, to its Markdown.
+        written: the Markdown of each existing page, by its path in the checkout (``docs/...``).
     Returns:
-        Path of a page in the site to its Markdown.
+        The Markdown of each generated page, by its path in the site.
     Raises:
-        ValueError: for a link to a file that is not there, naming page and link.
+        ValueError: if a link's target does not exist.
     """
     made = {TEXTS[path]: (ROOT / path).read_text("utf-8") for path in TEXTS}
     for origin, markdown in [*written.items(), *((path, made[TEXTS[path]]) for path in TEXTS)]:
         for target in _targets(markdown, origin):
             if _is_page_of_docs(target) or target in TEXTS:
-                continue  # MkDocs itself looks after links to its pages
+                continue  # MkDocs validates links between pages
             if not (ROOT / target).exists():
                 raise ValueError(
                     f"{origin}: link to {target}, which is not there; expected a file or a folder"
@@ -58,7 +58,7 @@ def pages(written: Mapping[str, str]) -> dict[str, str]:
 
 
 def place(path: str) -> str:
-    """Where the site has the page of a file or folder of the checkout."""
+    """Return the site path of the page for a file or folder of the checkout."""
     if path in TEXTS:
         return TEXTS[path]
     if (ROOT / path).is_dir():
@@ -67,7 +67,7 @@ def place(path: str) -> str:
 
 
 def origin_of(page: str) -> str:
-    """The file of the checkout that a page of the site is made of; the inverse of ``place``."""
+    """Return the checkout path of a site page's source. This is the inverse of ``place``."""
     texts = {where: path for path, where in TEXTS.items()}
     if page in texts:
         return texts[page]
@@ -77,14 +77,14 @@ def origin_of(page: str) -> str:
 
 
 def rewritten(markdown: str, page: str) -> str:
-    """Markdown whose links to files of the checkout lead to pages of the site.
+    """Rewrite links to files of the checkout as links to pages of the site.
 
     Args:
-        markdown: of the page, links relative to the file it was made of.
-        page: its path in the site.
+        markdown: the page's text, with links relative to its source file.
+        page: the page's path in the site.
     """
     if page.startswith("source/"):
-        return markdown  # made here, with links that are right already
+        return markdown  # generated listings already use site paths
     origin = origin_of(page)
 
     def titled(match: re.Match[str]) -> str:
@@ -107,7 +107,7 @@ def rewritten(markdown: str, page: str) -> str:
 
 
 def _pieces(markdown: str) -> Iterator[tuple[bool, str]]:
-    """(whether it is code, text) of the whole, in order."""
+    """Split Markdown into code and prose, yielding (is code, text) in order."""
     end = 0
     for match in _CODE.finditer(markdown):
         yield False, markdown[end : match.start()]
@@ -126,7 +126,7 @@ def _targets(markdown: str, origin: str) -> Iterator[str]:
 
 
 def _resolved(target: str, origin: str) -> str | None:
-    """A link's target as a path in the checkout; None if it leads elsewhere or stays on the page."""
+    """Return a link's target as a checkout path, or None for external links and links within the page."""
     if not target or re.match(r"[a-z]+:", target):
         return None
     return posixpath.normpath(posixpath.join(posixpath.dirname(origin), target))
@@ -137,7 +137,7 @@ def _is_page_of_docs(path: str) -> bool:
 
 
 def _modules(path: str) -> list[str]:
-    """Names of the modules directly in a folder, ascending; none of a file."""
+    """Return the sorted names of a folder's modules, or an empty list if the path is a file."""
     folder = ROOT / path
     return sorted(file.name for file in folder.glob("*.py")) if folder.is_dir() else []
 
@@ -151,13 +151,13 @@ def _code_page(path: str) -> str:
         return f"{hidden}# {path}\n\n| file | |\n|---|---|\n" + "\n".join(rows) + "\n"
     file = ROOT / path
     language = _LANGUAGES.get(file.suffix, "text")
-    # More backticks than any in the file, or the block would end early.
+    # The fence must be longer than any run of backticks in the file, or the block would end early.
     longest = max((len(run) for run in re.findall(r"`+", file.read_text("utf-8"))), default=0)
     fence = "`" * max(3, longest + 1)
     return f"{hidden}# {path}\n\n{fence}{language}\n{file.read_text('utf-8')}{fence}\n"
 
 
 def _summary(module: Path) -> str:
-    """The first line of a module's docstring."""
+    """Return the first line of a module's docstring, escaped for a table cell."""
     doc = ast.get_docstring(ast.parse(module.read_text("utf-8"))) or ""
     return doc.partition("\n")[0].replace("|", "\\|")

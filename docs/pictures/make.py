@@ -1,9 +1,9 @@
-"""Makes the pictures of README.md and of the mechanisms' pages, each from the record of a run.
+"""Draw the convergence plots and gallery pictures of the documentation from recorded runs.
 
     python docs/pictures/make.py
 
-Runs are played in virtual time: their outcome is that of processes, bit for bit, and the same on every
-machine but for the last bits of a floating-point library. Some minutes.
+This takes a few minutes. The runs use virtual time and give the same bits as runs over processes. Between
+machines, only rounding in the floating-point library can differ.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from vicinal.runner.show.figures.figure import draw
 from vicinal.runner.show.figures.run import open_runs
 
 HERE = Path(__file__).resolve().parent
-# Picture -> scenario whose convergence plot it is.
+# File name of a convergence plot -> its scenario.
 PLOTS = {
     "convergence.png": "binary-tree-31",
     "convergence-public-goods.png": "public-tree-31",
@@ -42,7 +42,7 @@ GALLERY = (
 
 
 def main() -> None:
-    """Run the scenarios and keep their pictures."""
+    """Run the scenarios and save their pictures."""
     with tempfile.TemporaryDirectory() as scratch:
         for picture, scenario in PLOTS.items():
             out = Path(scratch) / scenario
@@ -56,7 +56,7 @@ def main() -> None:
 
 
 def small(picture: Path, out: Path) -> None:
-    """Eight of them stand on one page: half as wide, and of few colours."""
+    """Save a picture at half size with 64 colours, to keep the gallery page small."""
     with Image.open(picture) as drawn:
         half = drawn.convert("RGB").resize((drawn.width // 2, drawn.height // 2), Image.Resampling.LANCZOS)
     half.quantize(64).save(out, optimize=True)

@@ -1,10 +1,10 @@
-"""Makes page-light.png, page-dark.png and page-network.png, the pictures of the page in README and manual.
+"""Take the screenshots page-light.png, page-dark.png and page-network.png in headless Chromium.
 
-    python docs/pictures/page.py
+    python docs/pictures/page.py [NAME ...]
 
-A run of 31 agents, a process each, of whom some are killed or made to stand still; then its page in a
-headless Chromium, at a moment at which one is down. And the links of a backbone, with the route of a flow.
-Needs the extras `page` and `test`, and Chromium. Names of pictures as arguments make only these.
+The first two show a run of 31 processes while a crashed agent is down. The third shows the links of a
+backbone and the route of a flow. Names such as ``page-network`` select screenshots. Requires Chromium and
+the extras `page` and `test`.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ HERE = Path(__file__).resolve().parent
 SIZE = {"width": 1360, "height": 860}
 FLAGS = ["--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-sync"]
 FLAGS += ["--disable-background-networking", "--disable-component-update", "--hide-scrollbars"]
-# However fast the machine is, some of them happen during play.
+# The crashes are spread out so that some hit the best-response phase on both fast and slow machines.
 FAULTS = ", ".join(
     f'{{kind="crash", at={at}, agents=["{agent}"], down=0.6}}'
     for at, agent in ((1.2, "a05"), (2, "a12"), (3, "a03"), (5, "a22"), (8, "a12"), (12, "a14"), (17, "a08"))
@@ -40,7 +40,7 @@ SETTINGS = ("recovery.restart=true", "recovery.durable=snapshot")
 
 
 def main(wanted: list[str]) -> None:
-    """Play, show, take the pictures."""
+    """Run the scenarios, serve their pages and take the screenshots."""
     with tempfile.TemporaryDirectory() as folder:
         if not wanted or {"page-light", "page-dark"} & set(wanted):
             tree = Path(folder) / "tree"
@@ -57,7 +57,7 @@ def main(wanted: list[str]) -> None:
 
 @contextlib.contextmanager
 def served(run_dir: Path) -> Iterator[str]:
-    """The address of a run's page."""
+    """Serve a run's page and yield its URL."""
     command = [sys.executable, "-P", "-m", "vicinal.runner.commands.cli", "page", str(run_dir), "--port", "0"]
     environment = {**os.environ, "PYTHONPATH": str(HERE.parents[1])}
     page = subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=environment)
@@ -73,7 +73,7 @@ def served(run_dir: Path) -> Iterator[str]:
 
 
 def take(url: str, scheme: str, path: Path, prepare: Callable[[Page], None], row: int = 1) -> None:
-    """Take one picture, with the agent of a row of the table chosen."""
+    """Take a screenshot with the agent in the given table row selected."""
     with sync_playwright() as playwright, tempfile.TemporaryDirectory() as profile:
         context = playwright.chromium.launch_persistent_context(
             profile,
@@ -86,17 +86,17 @@ def take(url: str, scheme: str, path: Path, prepare: Callable[[Page], None], row
         page = context.pages[0]
         page.goto(url)
         page.wait_for_selector("body[data-ready]")
-        page.locator(".table tbody tr").nth(row).click()  # an agent is marked in the graph and in the curves
+        page.locator(".table tbody tr").nth(row).click()  # highlights the agent in the graph and the curves
         prepare(page)
         page.evaluate("scrollTo(0, 0)")
-        page.wait_for_timeout(120)  # messages are under way
+        page.wait_for_timeout(120)  # catch the message animation in mid-flight
         page.screenshot(path=path)
         context.close()
     sys.stdout.write(f"{path}: {path.stat().st_size / 1000:.0f} kB\n")
 
 
 def seek(page: Page) -> None:
-    """Go to the first moment of play at which somebody is down."""
+    """Move the time slider to the first crash during the best-response phase."""
     ended = page.locator("#events button", has_text="ended by signal")
     for k in range(ended.count()):
         ended.nth(k).click()
@@ -105,7 +105,7 @@ def seek(page: Page) -> None:
         played = int(slider.input_value()) - int(slider.get_attribute("min") or 0)
         if played > 10 and "down" in page.inner_text("#legend"):
             ended.nth(k - 1).click()
-            ended.nth(k).click()  # from elsewhere: agents have spoken in between
+            ended.nth(k).click()  # jumping here from another round starts the message animation
             return
     raise SystemExit("nobody was down during play: the machine is faster, or slower, than was thought")
 

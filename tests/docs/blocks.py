@@ -1,11 +1,12 @@
-"""The code blocks of a Markdown page: fenced ones, and indented ones that are commands.
+"""Extract fenced and indented code blocks from Markdown pages.
 
-A comment that no reader sees may stand before a block and say how it is tested:
+An HTML comment before a block changes how the block is tested:
 
-    <!-- excerpt: REASON -->    it is compiled only, as the body of a function
-    <!-- unrun: REASON -->      it is checked, not run, on a page whose commands are run
-    <!-- virtual: REASON -->    what it runs is run over the virtual network
-    <!-- exits 2 -->            its last command ends with this exit code
+    <!-- excerpt: of FILE -->   compare it with FILE, a name below docs/examples or a path in the checkout
+    <!-- excerpt: REASON -->    only compile it, as the body of a function
+    <!-- unrun: REASON -->      validate its commands without running them
+    <!-- virtual: REASON -->    make ``vicinal.run`` use the virtual network
+    <!-- exits 2 -->            expect this exit code from its last command
 """
 
 from __future__ import annotations
@@ -22,21 +23,21 @@ _FENCE = re.compile(r"^( *)(`{3,})([^`]*)$")
 _MARK = re.compile(r"^<!-- (excerpt|unrun|virtual|exits)(?::| ) *(.*) -->$")
 _NAMED = re.compile(r"^# ([\w-]+\.(?:py|toml))$")
 _SHELLS = {"bash": "sh", "shell": "sh", "py": "python"}
-# An indented block is a formula, a table of a terminal or a session; what begins like this is a session.
+# A block without a language is a shell session if it starts with one of these commands.
 COMMANDS = {"vicinal", "make", "python", "pip", "cd", "cp", "mkdir", "docker", "mosquitto", "source", "sudo"}
 
 
 @dataclass(frozen=True)
 class Block:
-    """One block.
+    """A code block of a page.
 
     Attributes:
-        page: path in the checkout.
-        line: of its first line, from 1.
-        language: of the fence; of one without, and of indented blocks, ``sh`` if it is a session.
-        title: what a reader sees above it, if anything.
-        text: its lines, without the indentation of the block.
-        mark, reason: of the comment before it; empty if there is none.
+        page: the page's path in the checkout.
+        line: the number of the block's first line, counted from 1.
+        language: the fence's language; ``sh`` for an unlabelled or indented block of commands.
+        title: the caption above the block, if any.
+        text: the content, without the block's indentation.
+        mark, reason: the keyword and text of the preceding HTML comment; empty if there is none.
     """
 
     page: str
@@ -53,14 +54,14 @@ class Block:
 
     @property
     def file(self) -> str | None:
-        """The name of the file that a reader is to save it as: its first line says so."""
+        """The file name in the block's first line (``# name.py``), under which the reader saves it."""
         named = _NAMED.match(self.text.partition("\n")[0])
         return named[1] if named else None
 
     def commands(self) -> list[str]:
-        """The commands of a session, one a line, without prompts, comments and output.
+        """Return the commands of a shell session, without prompts, comments and output.
 
-        A line that is indented, or comes after a backslash, goes on with the one before.
+        A line that is indented or follows a backslash continues the previous command.
         """
         lines: list[str] = []
         session = self.language == "console"
@@ -78,7 +79,7 @@ class Block:
 
 
 def blocks(path: Path) -> list[Block]:
-    """All blocks of a page, in order."""
+    """Return the code blocks of a page, in order."""
     return list(_blocks(path.read_text("utf-8").splitlines(), str(path.relative_to(ROOT))))
 
 
@@ -114,25 +115,25 @@ def _blocks(lines, page):
 
 
 def _session_or(text, other):
-    """``sh`` if the first word is a command, or else ``other``."""
+    """Return ``sh`` if the text starts with a known command, and ``other`` otherwise."""
     first = text.split()[0].removeprefix(".venv/bin/") if text.strip() else ""
     return "sh" if first in COMMANDS else other
 
 
 def pages() -> list[Path]:
-    """README.md and every page of the documentation, ascending."""
+    """Return README.md and the sorted pages of the documentation."""
     return [ROOT / "README.md", *sorted(DOCS.rglob("*.md"))]
 
 
 class _Loader(yaml.SafeLoader):
-    """mkdocs.yml may hold tags for Python names, which do not matter here."""
+    """A YAML loader that tolerates the Python tags that mkdocs.yml may contain."""
 
 
 _Loader.add_multi_constructor("tag:yaml.org,2002:python/", lambda loader, suffix, node: suffix)
 
 
 def navigation() -> list[str]:
-    """The pages in the navigation of the site, in its order, as paths below ``docs/``."""
+    """Return the pages in the site's navigation, in order, as paths below ``docs/``."""
     config = yaml.load((ROOT / "mkdocs.yml").read_text("utf-8"), _Loader)
     return list(_leaves(config["nav"]))
 

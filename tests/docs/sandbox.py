@@ -1,4 +1,4 @@
-"""A folder in which the blocks of pages are worked through, as a reader would."""
+"""Execute the code blocks of documentation pages in a temporary folder, as a reader would."""
 
 from __future__ import annotations
 
@@ -34,19 +34,19 @@ if TYPE_CHECKING:
     import pytest
 
 MAKE_TARGETS = set(re.findall(r"^([a-z-]+):", (ROOT / "Makefile").read_text("utf-8"), re.MULTILINE))
-# A table of a scenario file that a page explains by itself is held against the models within this one.
+# A minimal scenario, used to complete TOML fragments so that they can be validated.
 AROUND = {"topology": {"generator": "ring", "agents": 12}, "environment": {"capacities": [24.0]}}
-# Reading a scenario of more agents than this takes seconds; its tables are checked, not its graph.
+# Scenarios with more agents are validated without building the graph, which would take seconds.
 MANY = 20_000
 
 
 class Sandbox:
-    """One reader's folder and memory.
+    """The working folder and Python namespace in which a page's blocks run.
 
     Args:
-        folder: empty; the reader's working folder.
-        monkeypatch: undoes at the end what the blocks change.
-        runs: whether commands are run, or only held against the parsers.
+        folder: the working folder.
+        monkeypatch: restores the working directory, import path and environment after the test.
+        runs: whether shell commands are run or only validated.
     """
 
     def __init__(self, folder: Path, monkeypatch: pytest.MonkeyPatch, *, runs: bool) -> None:
@@ -56,14 +56,14 @@ class Sandbox:
         monkeypatch.chdir(folder)
         monkeypatch.syspath_prepend(str(folder))
         monkeypatch.setenv("COLUMNS", "80")
-        # Paths in examples are those of a checkout.
+        # The examples use paths relative to the root of a checkout.
         (folder / "topologies").symlink_to(ROOT / "topologies")
 
     def work_through(self, block: Block) -> None:
-        """Do with a block what its reader does, or what can be checked of that.
+        """Execute or validate a block, according to its language and mark.
 
         Raises:
-            AssertionError: with page and line, for whatever goes wrong.
+            AssertionError: on any failure, with the block's page and line.
         """
         left_out = block.mark == "unrun" and block.language not in ("sh", "console")
         known = left_out or block.language in self._kinds
@@ -101,7 +101,7 @@ class Sandbox:
         self.said, self.code = out.getvalue(), 0
 
     def _forget(self, module: str) -> None:
-        """A file that is written again is read again."""
+        """Drop a module from the import cache, so that its rewritten file is loaded."""
         self.monkeypatch.delitem(sys.modules, module, raising=False)
         importlib.invalidate_caches()
 
@@ -159,7 +159,7 @@ class Sandbox:
                 raise AssertionError(f"{command!r} cannot be run here; mark the block unrun, with a reason")
 
     def _shown(self, block: Block) -> None:
-        """Text under a title is what the block before it prints; ``...`` stands for anything."""
+        """Compare a titled text block with the previous block's output; ``...`` matches any text."""
         if not (self.runs and block.title):
             return
         pattern = ".*?".join(re.escape(_even(piece)) for piece in block.text.split("..."))
@@ -178,7 +178,7 @@ class Sandbox:
         assert not first.startswith(("$", "vicinal.cli")), "a session is fenced as console or sh"
 
     def _math(self, block: Block) -> None:
-        """A formula; the build of the site draws it or fails."""
+        """Check that a formula's braces balance. test_formulas.py renders it."""
         assert block.text.count("{") == block.text.count("}")
 
     _kinds = {  # noqa: RUF012
@@ -195,7 +195,7 @@ class Sandbox:
 
 
 def cli_run():
-    """``vicinal.runner.run`` itself, whatever a block before has put in its place."""
+    """Return the original ``vicinal.runner.run``, even if an earlier block has patched it."""
     from vicinal.runner.api import run
 
     return run
@@ -208,17 +208,17 @@ def _environment() -> dict[str, str]:
 
 
 def _even(text: str) -> str:
-    """Without what differs in no way that a reader sees: blanks at the end of lines, empty lines around."""
+    """Strip trailing spaces and surrounding empty lines, which a reader cannot see."""
     return "\n".join(line.rstrip() for line in text.strip("\n").splitlines())
 
 
 def check(command: str, folder: Path) -> None:
-    """Hold a command against what there is: parsers, scenarios, targets, modules, scripts.
+    """Check that a command's options, scenarios, make targets, modules and scripts exist.
 
     Raises:
-        AssertionError: if it could not work as it stands.
+        AssertionError: if the command cannot work as written.
     """
-    command = re.sub(r"<[a-z ]+>", "ID", command)  # what the reader is to put there
+    command = re.sub(r"<[a-z ]+>", "ID", command)  # fill in placeholders such as <run id>
     for part in re.split(r"\s*(?:&&|;|\||\\$)\s*", command):
         words = shlex.split(part)
         while words and re.match(r"^[A-Za-z_]+=", words[0]):
@@ -277,7 +277,7 @@ def _check_vicinal(arguments: list[str], folder: Path) -> None:
             continue
         places = (folder / source, ROOT / source, ROOT / "topologies" / f"{source}.toml")
         path = next((place for place in places if place.is_file()), None)
-        if path is None:  # a file of the reader's that no page shows
+        if path is None:  # the reader's own file, which the documentation does not provide
             assert "/" in source or source.endswith((".toml", ".json")), f"no scenario {source}"
             continue
         data = tomllib.loads(path.read_text("utf-8"))

@@ -1,4 +1,4 @@
-"""Every code block of README.md and of the documentation works, or is held against what there is."""
+"""Run or validate every code block in README.md and the documentation."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def test_the_blocks_of_a_page_work(page, tmp_path, monkeypatch):
 
 @pytest.mark.broker
 @pytest.mark.processes
-@pytest.mark.timeout(300)  # a dozen runs and two sessions of pytest: ten seconds of a machine that is idle
+@pytest.mark.timeout(300)  # a dozen runs and two pytest sessions take ten seconds on an idle machine
 def test_the_tutorial_works_from_its_first_line_to_its_last(tmp_path, monkeypatch):
     reader = Sandbox(tmp_path, monkeypatch, runs=True)
     for page in TUTORIAL:

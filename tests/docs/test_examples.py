@@ -1,4 +1,4 @@
-"""The folders below docs/examples work when they are copied."""
+"""Test that the folders in docs/examples work when copied elsewhere."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Formulas are drawn when the site is built."""
+"""Test the rendering of LaTeX formulas as SVG."""
 
 from __future__ import annotations
 

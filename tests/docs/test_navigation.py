@@ -1,4 +1,4 @@
-"""Every page has a place in the navigation of the site, and every place a page."""
+"""Test the site's navigation, links and generated reference."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def test_every_key_of_a_scenario_file_is_in_its_reference():
             yield from models(inner)
 
     told = {model for table in scenario_keys.tables() for model in table.models}
-    # Bases are not tables of their own, and a distribution is a value.
+    # Base classes and the Uniform distribution have no table in the reference.
     bases = {model for model in models(Section) if model.__subclasses__()}
     ours = {m for m in models(Section) if m.__module__.startswith("vicinal.topologies")}
     found = {m for m in ours if m.__name__ != "Uniform"}
@@ -76,14 +76,14 @@ def test_no_page_names_a_place_of_one_machine():
     for page in pages():
         text = page.read_text("utf-8")
         for place in (Path.home(), ROOT):
-            # As a whole: on another machine either may be a folder as short as one that a page speaks of.
+            # Match whole paths only: a short home or checkout path could be a substring of a documented one.
             assert place == Path("/") or not re.search(
                 rf"(?<![\w.-]){re.escape(str(place))}(?![\w-])", text
             ), page
 
 
 def test_every_link_of_a_page_leads_to_a_file_of_the_repository():
-    # Pages are read there, too, not only on the site, which has more of them.
+    # Pages are also read in the repository, where the site's generated pages do not exist.
     for page in pages():
         text = re.sub(r"^```.*?^```", "", page.read_text("utf-8"), flags=re.DOTALL | re.MULTILINE)
         for target in re.findall(r"\]\(([^)#\s]+)(?:#[^)\s]*)?\)", re.sub(r"`[^`\n]*`", "", text)):
@@ -92,7 +92,7 @@ def test_every_link_of_a_page_leads_to_a_file_of_the_repository():
 
 
 def test_the_search_fetches_nothing():
-    # The plugin `offline` would otherwise have pages load this script from elsewhere.
+    # Without a local copy, the `offline` plugin makes pages download this script.
     settings = (ROOT / "mkdocs.yml").read_text("utf-8")
     (script,) = re.findall(r"polyfills: \[(.*iframe-worker.*)\]", settings)
     assert (DOCS / script).is_file()

@@ -1,4 +1,4 @@
-"""The way of a newcomer from Python is as short as its page says; that it works is tested with all pages."""
+"""Test that the introduction in docs/python.md stays short. test_code_blocks.py runs it."""
 
 from __future__ import annotations
 

@@ -1,10 +1,10 @@
-"""A utility with a right temperature: docs/tutorial/3-utility.md."""
+"""A custom utility for heating a flat; see docs/tutorial/3-utility.md."""
 
 import numpy as np
 
 
 class Comfort:
-    """How warm x kW of heating make a flat: near the target every watt counts, far from it less."""
+    """The utility of x kW of heating: minus the running cost and the discomfort of missing the target."""
 
     separable = True
 

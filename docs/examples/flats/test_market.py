@@ -1,4 +1,4 @@
-"""The market keeps the laws."""
+"""Check the market with the conformance kit."""
 
 from market import Market
 

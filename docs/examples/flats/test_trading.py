@@ -1,4 +1,4 @@
-"""Flats play the market in virtual time, under faults and as processes."""
+"""Test the market protocol in virtual time, under faults and over processes."""
 
 import numpy as np
 import pytest

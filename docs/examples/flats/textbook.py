@@ -1,4 +1,4 @@
-"""The market with a price that agents can move: the report names who gains by that."""
+"""A flawed market in which agents can move their own price. The report names an agent that gains."""
 
 from market import Market
 from test_market import HEARS, UTILITIES

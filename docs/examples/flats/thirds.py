@@ -1,25 +1,25 @@
-"""A learning dynamic of one's own: docs/learning.md."""
+"""A custom learning dynamic; see docs/learning.md."""
 
 import numpy as np
 
 
 class Thirds:
-    """Two thirds for the newest message, one for the one before."""
+    """Beliefs that weight the newest message by two thirds and the previous one by one third."""
 
     def __init__(self):
         self.before = self.now = {}
 
     def update(self, said):
-        """Take in what every neighbour said, and under the key "" what I said myself; return the beliefs."""
+        """Take this round's messages by sender (the agent's own under "") and return the beliefs."""
         self.before, self.now = (self.now or said), dict(said)
         return {j: (2 * m + self.before[j]) / 3 for j, m in said.items()}
 
     def spread(self, agent):
-        """How far all that is remembered of an agent is from its newest message, at most."""
+        """Return the largest difference between an agent's remembered and newest messages."""
         return float(np.abs(self.before[agent] - self.now[agent]).max())
 
     def state(self):
-        """Plain values, never None; they must not change later."""
+        """Return a snapshot of plain values. It must not be None or be modified later."""
         return self.now
 
     def restore(self, state):

@@ -1,4 +1,4 @@
-"""What a flat does: it plays the market until all have converged (docs/tutorial/5-protocol.md)."""
+"""The protocol that each flat runs; see docs/tutorial/5-protocol.md."""
 
 from dataclasses import dataclass
 
@@ -20,7 +20,7 @@ class Bought:
 
 
 def trade(part, resume=None):
-    """Play the market until all are at rest. Everybody hears everybody: the graph is one hop wide."""
+    """Send best responses until all agents have converged. The graph is complete: its diameter is 1."""
     rules = part.rules
     utility = utilities.build(part.private)
     market = Market(part.agent, part.in_neighbours, utility, rules["capacity"], rules["delta"])
