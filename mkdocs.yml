@@ -1,14 +1,14 @@
 # The documentation site: `make docs` builds it into site/, with warnings as errors and without the network.
 site_name: vicinal
-site_description: A distributed runtime for strategic agents that allocate by messages to graph neighbours only
+site_description: Resource allocation among self-interested agents, without a coordinator
 docs_dir: docs
 site_dir: site
-# Pages are files, so the site can be read from a folder as well as from a server.
+# Link to .html files, so the site can be read from a folder as well as from a server.
 use_directory_urls: false
 
 theme:
   name: material
-  font: false                       # the reader's own fonts: nothing is fetched, here or there
+  font: false                       # use system fonts, so that nothing is downloaded
   logo: assets/mark.svg
   favicon: assets/mark.svg
   features:
@@ -36,12 +36,12 @@ extra_css:
   - assets/site.css
 extra:
   generator: false
-  polyfills: [assets/iframe-worker.js]  # or the plugin `offline` would have readers fetch one
+  polyfills: [assets/iframe-worker.js]  # a local copy; the `offline` plugin would download one
 
 hooks:
   - docs/generate/hooks.py
 
-# Scripts live beside the pages that they serve; the site shows them as pages of their own.
+# Do not copy scripts into the site. The hooks generate a listing for each linked script.
 exclude_docs: |
   *.py
   __pycache__/
@@ -81,7 +81,7 @@ markdown_extensions:
   - toc:
       permalink: true
   - pymdownx.betterem:
-      smart_enable: all             # x_i and x* are names here, no emphasis
+      smart_enable: all             # x_i and x* are variable names, not emphasis
   - pymdownx.details
   - pymdownx.highlight:
       use_pygments: true
@@ -130,10 +130,7 @@ nav:
       - Consensus: consensus.md
       - Decisions without money: apex.md
       - Games over time: dynamic-games.md
-      - Errata:
-          - Of chapter 4: errata.md
-          - Of the network mechanisms: errata-networks.md
-          - Of the trading post: errata-trading.md
+      - Errata: errata.md
       - Reproducing published figures: reproduce.md
   - How to:
       - Run: running.md
@@ -152,12 +149,11 @@ nav:
       - Run over more machines: machines.md
       - Run on Kubernetes: kubernetes.md
       - Inject faults: faults.md
-      - Faults over processes: chaos.md
       - Simulate faults in bulk: simulation.md
       - Work in a notebook: notebooks.md
-  - Look and judge:
+  - Analyse:
       - Check a recorded run: check.md
-      - See what a lie gains: deviate.md
+      - Measure gains from deviating: deviate.md
       - Sweep parameters and seeds: sweep.md
       - Draw figures of runs: plot.md
       - Watch a run in a browser: page.md
@@ -176,10 +172,12 @@ nav:
       - Scenarios from Python: reference/topologies.md
       - Protocols: reference/protocols.md
       - Consensus: reference/consensus.md
-      - Mechanisms: reference/mechanisms.md
+      - Writing mechanisms: reference/mechanisms.md
+      - Contracts and plugins: reference/interface.md
+      - Bundled mechanisms: reference/bundled.md
       - Learning and utilities: reference/learning.md
-      - Conformance kit: reference/testing.md
-      - The wire: reference/broker.md
+      - Testing: reference/testing.md
+      - Transport: reference/broker.md
   - Project:
       - project/readme.md
       - Contributing: project/contributing.md

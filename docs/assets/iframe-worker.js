@@ -1,4 +1,4 @@
-// Search from the file system. Browsers start no worker there, so the script of the search runs in a hidden frame.
+// Browsers do not start web workers on file: URLs, so run the search script in a hidden iframe instead.
 if (location.protocol === "file:") {
   window.Worker = class extends EventTarget {
     constructor(url) {

@@ -56,8 +56,8 @@ def main() -> None:
         outcome = figure.add_axes((0.672, 0.315, 0.255, 0.575))
         _network(network, resolved)
         _outcome(outcome, rounds, allocation, result)
-        figure.text(0.02, 0.945, "What everybody does", fontsize=14, weight="bold", color=INK)
-        figure.text(0.632, 0.945, "What comes of it", fontsize=14, weight="bold", color=INK)
+        figure.text(0.02, 0.945, "The agents", fontsize=14, weight="bold", color=INK)
+        figure.text(0.632, 0.945, "The outcome", fontsize=14, weight="bold", color=INK)
         _captions(figure, result)
         figure.savefig(HERE / "idea.png", metadata={"Software": None})
 
@@ -99,7 +99,7 @@ def _network(axes: Axes, utilities: dict[str, Any]) -> None:
     axes.text(
         5.0,
         3.72,
-        "no edge: the broker\nlets nothing pass",
+        "no edge: the broker\nblocks messages",
         color=DENIED,
         ha="center",
         va="center",
@@ -160,7 +160,7 @@ def _outcome(axes: Axes, rounds: np.ndarray, allocation: np.ndarray, result: Res
     heights = _spread([value for value, _ in ends], 0.052 * np.ptp(axes.get_ylim()))
     for (_, k), height in zip(ends, heights, strict=True):
         axes.text(last + 2.3, height, f"{k}", color=COLOURS[k], va="center", weight="bold")
-    axes.set(xlim=(0, last), yticks=(0, 5, 10, 15), xlabel="round of play", ylabel=r"allocation $x_i$")
+    axes.set(xlim=(0, last), yticks=(0, 5, 10, 15), xlabel="round", ylabel=r"allocation $x_i$")
     axes.text(last + 1.7, heights[-1] + 1.2, "the planner's\noptimum", fontsize=9.5, color=SOFT, ha="center")
     for side in ("top", "right"):
         axes.spines[side].set_visible(False)
@@ -181,14 +181,14 @@ def _spread(values: list[float], gap: float) -> list[float]:
 def _captions(figure: Figure, result: Result) -> None:
     figure.text(
         0.02, 0.052,
-        r"Each round, each agent says two things to its neighbours: its demand $y_i$," "\n"
-        r"and $q_i$, its proxies of everybody's demand, damped once per hop.",
+        r"Each round, each agent sends two things to its neighbours: its demand $y_i$," "\n"
+        r"and $q_i$, its proxies of all other demands, damped once per hop.",
         fontsize=10.5, color=INK, va="center", linespacing=1.45,
     )  # fmt: skip
     price = result.multiplier[0]
     figure.text(
         0.632, 0.105,
-        "Nobody computes this centrally, and yet\n"
+        "Without any central computation,\n"
         "all shares add up to the capacity, 14,\n"
         f"all agents face the same price, {price:.2f},\n"
         "and the taxes they pay sum to zero.",

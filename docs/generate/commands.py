@@ -11,10 +11,10 @@ if TYPE_CHECKING:
 
 _HEAD = """# Commands
 
-Generated from the command itself: what `vicinal --help` and `vicinal COMMAND --help` print.
-[Running things](../running.md) explains what the options do and when to use them.
+This page shows the output of `vicinal --help` and `vicinal COMMAND --help`.
+[Run](../running.md) explains when to use each option.
 
-Exit codes: 0, done; 1, the run failed or did not keep its promise; 2, a mistake of the user's; 130, Ctrl-C.
+Exit codes: 0, success; 1, the run or one of its checks failed; 2, invalid input; 130, Ctrl-C.
 
 """
 

@@ -30,8 +30,8 @@ if TYPE_CHECKING:
 _HEAD = """# Scenario file: every key
 
 Generated from the models that read scenario files. [Scenario files](../scenarios.md) explains them with
-examples, and [network mechanisms](../networks.md#scenarios) those of networks. What is "expected" is said in
-the words with which a wrong value is refused.
+examples, and [network mechanisms](../networks.md#scenarios) covers networks. The text after "Expected" also
+appears in the error message for an invalid value.
 
 """
 _OBVIOUS = {"", "a table", "true or false"}  # descriptions that only repeat the type column
@@ -116,7 +116,7 @@ def _variant(model: type[Section]) -> str:
 
 def _prose(model: type[Section]) -> str:
     doc = " ".join((model.__doc__ or "").split())
-    return re.sub(r" \((spec|docs/)[^)]*\)", "", doc).replace("``", "`")
+    return re.sub(r" \(docs/[^)]*\)", "", doc).replace("``", "`")
 
 
 def _rows(model: type[Section]) -> list[str]:
@@ -187,7 +187,7 @@ def _notes(field: FieldInfo) -> list[Any]:
     return notes
 
 
-class Word(enum.StrEnum):
+class TypeName(enum.StrEnum):
     """Names of types as the reference shows them."""
 
     TABLE = "table"
@@ -207,9 +207,15 @@ def _type(annotation: Any) -> str:
         return " or ".join(dict.fromkeys(_type(option) for option in _options(bare)))
     origin = get_origin(bare) or bare
     if origin is bare and isinstance(bare, type) and issubclass(bare, Section):
-        return Word.TABLE
-    words = {dict: Word.TABLE, tuple: Word.LIST, list: Word.LIST, bool: Word.FLAG, int: Word.WHOLE}
-    return (words | {float: Word.NUMBER, str: Word.TEXT}).get(origin, Word.ANY)
+        return TypeName.TABLE
+    words = {
+        dict: TypeName.TABLE,
+        tuple: TypeName.LIST,
+        list: TypeName.LIST,
+        bool: TypeName.FLAG,
+        int: TypeName.WHOLE,
+    }
+    return (words | {float: TypeName.NUMBER, str: TypeName.TEXT}).get(origin, TypeName.ANY)
 
 
 def _range(field: FieldInfo) -> str:
@@ -240,7 +246,7 @@ def _range(field: FieldInfo) -> str:
 
 def _default(field: FieldInfo) -> str:
     if field.is_required():
-        return "must be given"
+        return "required"
     value = field.get_default(call_default_factory=True, validated_data={})
     if value is None or value is PydanticUndefined:
         return "none"

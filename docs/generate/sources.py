@@ -49,9 +49,7 @@ def pages(written: Mapping[str, str]) -> dict[str, str]:
             if _is_page_of_docs(target) or target in TEXTS:
                 continue  # MkDocs validates links between pages
             if not (ROOT / target).exists():
-                raise ValueError(
-                    f"{origin}: link to {target}, which is not there; expected a file or a folder"
-                )
+                raise ValueError(f"{origin}: link to {target}, which does not exist")
             for path in (target, *(f"{target}/{name}" for name in _modules(target))):
                 made.setdefault(place(path), _code_page(path))
     return made

@@ -107,7 +107,7 @@ def seek(page: Page) -> None:
             ended.nth(k - 1).click()
             ended.nth(k).click()  # jumping here from another round starts the message animation
             return
-    raise SystemExit("nobody was down during play: the machine is faster, or slower, than was thought")
+    raise SystemExit("no crash hit the best-response phase; adjust the times in FAULTS to this machine")
 
 
 if __name__ == "__main__":

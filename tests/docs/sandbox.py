@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING
 
 import yaml
 
-from tests.docs.blocks import ROOT, Block
+from tests.docs.blocks import DOCS, ROOT, Block
 from vicinal import runner
 from vicinal.runner.commands import cli
 from vicinal.topologies import load_scenario
@@ -53,6 +53,7 @@ class Sandbox:
         self.folder, self.monkeypatch, self.runs = folder, monkeypatch, runs
         self.names: dict = {"__name__": "__page__"}
         self.said, self.code, self.tests = "", 0, []
+        self.after_python = False
         monkeypatch.chdir(folder)
         monkeypatch.syspath_prepend(str(folder))
         monkeypatch.setenv("COLUMNS", "80")
@@ -71,14 +72,16 @@ class Sandbox:
         try:
             if block.mark == "excerpt":
                 assert block.reason, "an excerpt needs a reason"
-                code = textwrap.indent(block.text, "    ")
-                compile("def page():\n" + code, block.where, "exec")
+                _check_excerpt(block)
             elif left_out:
                 assert block.reason, "leaving a block out needs a reason"
             else:
                 self._kinds[block.language](self, block)
         except Exception as error:
             raise AssertionError(f"{block.where}: {type(error).__name__}: {error}") from error
+        self.after_python = (
+            block.language == "python" and block.file is None and block.mark in ("", "virtual")
+        )
 
     def _python(self, block: Block) -> None:
         if block.file is not None:
@@ -90,7 +93,7 @@ class Sandbox:
             compile(block.text, block.where, "exec")
             return
         if block.mark == "virtual":
-            assert block.reason, "running otherwise than the page needs a reason"
+            assert block.reason, "the mark `virtual` needs a reason"
             self.monkeypatch.setattr(runner, "run", partial(cli_run(), virtual=True), raising=False)
         code = compile(block.text, block.where, "exec", flags=ast.PyCF_ALLOW_TOP_LEVEL_AWAIT)
         out = io.StringIO()
@@ -160,7 +163,7 @@ class Sandbox:
 
     def _shown(self, block: Block) -> None:
         """Compare a titled text block with the previous block's output; ``...`` matches any text."""
-        if not (self.runs and block.title):
+        if not (block.title and (self.runs or self.after_python)):
             return
         pattern = ".*?".join(re.escape(_even(piece)) for piece in block.text.split("..."))
         assert re.search(pattern, _even(self.said), re.DOTALL), (
@@ -192,6 +195,26 @@ class Sandbox:
         "math": _math,
         "indented": _indented,
     }
+
+
+def _check_excerpt(block: Block) -> None:
+    """Compare an excerpt with the file that its mark names, or compile it if the mark names none.
+
+    An excerpt may be dedented and may skip lines with ``...``. It may not omit a decorator.
+    """
+    named = re.match(r"of (\S+\.\w+)", block.reason)
+    if named is None:
+        compile("def page():\n" + textwrap.indent(block.text, "    "), block.where, "exec")
+        return
+    (file,) = list((DOCS / "examples").rglob(named[1])) or [ROOT / named[1]]
+    source = [line for line in file.read_text("utf-8").splitlines() if line.strip()]
+    for piece in re.split(r"^ *\.\.\.$", block.text, flags=re.MULTILINE):
+        lines = [line for line in piece.splitlines() if line.strip()]
+        assert any(
+            textwrap.dedent("\n".join(source[k : k + len(lines)])) == textwrap.dedent("\n".join(lines))
+            and not source[k - 1].lstrip().startswith("@")
+            for k in range(len(source))
+        ), f"the excerpt differs from {named[1]}:\n{piece}"
 
 
 def cli_run():

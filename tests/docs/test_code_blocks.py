@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.docs.blocks import DOCS, ROOT, blocks, navigation, pages
+from tests.docs.blocks import DOCS, ROOT, Block, blocks, navigation, pages
 from tests.docs.sandbox import Sandbox, check
 from vicinal.topologies import ScenarioError
 
@@ -57,6 +57,19 @@ def pytest_passes(reader: Sandbox) -> None:
 def test_a_command_that_could_not_work_is_found(command, complaint, tmp_path):
     with pytest.raises((AssertionError, ScenarioError, ImportError), match=complaint):
         check(command, tmp_path)
+
+
+def test_an_excerpt_must_match_its_file(tmp_path, monkeypatch):
+    reader = Sandbox(tmp_path, monkeypatch, runs=False)
+
+    def compare(text):
+        reader.work_through(Block("page.md", 1, "python", "", text, "excerpt", "of trading.py"))
+
+    text = "@dataclass\nclass Purchase:\n    ...\n    tax: float\n    rounds: int"
+    compare(text)
+    for removed in ("@dataclass\n", "    ...\n", "float"):
+        with pytest.raises(AssertionError, match="differs"):
+            compare(text.replace(removed, ""))
 
 
 def test_blocks_that_do_not_work_are_found(tmp_path, monkeypatch):

@@ -8,18 +8,20 @@ from pathlib import Path
 
 import pytest
 
+import vicinal.mechanisms
 from tests.docs.blocks import DOCS, ROOT, navigation, pages
 from vicinal.interface.section import Section
 
 sys.path.insert(0, str(DOCS / "generate"))
 import api
+import meanings
 import scenario_keys
 import sources
 
 
 def test_every_page_is_in_the_navigation():
     written = {str(page.relative_to(DOCS)) for page in pages() if page.is_relative_to(DOCS)}
-    assert written - set(navigation()) == set(), "pages that nobody finds; add them to nav in mkdocs.yml"
+    assert written - set(navigation()) == set(), "add these pages to nav in mkdocs.yml"
 
 
 def test_the_navigation_leads_to_pages_only():
@@ -51,13 +53,27 @@ def test_every_key_of_a_scenario_file_is_in_its_reference():
     ("row", "there"),
     [
         ("| `tolerance` | number | (0, 1) | `1e-06` |", True),
-        ("| `capacities` | list | at least 1 long | must be given |", True),
+        ("| `capacities` | list | at least 1 long | required |", True),
         ("| `port` | whole number | [0, 65535] | `0` |", True),
         ("| `uniform` |", False),
     ],
 )
 def test_a_row_says_type_range_and_default(row, there):
     assert (row in scenario_keys.page()) == there
+
+
+def test_key_descriptions_refer_to_existing_models():
+    models = {model for table in scenario_keys.tables() for model in table.models}
+    assert meanings.MEANINGS.keys() - {base.__name__ for model in models for base in model.__mro__} == {""}
+
+
+def test_the_reference_lists_every_exported_name_and_mechanism_folder():
+    text = "".join(page() for page in api.PAGES.values())
+    listed = set(re.findall(r"^(?:::: |## `)([\w.]+)", text, re.MULTILINE))
+    for package in (vicinal, vicinal.mechanisms):
+        assert {f"{package.__name__}.{name}" for name in package.__all__} - listed == set()
+    for file in (ROOT / "mechanisms").glob("*/mechanism.py"):
+        assert f"::: vicinal.mechanisms.{file.parent.name}.mechanism." in text
 
 
 def test_links_out_of_the_documentation_lead_to_pages_of_the_site():
