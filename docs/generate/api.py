@@ -52,8 +52,7 @@ _PAGES = {
     ),
     "protocols": (
         "Protocols",
-        "See [Write a protocol](../protocol.md). `Say`, `Heard`, `AgentConfig` and `shapes` are listed under "
-        "[Writing mechanisms](mechanisms.md).",
+        "See [Write a protocol](../protocol.md). `shapes` is under [Writing mechanisms](mechanisms.md).",
         "node.protocol.* node.protocol.in_rounds node.protocol.lockstep node.driver.store",
     ),
     "consensus": (

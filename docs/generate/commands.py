@@ -20,10 +20,10 @@ Exit codes: 0, success; 1, the run or one of its checks failed; 2, invalid input
 
 
 def page() -> str:
-    """The page as Markdown, a section a command, in the order in which ``--help`` lists them."""
+    """Return the page as Markdown, with one section per command in the order of ``--help``."""
     from vicinal.runner.commands import cli
 
-    # argparse fits its text to the terminal.
+    # Fix the line width, which argparse otherwise takes from the terminal.
     columns, os.environ["COLUMNS"] = os.environ.get("COLUMNS"), "96"
     try:
         sections = [
@@ -41,7 +41,7 @@ def page() -> str:
 
 
 def parsers(parser: argparse.ArgumentParser) -> Iterator[tuple[str, argparse.ArgumentParser]]:
-    """The parser itself, under an empty name, and that of every command."""
+    """Yield the main parser under an empty name, then each command's name and parser."""
     yield "", parser
     for action in parser._actions:
         if isinstance(action, argparse._SubParsersAction):
