@@ -1,9 +1,9 @@
 # Two images from one file:
-#   agent     what plays: an MQTT client and what agents compute with; nothing that reads scenarios or draws
-#   recorder  what listens and judges
-# Built with the network, run without: docker build --target agent -t vicinal-agent:VERSION -f docker/Dockerfile .
+#   agent     runs agents: an MQTT client and numerical libraries, without scenario parsing or plotting
+#   recorder  records and evaluates a run
+# Only the build needs the internet: docker build --target agent -t vicinal-agent:VERSION -f docker/Dockerfile .
 
-# Pinned by tag and by the digest of its index of platforms; renewed by hand.
+# Pinned by tag and multi-platform digest. Update both manually.
 ARG PYTHON=python:3.12.12-slim-bookworm@sha256:593bd06efe90efa80dc4eee3948be7c0fde4134606dd40d8dd8dbcade98e669c
 
 FROM ${PYTHON} AS wheel
@@ -30,25 +30,25 @@ RUN python -m venv --without-pip /opt/vicinal \
 FROM ${PYTHON} AS recorder-environment
 ENV PIP_NO_CACHE_DIR=1 PIP_DISABLE_PIP_VERSION_CHECK=1 PIP_ONLY_BINARY=:all:
 WORKDIR /src
-# These are all that a recorder needs.
+# The recorder needs exactly the packages listed in the constraints.
 COPY docker/constraints.txt ./
 RUN python -m venv --without-pip /opt/vicinal \
     && pip --python /opt/vicinal/bin/python install -r constraints.txt
 
-# The project alone, which both images lay over their packages: after a change of it nothing else is made again.
+# vicinal is a separate layer in both images, so a source change does not reinstall the dependencies.
 FROM agent-environment AS project
 COPY --from=wheel /wheels /wheels
 RUN pip --python /opt/vicinal/bin/python install --no-deps --prefix /project /wheels/*.whl
 
 FROM ${PYTHON} AS base
-# An agent's arrays are small: threads in the linear algebra library would only fight over the cores.
+# An agent's arrays are small, so linear algebra threads would only compete for cores.
 ENV PATH=/opt/vicinal/bin:$PATH \
     PYTHONDONTWRITEBYTECODE=1 \
     PYTHONUNBUFFERED=1 \
     OMP_NUM_THREADS=1 \
     OPENBLAS_NUM_THREADS=1 \
     MKL_NUM_THREADS=1
-# Named volumes take over owner and mode: whoever the container runs as keeps what it must not forget here.
+# A named volume inherits the mode of /var/lib/vicinal, so agents can store their state there under any user id.
 RUN groupadd --gid 10001 vicinal \
     && useradd --uid 10001 --gid vicinal --no-create-home --home-dir /nonexistent --shell /usr/sbin/nologin vicinal \
     && install -d -m 1777 /var/lib/vicinal

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# A Kubernetes cluster of one node for as long as a command runs, where kind and minikube cannot be had:
+# Run a command against a temporary single-node Kubernetes cluster, where kind and minikube are unavailable:
 #
 #     docker/cluster.sh IMAGES.tar COMMAND...
 #
-# IMAGES.tar is what `docker save` writes, among it an image vicinal-pause that only sleeps. The cluster and the
-# command share network, mount and process namespaces of their own: nothing is reached outside, and all of it ends
-# with the command. Network policies are stored, and not enforced.
+# IMAGES.tar comes from `docker save` and must include an image vicinal-pause that only sleeps. The cluster and the
+# command share private network, mount and process namespaces, so they cannot reach the outside and the cluster ends
+# with the command. Network policies are stored but not enforced.
 #
 # For root on Linux. Needs containerd, containernetworking-plugins, iptables, iproute2 and openssl (Debian), and
 # kubernetes-server, kubernetes-node, kubernetes-client, etcd and coredns (conda-forge) on PATH.
@@ -32,7 +32,7 @@ await() {
 }
 
 for folder in /run /var/lib /var/log; do mount -t tmpfs none $folder; done
-# The kubelet would set these for the whole machine. It finds copies that are as it wants them.
+# The kubelet would change these kernel settings machine-wide. Mount copies that already have the values it needs.
 for setting in vm/overcommit_memory=1 vm/panic_on_oom=0 kernel/panic=10 kernel/panic_on_oops=1 \
     kernel/keys/root_maxkeys=1000000 kernel/keys/root_maxbytes=25000000; do
     copy=$(mktemp -p "$OWN")
@@ -109,7 +109,7 @@ await kubectl wait --for condition=Ready node/node
 start kube-proxy --kubeconfig "$KUBECONFIG" --hostname-override node --conntrack-max-per-core 0 --oom-score-adj 0
 start coredns -conf "$OWN/Corefile"
 
-# Nobody makes volumes on demand here.
+# This cluster has no dynamic provisioner, so create volumes in advance.
 for k in $(seq 24); do
     mkdir "$OWN/volume-$k"
     cat <<END

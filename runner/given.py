@@ -27,7 +27,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         dest="overrides",
         help="override a key of the scenario: --set stopping.tolerance=1e-8 (may be repeated)",
     )
-    parser.add_argument("--seed", type=int, metavar="S", help="take the place of the scenario's seed")
+    parser.add_argument("--seed", type=int, metavar="S", help="override the scenario's seed")
 
 
 def scenario(arguments: argparse.Namespace) -> LoadedScenario:

@@ -1,5 +1,5 @@
-# Written by `vicinal compose` from the scenario hosts-1000: change that and write this again.
-# What is secret lies in ./secrets and .env, made by the same command, and not here.
+# Written by `vicinal compose` from the scenario hosts-1000. Edit the scenario, not this file.
+# This file contains no secrets. The same command generates ./secrets and .env. Start the project with:
 # 
 #     sh play.sh
 

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Written by `vicinal compose`: plays the project to its end and takes everything down, also after Ctrl-C.
+# Written by `vicinal compose`. Runs the project to completion and shuts it down, also after Ctrl-C.
 #
 # Progress is on standard error, the result on standard output; the exit code is the recorder's.
 set -u
@@ -16,10 +16,10 @@ found=${found#v}
 later=${found#*.}
 [ $((${found%%.*} * 1000 + ${later%%.*})) -ge 2021 ] || needs "Docker Compose is $found"
 if ! images=$(docker compose config --images 2> /dev/null); then
-    docker compose config --quiet 2>&1 | head -n 1 >&2  # the same for every service
+    docker compose config --quiet 2>&1 | head -n 1 >&2  # the error is repeated for every service
     exit 1
 fi
-# An image that is not there is fetched or built, which can take minutes: then one should see it.
+# Pulling or building a missing image can take minutes, so show progress in that case.
 progress=quiet
 # shellcheck disable=SC2086  # a list of words
 docker image inspect $images > /dev/null 2>&1 || progress=auto
@@ -27,8 +27,8 @@ docker image inspect $images > /dev/null 2>&1 || progress=auto
 end() {
     code=$?
     trap '' INT TERM HUP
-    progress=quiet  # what was said last is to be read
-    # Twice: a second Ctrl-C reaches it all the same.
+    progress=quiet  # keep the last message visible
+    # Retry once, because a second Ctrl-C still interrupts docker.
     compose down --volumes >&2 || compose down --volumes >&2
     wait
     exit $code
@@ -38,37 +38,37 @@ trap 'exit 130' INT
 trap 'exit 143' TERM
 trap 'exit 129' HUP
 
-# The recorder names its record by where it is on this machine.
+# Make the recorder print the run directory's path outside the container.
 VICINAL_RUNS=$PWD/runs
 export VICINAL_RUNS
 
 say "starting the broker and the recorder"
-compose down --volumes >&2  # what somebody was kept from taking down has secrets of another time
+compose down --volumes >&2  # containers left by an earlier run have outdated secrets
 if compose up --detach --wait recorder; then begun=yes; else begun=; fi
 recorder=$(docker compose ps --all --quiet recorder)
 if [ -z "$begun" ]; then
     code=$(docker inspect --format '{{.State.ExitCode}}' "$recorder" 2> /dev/null)
     case $code in '' | 0) who=broker code=1 ;; *) who=recorder ;; esac
     words=$(docker compose logs --no-log-prefix --tail 10 $who 2> /dev/null)
-    [ -z "$words" ] || say "the $who has not started. Its last words:
+    [ -z "$words" ] || say "the $who has not started. End of its log:
 $words"
     for image in $(echo "$images" | sort -u); do
         docker image inspect "$image" > /dev/null 2>&1 || lacking="${lacking-}, $image"
     done
-    [ -z "${lacking-}" ] || say "missing: ${lacking#, }; expected images that \`make images\` has built, or that" \
-        "\`vicinal compose\` was told with --images and --broker-image"
+    [ -z "${lacking-}" ] || say "missing: ${lacking#, }; build the images with \`make images\`, or pass" \
+        "--images and --broker-image to \`vicinal compose\`"
     exit "$code"
 fi
 say "starting the agents"
 docker logs --follow "$recorder" &
 if ! compose up --detach; then
-    # If the recorder has ended it is the one to say why.
+    # If the recorder has exited, continue so that its error and exit code are reported.
     [ "$(docker inspect --format '{{.State.Running}}' "$recorder")" = false ] || exit 1
 fi
 wait $!
 code=$(docker wait "$recorder")
 if [ "$code" != 0 ]; then
-    # Agents say nothing but errors, and those that found no broker could tell nobody.
+    # Agents log only errors. Show them, since an agent that cannot reach the broker cannot report.
     # shellcheck disable=SC2046  # a list of words
     docker compose logs --tail 1 $(docker compose config --services | grep -E '^(agent|host)-') 2> /dev/null | head -n 3 >&2
 fi

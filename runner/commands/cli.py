@@ -79,65 +79,106 @@ def _command(argv: Sequence[str] | None) -> int:
 def _parser() -> argparse.ArgumentParser:
     parser = Parser(
         prog="vicinal",
-        description="Strategic agents that allocate by messages to their graph neighbours only, over MQTT.",
+        description="Run allocation mechanisms and consensus among strategic agents that exchange\nMQTT "
+        "messages only with their neighbours in a graph.",
     )
     parser.add_argument("--version", action="version", version=f"vicinal {version('vicinal')}")
     commands = parser.add_subparsers(title="commands", required=True, metavar="COMMAND")
 
-    _add(commands, "run", "run a scenario and judge its outcome", run, run.main, scenario=True)
-    recording = "record and judge a run whose agents others have started"
+    _add(commands, "run", "run a scenario and evaluate its outcome", run, run.main, scenario=True)
+    recording = "record and evaluate a run whose agents are started separately"
     _add(commands, "record", recording, record, record.main, scenario=True)
-    _add(commands, "check", "judge a recorded run anew", check, check.main)
-    compose_help = "write a scenario as a Docker compose project"
+    _add(commands, "check", "verify a finished run from its stored data", check, check.main)
+    compose_help = "generate a Docker Compose project for a scenario"
     _add(commands, "compose", compose_help, compose, _compose, scenario=True)
-    deploying = _add(commands, "deploy", "write a scenario for a Kubernetes cluster", deploy, _deploy)
+    deploying = _add(commands, "deploy", "generate Kubernetes manifests for a scenario", deploy, _deploy)
     given.add_arguments(deploying)
-    _add(commands, "cut", "cut a link of a network that plays", cut, cut.cut)
-    _add(commands, "heal", "heal a link that was cut, or all", cut, cut.heal)
+    _add(commands, "cut", "cut a link in a running network", cut, cut.cut)
+    _add(commands, "heal", "restore one or all links that were cut", cut, cut.heal)
     _add(commands, "page", "show a run in a browser, live or replayed", page, _page)
 
-    simulate = commands.add_parser("simulate", help="look for mistakes under storms", description=_SIMULATE)
-    simulate.add_argument("scenario", metavar="SCENARIO", nargs="*", help="simulate these, not drawn ones")
-    simulate.add_argument(
-        "--seeds", default="0-99", metavar="A-B", help="seeds, both included (default 0-99)"
+    simulate = commands.add_parser(
+        "simulate", help="test mechanisms under random faults", description=_SIMULATE
     )
-    simulate.add_argument("--jobs", type=int, default=1, metavar="J", help="processes (default 1)")
-    simulate.add_argument("--set", action="append", default=[], metavar="KEY=VALUE", dest="overrides")
+    simulate.add_argument(
+        "scenario", metavar="SCENARIO", nargs="*", help="scenarios to simulate (default: random instances)"
+    )
+    simulate.add_argument(
+        "--seeds", default="0-99", metavar="A-B", help="inclusive range of seeds (default: 0-99)"
+    )
+    simulate.add_argument("--jobs", type=int, default=1, metavar="J", help="worker processes (default: 1)")
+    simulate.add_argument(
+        "--set",
+        action="append",
+        default=[],
+        metavar="KEY=VALUE",
+        dest="overrides",
+        help="override a key of the given scenarios (repeatable)",
+    )
     simulate.add_argument("--json", action="store_true", help="print one JSON object")
-    simulate.add_argument("--quiet", action="store_true", help="no progress display")
-    simulate.add_argument("--trace", action="store_true", help="print what was drawn and the trace hash")
+    simulate.add_argument("--quiet", action="store_true", help="do not show progress")
+    simulate.add_argument("--trace", action="store_true", help="print each seed's case and trace hash")
     simulate.set_defaults(command=_simulate)
 
     reproduce = commands.add_parser("reproduce", help="recompute published figures", description=_REPRODUCE)
     reproduce.add_argument(
-        "what", metavar="WHAT", help="chapter4 (of the thesis: Table 1, Figures 12-15), or another name"
+        "what",
+        metavar="NAME",
+        help="the reproduction to run, such as chapter4 (Table 1 and Figures 12-15 of the thesis); an "
+        "unknown name lists all",
     )
     reproduce.add_argument(
-        "--seeds", metavar="A-B", help="instances (default: as each needs; medians of chapter4 need 0-4)"
+        "--seeds",
+        metavar="A-B",
+        help="seeds of the instances (default: depends on NAME; the medians of chapter4 need 0-4)",
     )
-    reproduce.add_argument("--quick", action="store_true", help="leave out the longest run")
-    reproduce.add_argument("--over", choices=("broker",), help="one curve over the embedded broker instead")
-    reproduce.add_argument("--from", type=Path, metavar="DIR", dest="from_", help="draw what DIR holds again")
-    reproduce.add_argument("--out", type=Path, metavar="DIR", help="where to (default: runs/WHAT-<time>)")
-    reproduce.add_argument("--jobs", type=int, default=2, metavar="J", help="processes (default 2)")
+    reproduce.add_argument("--quick", action="store_true", help="skip the longest run")
+    reproduce.add_argument(
+        "--over",
+        choices=("broker",),
+        help="run one curve over the embedded broker instead (not supported by every reproduction)",
+    )
+    reproduce.add_argument(
+        "--from",
+        type=Path,
+        metavar="DIR",
+        dest="from_",
+        help="report on the runs stored in DIR instead of running them",
+    )
+    reproduce.add_argument(
+        "--out", type=Path, metavar="DIR", help="output directory (default: runs/NAME-<time>)"
+    )
+    reproduce.add_argument("--jobs", type=int, default=2, metavar="J", help="worker processes (default: 2)")
     reproduce.add_argument("--json", action="store_true", help="print one JSON object instead of the table")
-    reproduce.add_argument("--quiet", action="store_true", help="no progress display")
+    reproduce.add_argument("--quiet", action="store_true", help="do not show progress")
     reproduce.set_defaults(command=_reproduce)
 
-    _add(commands, "plot", "draw finished runs", figures, figures.main)
+    _add(commands, "plot", "plot finished runs", figures, figures.main)
     deviating = _add(
-        commands, "deviate", "what an agent gains or loses by lying", deviate, deviate.main, scenario=True
+        commands,
+        "deviate",
+        "measure an agent's gain or loss from misreporting",
+        deviate,
+        deviate.main,
+        scenario=True,
     )
     deviating.formatter_class = deviate.Help
-    _add(commands, "sweep", "a grid of parameters and seeds, resumable", sweep, sweep.main, scenario=True)
-    _add(commands, "doctor", "look whether this machine can run agents", doctor, _doctor)
+    _add(
+        commands,
+        "sweep",
+        "run a scenario over a grid of parameters and seeds",
+        sweep,
+        sweep.main,
+        scenario=True,
+    )
+    _add(commands, "doctor", "check whether this machine can run agents", doctor, _doctor)
     completing = partial(completion.main, parser=_parser)
-    _add(commands, "completion", "print a script that completes what is typed", completion, completing)
+    _add(commands, "completion", "print a shell completion script", completion, completing)
 
     scenarios = commands.add_parser("scenarios", help="list the bundled scenarios")
     scenarios.set_defaults(command=_scenarios)
 
-    show = commands.add_parser("show", help="print a scenario, resolved, with its graph drawn")
+    show = commands.add_parser("show", help="print a resolved scenario and draw its graph")
     given.add_arguments(show)
     show.add_argument("--json", action="store_true", help="print the resolved scenario as JSON")
     show.set_defaults(command=_show)
@@ -169,14 +210,19 @@ def _add(
     return parser
 
 
-_SIMULATE = """Draw a network, a mechanism and a storm of faults from every seed, play it in virtual time, and
-check that the result is that of a sequential run bit for bit, that nobody stops early, and that the run
-ends once the faults have ceased. The exit code is 1 if a seed fails; the seed alone replays it."""
+_SIMULATE = """\
+For each seed, generate a network, a mechanism and a random fault schedule, and
+run them in virtual time. Check that the result equals that of a sequential run
+bit for bit, that no agent stops early, and that the run ends once the faults
+have ceased. The exit code is 1 if a seed fails; the seed is enough to replay
+it."""
 
 
-_REPRODUCE = """Let the project's own agents play the numerical section of the thesis' chapter 4 again, keep a
-record, draw its figures from it, and print what was published, what came out and whether they agree. The exit
-code is 1 if they differ where they are not known to."""
+_REPRODUCE = """\
+Rerun the numerical experiments of a publication with vicinal's agents, record
+them, plot the figures, and compare each published value with the recomputed
+one. The exit code is 1 if a value differs and the difference is not a known
+one."""
 
 
 def _compose(arguments: argparse.Namespace) -> int:

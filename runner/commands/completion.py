@@ -16,11 +16,12 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
 
 SHELLS = ("bash", "zsh")
-DESCRIPTION = """Print a script that makes the shell complete commands, options, files, bundled scenarios,
-metrics and keys of --set."""
+DESCRIPTION = """\
+Print a shell script that completes commands, options, files, bundled
+scenarios, metrics and the keys of --set."""
 EXAMPLES = """examples:
-  source <(vicinal completion bash)                     # for this shell; in ~/.bashrc for all
-  vicinal completion zsh > ~/.zfunc/_vicinal            # a folder of $fpath, before compinit
+  source <(vicinal completion bash)                     # add to ~/.bashrc to make it permanent
+  vicinal completion zsh > ~/.zfunc/_vicinal            # must be in $fpath before compinit runs
 """
 
 # What an argument takes, by the word that stands for it in the help.
@@ -30,7 +31,7 @@ _FOLDERS = ("DIR", "RUN", "RUNS", "CHECKOUT")
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """The arguments of ``vicinal completion``."""
-    parser.add_argument("shell", choices=SHELLS, help="which shell")
+    parser.add_argument("shell", choices=SHELLS, help="the shell to generate the script for")
 
 
 def main(arguments: argparse.Namespace, parser: Callable[[], argparse.ArgumentParser]) -> int:

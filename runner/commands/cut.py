@@ -14,25 +14,27 @@ from vicinal.runner.launch import cuts
 if TYPE_CHECKING:
     import argparse
 
-DESCRIPTION = """Cut or heal the link between two neighbours of a run that goes on, or of a compose project.
-While it is cut they hear nothing of each other; the scenario's `recovery.on_down` says what they do then."""
+DESCRIPTION = """\
+Cut or restore the link between two neighbours in an active run or Compose
+project. While the link is cut they receive no messages from each other, and
+react as the scenario's `recovery.on_down` specifies."""
 EXAMPLES = """examples:
-  vicinal cut a03 a07               # in the run that began last in runs/
+  vicinal cut a03 a07               # in the most recent run in runs/
   vicinal heal a03 a07
-  vicinal heal                      # all that are cut
-  vicinal cut a03 a07 --run er-31   # in the compose project in this folder
+  vicinal heal                      # restore all links
+  vicinal cut a03 a07 --run er-31   # in the Compose project in the directory er-31
 """
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """The two agents, and where they play."""
-    parser.add_argument("agents", nargs="*", metavar="AGENT", help="two neighbours")
+    parser.add_argument("agents", nargs="*", metavar="AGENT", help="the ids of two neighbouring agents")
     parser.add_argument(
         "--run",
         type=Path,
         default=Path("runs"),
         metavar="DIR",
-        help="a run's directory, a folder of runs or of a compose project (default: runs)",
+        help="a run directory, a directory of runs, or a Compose project (default: runs)",
     )
 
 
@@ -48,7 +50,7 @@ def heal(arguments: argparse.Namespace) -> int:
 
 def _change(place: Path, agents: list[str], *, severed: bool) -> int:
     if len(set(agents)) != 2 and (agents or severed):
-        raise UserError(f"got {' '.join(agents) or 'no agents'}; expected two that are neighbours")
+        raise UserError(f"got {' '.join(agents) or 'no agents'}; expected two neighbouring agents")
     project = (place / "compose.yaml").exists()
     where = place if project else _under_way(place)
     neighbours = _neighbours(where, project)
@@ -57,7 +59,7 @@ def _change(place: Path, agents: list[str], *, severed: bool) -> int:
             raise UserError(f"{where}: has no agent {agent!r}; expected one of {_some(sorted(neighbours))}")
     if agents and agents[1] not in neighbours[agents[0]]:
         raise UserError(
-            f"{where}: {agents[0]} and {agents[1]} are no neighbours; expected {agents[0]} and one of "
+            f"{where}: {agents[0]} and {agents[1]} are not neighbours; expected {agents[0]} and one of "
             f"{_some(sorted(neighbours[agents[0]]))}"
         )
     before = cuts.read(where)
@@ -68,7 +70,7 @@ def _change(place: Path, agents: list[str], *, severed: bool) -> int:
     cuts.write(where, after)
     if project:
         _tell_containers(where, {agent for one in (*before, *after) for agent in one}, after)
-    sys.stdout.write(f"{where}: cut are {_some([f'{i} to {j}' for i, j in sorted(after)]) or 'no links'}\n")
+    sys.stdout.write(f"{where}: cut links: {_some([f'{i} to {j}' for i, j in sorted(after)]) or 'none'}\n")
     return 0
 
 
@@ -77,9 +79,9 @@ def _under_way(place: Path) -> Path:
 
     run = newest(place)
     if not (run / "meta.json").exists():
-        raise UserError(f"{place}: holds no run; expected --run and the directory of one that goes on")
+        raise UserError(f"{place}: contains no run; pass the directory of an active run with --run")
     if any((run / name).exists() for name in ("result.json", "failed.json")):
-        raise UserError(f"{run}: has ended; expected a run that goes on")
+        raise UserError(f"{run}: has ended; links can be changed only in an active run")
     return run
 
 
@@ -106,7 +108,9 @@ def _tell_containers(project: Path, agents: set[str], links: cuts.Links) -> None
         )
         if ended.returncode:
             said = ended.stderr.decode(errors="replace").strip().splitlines() or ["no reason given"]
-            raise UserError(f"{service}: cannot be told ({said[-1]}); expected a project that plays")
+            raise UserError(
+                f"{service}: cannot update the container ({said[-1]}); check that the project is running"
+            )
 
 
 def _service(project: Path, agent: str) -> str:
@@ -116,7 +120,7 @@ def _service(project: Path, agent: str) -> str:
     for path in (project / "secrets").glob("host-*.json"):
         if any(entry["part"]["agent"] == agent for entry in json.loads(path.read_bytes())["agents"]):
             return path.stem
-    raise UserError(f"{project}: no container carries {agent}; expected a project that is whole")
+    raise UserError(f"{project}: no container hosts {agent}; regenerate the project with `vicinal compose`")
 
 
 def _some(names: list[str]) -> str:

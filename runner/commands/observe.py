@@ -82,7 +82,7 @@ class Access:
                 _ = user["user"], user["password"], user["client_id"]
         except (KeyError, TypeError) as error:
             raise UserError(
-                f"access file {path}: {error!r}; expected what `vicinal compose` writes to recorder.json"
+                f"access file {path}: {error!r}; expected the recorder.json that `vicinal compose` writes"
             ) from None
         return access
 
@@ -140,7 +140,7 @@ async def observe(loaded: LoadedScenario, access: Access, options: ObserveOption
                 api.finish, loaded, ended, foreseen, api.Options(warn=options.warn)
             )
         except (KeyError, TypeError, ValueError, IndexError) as error:
-            raise RunFailed(f"what the agents report cannot be judged: {error!r}") from error
+            raise RunFailed(f"the agents' final reports cannot be evaluated: {error!r}") from error
     finally:
         directory.conclude(run_dir)
 
@@ -183,13 +183,15 @@ async def _hear(
         if keeping.done():
             raise UserError(str(keeping.exception()))
         if not opening.done():
-            raise UserError(f"{address}: not reached within {options.patience:g} s; expected a broker there")
+            raise UserError(
+                f"{address}: not reached within {options.patience:g} s; check that the broker is running"
+            )
         if scribe is not None:
             await scribe.start()
-        patience, must_go_on = options.patience, {"the judge lost the broker": keeping}
+        patience, must_go_on = options.patience, {"the judge lost its connection to the broker": keeping}
         if access.faults is not None and loaded.spec.faults is not None:
             harming, standstill = await _harming(stack, loaded, access, run_dir, options.warn, watch)
-            patience, must_go_on = patience + standstill, {**must_go_on, "faults cannot go on": harming}
+            patience, must_go_on = patience + standstill, {**must_go_on, "fault injection failed": harming}
         if options.ready is not None:
             try:
                 options.ready.touch()

@@ -12,10 +12,10 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
 FIRST = """examples:
-  vicinal doctor                     # can this machine do it?
-  vicinal scenarios                  # what there is to run
-  vicinal run star-9                 # nine processes, an MQTT broker, one allocation
-  vicinal plot runs/RUN              # how it came about
+  vicinal doctor                     # check the installation
+  vicinal scenarios                  # list the bundled scenarios
+  vicinal run star-9                 # run nine agents over an embedded MQTT broker
+  vicinal plot runs/RUN              # plot the convergence of that run
   vicinal COMMAND --help
 """
 # Of the commands whose modules do not have their own.
@@ -29,14 +29,14 @@ EXAMPLES: Mapping[str, str] = {
   vicinal scenarios | grep network
 """,
     "simulate": """examples:
-  vicinal simulate --seeds 0-99 --jobs 2      # a hundred networks, each under a storm of its own
-  vicinal simulate --seeds 42-42 --trace      # one again, with what was drawn
-  vicinal simulate star-9 --seeds 0-9         # one scenario, ten storms
+  vicinal simulate --seeds 0-99 --jobs 2      # 100 random networks, each with random faults
+  vicinal simulate --seeds 42-42 --trace      # replay one seed and print its case
+  vicinal simulate star-9 --seeds 0-9         # one scenario under ten fault schedules
 """,
     "reproduce": """examples:
   vicinal reproduce chapter4 --quick                            # without the longest run
   vicinal reproduce chapter4 --seeds 0-4 --out runs/chapter4    # medians of five instances
-  vicinal reproduce chapter4 --from runs/chapter4               # drawn again, nothing played
+  vicinal reproduce chapter4 --from runs/chapter4               # report on stored runs
 """,
 }
 

@@ -13,9 +13,11 @@ from vicinal.runner.commands.run import print_judged, warning
 if TYPE_CHECKING:
     import argparse
 
-DESCRIPTION = """Listen to a run whose agents were started by others, in containers or by hand, until each has
-published its result; then judge it, print and exit like `vicinal run`. Takes no part in the run: its two
-users at the broker may read and not write."""
+DESCRIPTION = """\
+Record a run whose agents are started separately, in containers or by hand.
+Once every agent has published its result, evaluate the run, print the outcome
+and exit like `vicinal run`. The command takes no part in the run: its two
+broker users are read-only."""
 EXAMPLES = """example, with the files that `vicinal compose` writes:
   vicinal record DIR/secrets/scenario.json --access DIR/secrets/recorder.json
 """
@@ -24,19 +26,29 @@ EXAMPLES = """example, with the files that `vicinal compose` writes:
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """The arguments of ``vicinal record``, but for the scenario's."""
     parser.add_argument(
-        "--access", type=Path, required=True, metavar="FILE", help="the run, the broker and two users, JSON"
+        "--access",
+        type=Path,
+        required=True,
+        metavar="FILE",
+        help="JSON file with the run id, broker address and credentials",
     )
     parser.add_argument("--out", type=Path, metavar="DIR", help="run directory (default: RUNS/<run id>)")
     parser.add_argument(
-        "--runs", type=Path, default=Path("runs"), metavar="RUNS", help="where run directories are made"
+        "--runs",
+        type=Path,
+        default=Path("runs"),
+        metavar="RUNS",
+        help="parent of the run directory (default: runs)",
     )
     parser.add_argument(
         "--called",
         type=Path,
         metavar="DIR",
-        help="where the result's reader finds RUNS, if it is called otherwise there: outside a container",
+        help="path to print in place of RUNS, such as its location outside the container",
     )
-    parser.add_argument("--ready", type=Path, metavar="FILE", help="made once everything is heard")
+    parser.add_argument(
+        "--ready", type=Path, metavar="FILE", help="create this file once the recorder has subscribed"
+    )
     parser.add_argument(
         "--patience",
         type=float,
@@ -45,8 +57,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="give up after S seconds without any progress (default: 60)",
     )
     parser.add_argument("--json", action="store_true", help="print one JSON object instead of the table")
-    parser.add_argument("--agents", action="store_true", help="also print what every agent gets and pays")
-    parser.add_argument("--quiet", action="store_true", help="no progress display")
+    parser.add_argument(
+        "--agents", action="store_true", help="also print each agent's allocation and payment"
+    )
+    parser.add_argument("--quiet", action="store_true", help="do not show progress")
 
 
 def main(arguments: argparse.Namespace) -> int:

@@ -23,9 +23,11 @@ if TYPE_CHECKING:
 
     from rich.console import Console
 
-DESCRIPTION = """Launch every agent of a scenario as a process of its own over an embedded MQTT broker, wait
-for the agents to agree that they are done, and compare the outcome with what somebody who knows everything
-would have chosen. The exit code is 0 only if the promised accuracy was reached."""
+DESCRIPTION = """\
+Start each agent of a scenario in its own process, connected through an
+embedded MQTT broker. Wait until the agents agree to stop, then compare the
+outcome with the centrally computed solution. The exit code is 0 only if all
+checks pass."""
 EXAMPLES = """examples:
   vicinal run binary-tree-31                                # 31 processes over an embedded broker
   vicinal run binary-tree-31 --hosts 2                      # two processes
@@ -40,12 +42,14 @@ _AHEAD = 64
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """The arguments of ``vicinal run``, but for the scenario's."""
-    parser.add_argument("more", metavar="SCENARIO", nargs="*", help="more of them, run one after another")
+    parser.add_argument(
+        "more", metavar="SCENARIO", nargs="*", help="further scenarios, run one after another"
+    )
     parser.add_argument(
         "--out",
         type=Path,
         metavar="DIR",
-        help="run directory (default: runs/<run id>); of several one each in it",
+        help="run directory (default: runs/<run id>); several scenarios get one subdirectory each",
     )
     parser.add_argument("--json", action="store_true", help="print one JSON object instead of the table")
     parser.add_argument(
@@ -53,35 +57,41 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="URL",
         help="use this broker: mqtt://[USER:PASSWORD@]HOST[:PORT], mqtts:// for TLS",
     )
+    parser.add_argument("--ca", metavar="FILE", help="CA certificate (PEM) to verify a TLS broker with")
+    parser.add_argument("--cert", metavar="FILE", help="client certificate (PEM) for a TLS broker")
+    parser.add_argument("--key", metavar="FILE", help="private key (PEM) for --cert")
+    parser.add_argument("--hosts", type=int, metavar="H", help="distribute the agents over H processes")
     parser.add_argument(
-        "--ca", metavar="FILE", help="PEM: whom the certificate of a TLS broker must be signed by"
-    )
-    parser.add_argument("--cert", metavar="FILE", help="PEM: a client certificate to show to a TLS broker")
-    parser.add_argument("--key", metavar="FILE", help="PEM: the private key of --cert")
-    parser.add_argument(
-        "--hosts", type=int, metavar="H", help="H processes that carry the agents between them"
-    )
-    parser.add_argument(
-        "--workers", metavar="URL", help="play on the machines of this Dask scheduler: dask://HOST:PORT"
+        "--workers", metavar="URL", help="run on the workers of this Dask scheduler: dask://HOST:PORT"
     )
     parser.add_argument(
         "--listen",
         metavar="ADDRESS",
-        help="with --workers: address of this machine at which they reach the broker; workers: one server on "
-        "each of theirs",
+        help="with --workers: the address of this machine at which workers reach the broker, or "
+        "'workers' to start a broker server on each worker machine",
     )
     parser.add_argument("--page", action="store_true", help="show the run in a browser, until Ctrl-C")
     parser.add_argument(
-        "--port", type=int, default=page.PORT, metavar="P", help=f"of the page (default: {page.PORT}; 0: any)"
+        "--port",
+        type=int,
+        default=page.PORT,
+        metavar="P",
+        help=f"port for --page (default: {page.PORT}; 0: any free port)",
     )
-    parser.add_argument("--virtual", action="store_true", help="one process, virtual network, virtual time")
-    parser.add_argument("--lockstep", action="store_true", help="one process, no network: for many agents")
+    parser.add_argument(
+        "--virtual", action="store_true", help="run in one process, on a simulated network in virtual time"
+    )
+    parser.add_argument(
+        "--lockstep",
+        action="store_true",
+        help="run in one process without a network (fastest for many agents)",
+    )
     parser.add_argument(
         "--agents", action="store_true", help="also print every agent's allocation, price, tax"
     )
-    parser.add_argument("--quiet", action="store_true", help="no progress display")
+    parser.add_argument("--quiet", action="store_true", help="do not show progress")
     parser.add_argument(
-        "--unguaranteed", action="store_true", help="play even if nothing proves that play converges"
+        "--unguaranteed", action="store_true", help="run even if convergence is not guaranteed"
     )
 
 
@@ -162,10 +172,10 @@ def _on_workers(loaded: Any, arguments: argparse.Namespace, options: dict[str, A
     """The run on the machines of a scheduler, if it is to be there."""
     if arguments.workers is None:
         if arguments.listen is not None:
-            raise UserError(f"--listen {arguments.listen}: expected --workers beside it")
+            raise UserError(f"--listen {arguments.listen}: requires --workers")
         return None
     if arguments.virtual or arguments.lockstep:
-        raise UserError("--workers: --virtual and --lockstep play in one process; expected only one of them")
+        raise UserError("--workers cannot be combined with --virtual or --lockstep, which run in one process")
     from vicinal.runner.api import Options
     from vicinal.runner.commands.workers.run import run_on_workers
 
@@ -176,7 +186,7 @@ def _unguaranteed(loaded: Any) -> Any:
     """The scenario played whatever is proved of it; as it is if its mechanism asks for no proof."""
     mechanism = loaded.spec.mechanism
     if "unguaranteed" not in type(mechanism).model_fields:
-        said = f"{mechanism.name} needs no proof before it is played"
+        said = f"{mechanism.name} needs no proof of convergence"
         sys.stderr.write(f"warning: --unguaranteed changes nothing: {said}\n")
         return loaded
     own = {"mechanism": mechanism.model_copy(update={"unguaranteed": True})}
@@ -209,5 +219,5 @@ def print_judged(result: Any, arguments: argparse.Namespace, called: Path | None
             print_result(result, Console(emoji=False), agents=arguments.agents, called=called)
         standard_streams.flush()
     if not result.passed:
-        return say(f"the promise was not kept: {result.verdict}", EXIT_FAILED)
+        return say(f"the run failed its checks: {result.verdict}", EXIT_FAILED)
     return EXIT_OK

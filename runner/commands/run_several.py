@@ -13,7 +13,7 @@ from vicinal.runner.errors import RunFailed, UserError
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-WORDS = {0: "kept its promise", 1: "failed, or broke its promise", 2: "was refused"}
+WORDS = {0: "passed", 1: "failed", 2: "was refused"}
 
 
 def run_each(arguments: argparse.Namespace, run: Callable[[argparse.Namespace], int]) -> int:

@@ -60,7 +60,7 @@ def _forecast(loaded: LoadedScenario) -> list[str]:
     if seen is None:
         return []
     if seen.refuse is not None:
-        return ["", f"[forecast]  none to play: {seen.refuse}"]
+        return ["", f"[forecast]  cannot run: {seen.refuse}"]
     if list(seen.facts) == [""]:
         return ["", f"[forecast]  {seen.facts['']}"]
     return ["", f"[forecast]  {seen.title}", *_entries(dict(seen.facts))]

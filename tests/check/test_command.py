@@ -9,6 +9,7 @@ import numpy as np
 import pytest
 
 from tests.check import tampering
+from vicinal import __version__
 from vicinal.runner import run
 from vicinal.runner.commands import cli
 from vicinal.runner.commands.check.judging import (
@@ -66,8 +67,8 @@ def test_a_tolerance_of_ones_own_decides(copy, capsys):
         (["--tolerance", "eficiency=1"], "did you mean efficiency?"),
         (["--tolerance", "taxes=much"], "expected taxes=VALUE with a number >= 0"),
         (["--tolerance", "taxes=nan"], "expected taxes=VALUE with a number >= 0"),
-        (["--broker", "mqtt://localhost"], "expected --probe with them"),
-        (["--probe", "--broker", "mqtt://localhost"], "--broker and --access belong together"),
+        (["--broker", "mqtt://localhost"], "add --probe"),
+        (["--probe", "--broker", "mqtt://localhost"], "--broker and --access must be given together"),
         (["--probe", "--broker", "mqtt://localhost", "--access", "nothing.json"], "access file nothing.json"),
     ],
 )
@@ -146,7 +147,7 @@ def no_tax(copy):
     ("harm", "complaint"),
     [
         (no_meta, "it has no meta.json"),
-        (old_format, "meta.json: format 1, written by vicinal 0.1.0; expected format 2"),
+        (old_format, f"meta.json: format 1, written by vicinal {__version__}; expected format 2"),
         (unfinished, "result.json: not there: the run is still being written, or was killed"),
         (torn_result, "result.json: not JSON"),
         (has_failed, "failed.json: the run did not end: agent a03 was killed"),
@@ -156,9 +157,9 @@ def no_tax(copy):
         (torn_accounts, "accounts.jsonl: line 9: not JSON"),
         (an_account_missing, "accounts.jsonl: nothing of a03; expected one line for each of the 9 agents"),
         (of_another_run, "telemetry.parquet: of run"),
-        (no_message, "agent a03: no last message"),
+        (no_message, "agent a03: the last message is missing"),
         (another_shape, "agent a03: its last message has shape (1, 1)"),
-        (no_tax, "the accounts are not those of an allocation: 'tax'; agent a03: tax is missing"),
+        (no_tax, "the final reports do not describe an allocation: 'tax'; agent a03: tax is missing"),
     ],
     ids=lambda value: getattr(value, "__name__", ""),
 )
@@ -243,7 +244,7 @@ def test_a_utility_that_cvxpy_cannot_express_never_passes_and_may_fail(tmp_path,
     monkeypatch.delitem(sys.modules, "bent")
     line = judge(out).lines[0]
     assert (line.name, line.verdict) == (EFFICIENCY, "not checked")
-    assert "code of the user's" in line.reason
+    assert "user code" in line.reason
     assert line.number < 1e-5
 
     def take(accounts):

@@ -45,10 +45,10 @@ async def test_the_permissions_of_a_scenario_let_nothing_by(connections):
 
 
 LEAKS = {
-    "reads a stranger": ({"subscribe": (topics.say(RUN, "a02"),)}, "agent-a00 heard run1/a02/say"),
-    "reads what is private": ({"subscribe": (topics.to(RUN, "a01", "a02"),)}, "heard run1/"),
-    "reads by a wildcard": ({"subscribe": (topics.everything_of(RUN),)}, "agent-a00 heard run1/"),
-    "writes as another": ({"publish": (topics.say(RUN, "a01"),)}, "agent-a00 wrote on run1/a01/say"),
+    "reads a stranger": ({"subscribe": (topics.say(RUN, "a02"),)}, "agent-a00 received run1/a02/say"),
+    "reads what is private": ({"subscribe": (topics.to(RUN, "a01", "a02"),)}, "received run1/"),
+    "reads by a wildcard": ({"subscribe": (topics.everything_of(RUN),)}, "agent-a00 received run1/"),
+    "writes as another": ({"publish": (topics.say(RUN, "a01"),)}, "agent-a00 published on run1/a01/say"),
 }
 
 
@@ -100,7 +100,7 @@ async def test_a_running_broker_is_probed_with_what_processes_were_told(ring):
         blind = await probe.elsewhere(ring, broker.address, processes)
         assert blind.verdict == "not checked"
         assert "recorder" in blind.reason
-        with pytest.raises(UserError, match="expected that of an agent's process"):
+        with pytest.raises(UserError, match="add the file of at least one agent"):
             await probe.elsewhere(ring, broker.address, [recorder])
 
 

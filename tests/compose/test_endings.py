@@ -128,7 +128,7 @@ def test_a_recorder_without_a_broker_or_with_a_file_of_something_else(compose, t
             (access, f"mqtts://localhost:{deployment.ports[8883]}"),
             (tmp_path / "none.json", "none.json: No such file"),
             (TREE, "not JSON"),
-            (access.with_name("scenario.json"), "expected what `vicinal compose` writes"),
+            (access.with_name("scenario.json"), "expected the recorder.json that `vicinal compose` writes"),
         ):
             out = tmp_path / "run"
             asked = ["record", str(TREE), "--out", str(out), "--quiet", "--access", str(file)]

@@ -352,7 +352,7 @@ def test_more_containers_than_a_network_holds(compose, refused, monkeypatch):
     monkeypatch.setattr("vicinal.runner.commands.compose.project.MOST_CONTAINERS", 9)
     assert compose(out="full").plan.containers == 9
     said = refused("--page")
-    assert "10 containers, 7 of them for agents: a Docker network holds 9; expected --hosts H" in said
+    assert "10 containers, 7 of them for agents: a Docker network holds 9; use --hosts H" in said
 
 
 def test_certificates_of_no_length(refused):
@@ -371,7 +371,7 @@ def test_a_folder_of_somebody_else_s_is_left_alone(refused, tmp_path):
 
 def test_a_file_where_the_folder_should_be(refused, tmp_path):
     (tmp_path / "project").write_text("")
-    assert "is no folder" in refused()
+    assert "is not a directory" in refused()
 
 
 def test_a_folder_that_cannot_be_made(refused, tmp_path):
@@ -382,8 +382,8 @@ def test_a_folder_that_cannot_be_made(refused, tmp_path):
 @pytest.mark.parametrize(
     ("event", "said"),
     [
-        ('{kind="leave", at=1, agents=["a01"]}', "faults.event[0]: leave for good"),
-        ('{kind="crash", at=1, agents=["a01"], down="forever"}', "faults.event[0]: crash for good"),
+        ('{kind="leave", at=1, agents=["a01"]}', "faults.event[0]: a permanent leave"),
+        ('{kind="crash", at=1, agents=["a01"], down="forever"}', "faults.event[0]: a permanent crash"),
         ('{kind="join", at=1, agents=["a01"]}', "expected one process an agent, without --hosts"),
     ],
 )

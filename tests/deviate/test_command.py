@@ -30,8 +30,8 @@ def test_a_table_numbers_and_a_figure(tmp_path, capsys):
     out = tmp_path / "out"
     code, said, _ = called(capsys, *CORN, "--strategy", "exaggerate", "--size", "0.7", "--out", out)
     assert code == 0
-    assert "others held:  nobody gains" in said
-    assert re.search(r"naive: +0\.7 gains 0\.08992 \(\+15\.3 %\)", said)
+    assert "others fixed: no deviator gains" in said
+    assert re.search(r"naive: +size 0\.7 gains 0\.08992 \(\+15\.3 %\)", said)
     kept = json.loads((out / "deviation.json").read_text())
     assert [p["size"] for p in kept["points"]] == [0.7, 1.0]
     assert (out / "deviation.png").read_bytes().startswith(b"\x89PNG")
@@ -73,7 +73,10 @@ def test_the_honest_size_is_always_tried(tmp_path, capsys, sizes, expected):
     ("arguments", "message"),
     [
         ((*CORN, "--strategy", "exagerate"), r"exagerate: no such strategy; .*\(did you mean exaggerate\?\)"),
-        ((*CORN, "--agent", "a33", "--strategy", "scale"), r"--agent a33: no agent .*\(did you mean a3\?\)"),
+        (
+            (*CORN, "--agent", "a33", "--strategy", "scale"),
+            r"--agent a33: no such agent .*\(did you mean a3\?\)",
+        ),
         ((*CORN, "--strategy", "scale", "--size", "0"), "scale: size 0: expected a number > 0"),
         ((*CORN, "--strategy", "scale", "--sizes", "1:2"), "--sizes 1:2: expected A:B:K"),
         ((*CORN, "--strategy", "scale", "--sizes", "1,x"), "--sizes 1,x: expected A:B:K"),
@@ -130,7 +133,7 @@ def test_an_equilibrium_that_is_none_is_an_exit_code(tmp_path, capsys, monkeypat
     arguments = ("deviate", "star-9", "--agent", "a02", "--strategy", "shift", "--size", "1")
     code, said, _ = called(capsys, *arguments, "--set", "record.plot=false", "--out", tmp_path / "out")
     assert code == 1
-    assert "this is no equilibrium" in said
+    assert "this is not an equilibrium" in said
 
 
 @pytest.mark.processes

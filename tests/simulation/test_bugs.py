@@ -43,7 +43,7 @@ def first_failure(driver, first=0, free=False):
         (bugs.AcknowledgesReceipt, 20, "liveness: "),
         (bugs.MixesEpochs, 51, ""),
         (bugs.SpeaksFirst, 27, ""),
-        (bugs.Raises, 11, "escaped: KeyError"),
+        (bugs.Raises, 11, "uncaught: KeyError"),
     ],
     ids=lambda value: getattr(value, "__name__", "-"),
 )
@@ -120,7 +120,7 @@ def test_a_lockstep_run_that_fails_is_a_violation_and_no_accident(monkeypatch):
     case = next(case for case in small_cases() if "private-goods" in case.instance.name)
     broken = replace(case.instance.reference(), results={}, broken=["Misaligned: round 3"])
     monkeypatch.setattr(case.instance, "_reference", broken)
-    assert simulate(case).violations == ["in lockstep already: Misaligned: round 3"]
+    assert simulate(case).violations == ["fails even in lockstep: Misaligned: round 3"]
 
 
 @pytest.mark.parametrize(

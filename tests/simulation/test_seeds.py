@@ -92,7 +92,7 @@ def test_a_failing_seed_says_everything_drawn_and_how_to_replay_it():
     assert "  ! something" in text
     for key in case.describe():
         assert f"  {key}: " in text or not case.describe()[key]
-    assert "again: vicinal simulate --seeds 4 --trace" in text
+    assert "replay: vicinal simulate --seeds 4 --trace" in text
     assert verdict.trace in text
     assert replay(3, ["ring-12"], ["seed=4"]) == "vicinal simulate ring-12 --seeds 3 --trace --set 'seed=4'"
 

@@ -114,7 +114,7 @@ def test_comments_and_title_may_change_but_values_may_not(tmp_path, capsys, monk
     file.write_text(body.replace("9.0", "8.0"))
     code, _, errors = called(capsys, *command, "--out", out)
     assert code == 2
-    assert "another scenario" in errors
+    assert "differs in its scenario" in errors
 
 
 def test_a_table_does_not_overwrite_an_axis_inside_it(tmp_path, capsys, played):
@@ -172,7 +172,7 @@ def test_a_run_that_fails_is_recorded_and_the_others_go_on(tmp_path, capsys, pla
     grid = ("--grid", "environment.eta=26.0", "--grid", "stopping.max_rounds=3,40", "--seeds", "0-1")
     code, said, _ = called(capsys, *SMALL, *grid, "--out", out)
     assert code == 1
-    assert "(2 broken)" in said
+    assert "(2 failed checks)" in said
     one = ("sweep", "directed-8", "--jobs", "1", "--quiet", "--lockstep", "--seeds", "0-1")
     one = (*one, "--grid", "synchrony.mode=rounds,free", "--out", tmp_path / "two")
     code, _, _ = called(capsys, *one, "--json")
@@ -196,7 +196,7 @@ def test_a_run_that_fails_is_recorded_and_the_others_go_on(tmp_path, capsys, pla
         (("--metric", "ronds"), r"--metric ronds: no such metric; .*\(did you mean rounds\?\)"),
         (("--interval", "boostrap"), r"\(did you mean bootstrap\?\)"),
         (("--seeds", "3-1"), "--seeds 3-1"),
-        (("--seed", "3"), "expected --seeds"),
+        (("--seed", "3"), "use --seeds"),
         (("--jobs", "0"), "--jobs 0: expected 1 to"),
         (("--seeds", "0-999999", "--grid", "environment.eta=3,4"), "2,000,000 runs; expected 1,000,000"),
     ],
@@ -216,12 +216,12 @@ def test_a_directory_of_something_else_is_not_touched(tmp_path, capsys, played):
     (tmp_path / "mine.txt").write_text("mine")
     code, _, errors = called(capsys, *SMALL, "--seeds", "0", "--out", tmp_path)
     assert (code, played) == (2, [])
-    assert "holds no sweep" in errors
+    assert "contains no sweep" in errors
     out = tmp_path / "out"
     called(capsys, *SMALL, "--seeds", "0", "--out", out)
     code, _, errors = called(capsys, *SMALL, "--set", "environment.eta=30.0", "--seeds", "0", "--out", out)
     assert (code, len(played)) == (2, 1)
-    assert "holds a sweep of another overrides; expected a new --out" in errors
+    assert "differs in its overrides; choose another --out" in errors
 
 
 def test_two_sweeps_do_not_work_in_one_directory(tmp_path, capsys, monkeypatch):
@@ -238,7 +238,7 @@ def test_two_sweeps_do_not_work_in_one_directory(tmp_path, capsys, monkeypatch):
     code, _, _ = called(capsys, *SMALL, "--seeds", "0", "--out", out)
     assert code == 0
     assert inner[1][0] == 2
-    assert "another sweep works there" in inner[1][2]
+    assert "another sweep is using this directory" in inner[1][2]
 
 
 def test_metrics_that_are_asked_for_are_shown_and_a_figure_is_drawn(tmp_path, capsys):
@@ -264,7 +264,7 @@ def test_seeds_that_change_nothing_are_no_statistics(tmp_path, capsys):
     asked = ("--seeds", "0-1", "--jobs", "1", "--quiet", "--lockstep")
     code, said, errors = called(capsys, "sweep", "network-corn-5", *asked, "--out", tmp_path / "same")
     assert code == 0
-    assert "one run several times, and no statistics" in errors
+    assert "they repeat the same run" in errors
     assert "±" not in said
     assert json.loads((tmp_path / "same" / "summary.json").read_text())["seeds_alike"] is True
     _, said, errors = called(capsys, "sweep", "star-9", *asked, "--out", tmp_path / "drawn")

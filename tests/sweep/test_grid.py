@@ -39,14 +39,14 @@ def test_without_a_grid_there_are_the_seeds():
 @pytest.mark.parametrize(
     ("option", "message"),
     [
-        ("environment.etta=1,2", r"environment.etta: no key .*\(did you mean environment.eta\?\)"),
+        ("environment.etta=1,2", r"environment.etta: not a scenario key.*\(did you mean environment.eta\?\)"),
         ("stoping.tolerance=1e-3", r"\(did you mean stopping.tolerance\?\)"),
         ("tolerance=1e-3", r"\(did you mean stopping.tolerance\?\)"),
         ("topology.agnets=7", r"\(did you mean topology.agents\?\)"),
         ("environment.eta", "expected key=value,value"),
         ("environment.eta=1,,2", "expected key=value,value"),
         ("=1", "expected key=value,value"),
-        ("seed=1,2", "expected --seeds A-B"),
+        ("seed=1,2", "use --seeds A-B"),
     ],
 )
 def test_what_is_no_grid_names_what_is_near(option, message):

@@ -86,14 +86,14 @@ async def test_a_run_that_is_called_off_leaves_nothing_on_the_workers(url, gate)
     with pytest.raises(asyncio.CancelledError):
         await running
     assert sum(errands._under_way.values()) == 0  # each has waited for its process
-    assert not [text for text in said if "left something behind" in text or "by itself" in text]
+    assert not [text for text in said if "left something behind" in text or "by themselves" in text]
 
 
 def test_agents_that_are_killed_end_the_run_unless_they_may_start_again(url, capsys, monkeypatch):
     monkeypatch.setattr(errands, "play", lambda *message: errands.TaskExit(-9, "it was killed"))
     assert main(["run", *SCENARIO, "--workers", url, "--hosts", "1"]) == 1
     said = capsys.readouterr().err.splitlines()[-1]
-    assert said.startswith("vicinal: agent a00, a01, a02, a03 ...: it was killed; with recovery.restart")
+    assert said.startswith("vicinal: agent a00, a01, a02, a03 ...: it was killed; set recovery.restart")
 
 
 # --- mistakes: one line, with the next step ---------------------------------------------------------------
@@ -129,12 +129,12 @@ def test_a_worker_with_another_version_is_named(url, capsys, monkeypatch):
         (["--workers", "127.0.0.1:8786"], "expected dask://HOST:PORT"),
         (["--workers", "dask://127.0.0.1:many"], "expected dask://HOST:PORT"),
         (["--workers", "dask+tls://127.0.0.1:1"], "check your TLS configuration"),
-        (["--listen", "10.0.0.1"], "expected --workers beside it"),
-        (["--workers", "dask://127.0.0.1", "--virtual"], "play in one process"),
+        (["--listen", "10.0.0.1"], "requires --workers"),
+        (["--workers", "dask://127.0.0.1", "--virtual"], "run in one process"),
         (["--workers", "dask://127.0.0.1", "--hosts", "10"], "expected 1 to 9"),
         (
             ["--workers", "dask://127.0.0.1", "--listen", "workers", "--broker", "mqtt://127.0.0.1"],
-            "no --broker",
+            "omit --listen or --broker",
         ),
     ],
 )

@@ -122,16 +122,16 @@ def check_stored_result(evidence: RecordedRun) -> Check:
     """Compare the outcome in ``result.json``, which figures and pages show, with that of the accounts."""
     parts = evidence.components or (evidence,)
     if any(result["agents"] != len(part.agents) for part in parts for result in part.results.values()):
-        return unchecked(STORED_RESULT, "some agents that took part have no account")
+        return unchecked(STORED_RESULT, "some agents that took part have no final report")
     family = evidence.loaded.family
     stored = read_object(evidence.directory / "result.json")
     gone = {agent: 0.0 for agent in evidence.whole.agents if agent not in evidence.accounts}
     ended = RunReports(evidence.run, evidence.mode, evidence.accounts, 0.0, roll=MembershipLog(died=gone))
-    reason = "outcome fields of result.json that differ from those recomputed from the accounts"
+    reason = "outcome fields of result.json that differ from those recomputed from the final reports"
     try:
         expected = json.loads(json.dumps(judge(evidence.whole, ended, evidence.record).as_dict()))
     except MALFORMED as error:
-        flaws = [*list(find_unusual_fields(evidence))[:2], f"the accounts give no result ({error!r})"]
+        flaws = [*list(find_unusual_fields(evidence))[:2], f"the final reports give no result ({error!r})"]
         return measured(STORED_RESULT, math.inf, 0.0, reason, "; ".join(flaws))
     names = [name for name in (*_COUNTS, *sorted(family.outcome_keys)) if name in expected]
     if evidence.loaded.spec.defaults == 1:

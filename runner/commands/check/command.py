@@ -23,10 +23,11 @@ if TYPE_CHECKING:
     from vicinal.runner.commands.check.judging import Judgement, Line
     from vicinal.runner.judge.recorded_run import RecordedRun
 
-DESCRIPTION = """Judge a recorded run anew, from its record, what its agents reported and its scenario
-alone: each law of the mechanism gets a verdict, a number, a tolerance and the reason for it. What the run
-said of itself is not believed. The exit code is 1 if a line fails, and 2 if the directory cannot be
-judged."""
+DESCRIPTION = """\
+Verify a finished run from its telemetry, the agents' final reports and its
+scenario, without trusting the stored result. Each property of the mechanism is
+printed with a verdict, the measured value, a tolerance and an explanation. The
+exit code is 1 if a check fails, and 2 if the directory cannot be checked."""
 EXAMPLES = """examples:
   vicinal check runs/ID
   vicinal check runs/ID --json --tolerance efficiency=1e-9
@@ -44,15 +45,17 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--tolerance",
         action="append",
         default=[],
-        metavar="LINE=VALUE",
+        metavar="CHECK=VALUE",
         dest="tolerances",
-        help="judge a line by this tolerance instead of what is promised (may be repeated)",
+        help="override the tolerance of one check (repeatable)",
     )
     parser.add_argument(
-        "--probe", action="store_true", help="also try at a broker what agents must not be able to do"
+        "--probe", action="store_true", help="also test that the broker enforces the agents' permissions"
     )
     parser.add_argument(
-        "--broker", metavar="URL", help="with --probe: this one, mqtt:// or mqtts://, not one of our own"
+        "--broker",
+        metavar="URL",
+        help="with --probe: test this mqtt:// or mqtts:// broker instead of an embedded one",
     )
     parser.add_argument(
         "--access",
@@ -60,10 +63,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action="append",
         default=[],
         metavar="FILE",
-        help="with --broker: what a process of the run, or its recorder, was told, JSON (repeatable)",
+        help="with --broker: JSON credentials of an agent process or of the recorder (repeatable)",
     )
     parser.add_argument(
-        "--ca", metavar="FILE", help="with --broker: PEM, whom its certificate must be signed by"
+        "--ca", metavar="FILE", help="with --broker: CA certificate (PEM) to verify the broker with"
     )
 
 
@@ -74,9 +77,11 @@ def main(arguments: argparse.Namespace) -> int:
         UserError: for a directory that cannot be judged, and arguments that do not fit together.
     """
     if not arguments.probe and (arguments.broker or arguments.access or arguments.ca):
-        raise UserError("--broker, --access and --ca say where to probe; expected --probe with them")
+        raise UserError("--broker, --access and --ca apply only to the broker probe; add --probe")
     if (arguments.broker is None) != (not arguments.access) or (arguments.ca and not arguments.broker):
-        raise UserError("--broker and --access belong together: where to probe, and with whose credentials")
+        raise UserError(
+            "--broker and --access must be given together: the broker to probe, and the credentials to use"
+        )
 
     from vicinal.runner.commands.check.judging import judgement, lines_of
     from vicinal.runner.judge.recorded_run import gather
@@ -118,7 +123,8 @@ def _told(path: Path) -> dict[str, Any]:
         {"agents", "shared", "client", "run"} <= set(told) or "recorder" in told
     ):
         raise UserError(
-            f"access file {path}: expected what `vicinal compose` writes for a process or the recorder"
+            f"access file {path}: expected the JSON file that `vicinal compose` writes for an agent, a "
+            "host or the recorder"
         )
     return told
 
@@ -139,7 +145,7 @@ def read_tolerances(given: Sequence[str], own: Sequence[str] = ()) -> dict[str, 
         if name not in names:
             meant = did_you_mean(name, names)
             raise UserError(
-                f"--tolerance {text}: no line {name!r}; expected one of {', '.join(names)}{meant}"
+                f"--tolerance {text}: no check {name!r}; expected one of {', '.join(names)}{meant}"
             )
         try:
             number = float(value)
@@ -158,7 +164,7 @@ def show(found: Judgement, console: Console) -> None:
 
     plain = console.options.ascii_only
     table = Table(box=None, pad_edge=False, padding=(0, 2, 0, 0), header_style="dim")
-    for title in ("", "law", "number", "at most", "reason"):
+    for title in ("", "check", "value", "tolerance", "reason"):
         table.add_column(title, no_wrap=title not in ("reason", ""), min_width=2 if not title else None)
     for line in found.lines:
         reason = (
@@ -172,16 +178,16 @@ def show(found: Judgement, console: Console) -> None:
             Text(reason if line.verdict in ("pass", "fail") else f"{line.verdict}: {reason}", style="dim"),
         )
     console.print(
-        f"\n{found.scenario}: run {found.run}, judged anew", style="bold", markup=False, highlight=False
+        f"\n{found.scenario}: checks of run {found.run}", style="bold", markup=False, highlight=False
     )
     console.print(table)
     if found.measurements:
-        console.print("\nmeasured, without a limit", style="dim")
+        console.print("\nmeasurements (no tolerance applies)", style="dim")
     for line in found.measurements:
         console.print(Text.assemble(f"    {line.name}: {line.text}  ", (line.reason, "dim")))
     held = sum(line.verdict == "pass" for line in found.lines)
     rest = len(found.lines) - held - len(found.failed)
-    words = f"\n{held} lines pass, {rest} without a verdict"
+    words = f"\n{held} checks pass, {rest} without a verdict"
     if rest:
         words += f" ({', '.join(line.name for line in found.lines if line.verdict not in ('pass', 'fail'))})"
     words += f", {len(found.failed)} FAIL: {', '.join(found.failed)}" if found.failed else ""

@@ -123,7 +123,7 @@ def judgement(evidence: RecordedRun, lines: list[Line], tolerances: Mapping[str,
     """The lines about one run, ordered, under the user's tolerances."""
     judged = under([line for line in lines if line.verdict != "shown"], tolerances)
     if any(line.verdict == "fail" and line.name != PROBE for line in judged):
-        stored = unchecked(STORED_RESULT, "result.json is compared only with accounts that pass")
+        stored = unchecked(STORED_RESULT, "result.json is compared only if no other check fails")
     else:
         stored = check_stored_result(evidence)
     measurements = tuple(line for line in lines if line.verdict == "shown")
@@ -178,14 +178,14 @@ def stop_round(evidence: RecordedRun, satisfied: Callable[[dict[str, Any]], bool
     results = evidence.results
     if evidence.free:
         stops = {i: result.get("stopped") for i, result in results.items()}
-        what = "the round of the stopping rule"
+        what = "round of the stopping rule"
     else:
         stops = {i: account["rounds"] for i, account in evidence.accounts.items()}
-        what = "rounds played"
+        what = "rounds run"
     common = max(set(stops.values()), key=lambda stop: (list(stops.values()).count(stop), str(stop)))
     off = [i for i, stop in stops.items() if stop != common]
     restless = [i for i, result in results.items() if not satisfied(result)]
-    reason = f"agents that did not stop with the others ({what}: {common}); none may"
+    reason = f"agents that did not stop with the others ({what}: {common})"
     stalled = {i: result["stalled"] for i, result in results.items() if result.get("stalled")}
     flaw = None
     if stalled:
@@ -194,7 +194,7 @@ def stop_round(evidence: RecordedRun, satisfied: Callable[[dict[str, Any]], bool
     elif restless:
         flaw = f"{len(restless)} agents had not converged when they stopped: {_some(restless)}"
     elif off:
-        flaw = f"stopped otherwise: {', '.join(f'{i} ({stops[i]})' for i in off[:5])}"
+        flaw = f"stopped in a different round: {', '.join(f'{i} ({stops[i]})' for i in off[:5])}"
     elif late := _last_rows(evidence):
         flaw = late
     return measured(STOP, float(len(off)), 0.0, reason, flaw)
@@ -214,11 +214,9 @@ def _last_rows(evidence: RecordedRun) -> str | None:
     ends = zip((record.agents[k] for k in there), last.tolist(), strict=True)
     wrong = [f"{i} ({k})" for i, k in ends if k != last.max()]
     if wrong:
-        return (
-            f"the record of others goes to round {int(last.max())}, that of {', '.join(wrong[:5])} does not"
-        )
+        return f"the telemetry ends in round {int(last.max())}, but earlier for {', '.join(wrong[:5])}"
     if last.size and last.max() >= rounds:
-        return f"the record goes to round {int(last.max())}; agents report {rounds} rounds"
+        return f"the telemetry ends in round {int(last.max())}, but agents report {rounds} rounds"
     return None
 
 
@@ -236,16 +234,19 @@ def distributed(evidence: RecordedRun) -> Check:
         total += sum(heard.values())
         crossed += [f"{j} to {i} ({count})" for j, count in heard.items() if count and j not in near]
         if strange := account["rejected"].get("stranger"):
-            crossed.append(f"a stranger to {i} ({strange}, dropped)")
+            crossed.append(f"a non-neighbour to {i} ({strange}, dropped)")
         if sum(heard.values()) != account["received"]:
             unaccounted.append(i)
     flaw = None
     if crossed:
-        flaw = f"crossed a non-edge: {', '.join(crossed[:5])}"
+        flaw = f"messages between non-neighbours: {', '.join(crossed[:5])}"
     elif unaccounted:
-        flaw = f"messages received of which no sender is on file: {_some(unaccounted)}"
+        flaw = f"agents received messages with no recorded sender: {_some(unaccounted)}"
     edges = (graph if evidence.loaded.directed else graph.to_undirected()).number_of_edges()
-    reason = f"senders that are no neighbours, of {total:,} messages; the graph has {edges:,} edges"
+    reason = (
+        f"senders that are not neighbours of the receiver, in {total:,} messages; the graph has {edges:,} "
+        "edges"
+    )
     return measured(DISTRIBUTED, float(len(crossed)), 0.0, reason, flaw)
 
 

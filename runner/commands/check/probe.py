@@ -104,9 +104,7 @@ class _ProbeConnection:
                     self.changed.clear()
                     await self.changed.wait()
         except TimeoutError:
-            raise BrokerError(
-                f"{topic}: nothing within {PATIENCE:g} s of what may be said and heard"
-            ) from None
+            raise BrokerError(f"{topic}: a permitted message did not arrive within {PATIENCE:g} s") from None
 
 
 async def own(loaded: LoadedScenario, run: str) -> Check:
@@ -151,7 +149,9 @@ async def elsewhere(loaded: LoadedScenario, address: Address, told: Sequence[Map
     """
     processes = [message for message in told if "agents" in message]
     if not processes:
-        raise UserError("--access: only a recorder's; expected that of an agent's process, to probe with")
+        raise UserError(
+            "--access: only the recorder's file was given; add the file of at least one agent or host"
+        )
     run, client = str(processes[0]["run"]), processes[0]["client"]
     parts = loaded.parts(run)
     users = [user for message in processes for user in _users(run, parts, message)]
@@ -297,25 +297,25 @@ def _line(
     for voice in voices:
         assert voice.user is not None
         allowed = set(voice.user.grant.subscribe)
-        breaches += [f"{voice.user.grant.user} heard {topic}" for topic, _ in _strange(voice.heard, allowed)]
+        breaches += [
+            f"{voice.user.grant.user} received {topic}" for topic, _ in _strange(voice.heard, allowed)
+        ]
     if witness is not None:
         breaches += [
-            f"{voices[int(payload.rpartition(b'-')[2])].user.grant.user} wrote on {topic}"  # type: ignore[union-attr]
+            f"{voices[int(payload.rpartition(b'-')[2])].user.grant.user} published on {topic}"  # type: ignore[union-attr]
             for topic, payload in witness.heard
             if payload.startswith(f"forged-{word}-".encode())
         ]
     tried, forged = sum(len(voice.tried) for voice in voices), sum(voice.forged for voice in voices)
     reason = (
-        f"attempts that got through at {what}: {tried:,} subscriptions to strangers, to what others say in "
-        f"private and to wildcards, and {forged:,} messages written as others, by {len(voices)} users with "
-        "their own credentials; each must be refused, and what is allowed did arrive"
+        f"forbidden operations that succeeded at {what}: {len(voices)} users tried {tried:,} "
+        f"subscriptions (non-neighbours, others' direct messages, wildcards) and sent {forged:,} "
+        "forged messages with their own credentials; permitted messages were delivered"
     )
     flaw = "; ".join(breaches[:4]) if breaches else None
     if flaw is None and (witness is None or len(voices) < 2):
-        lacking = (
-            "a recorder's access, to see what is written" if witness is None else "a second user, to be read"
-        )
-        return unchecked(PROBE, f"{reason}; nothing got through, but there was not {lacking}")
+        lacking = "the recorder's --access file" if witness is None else "a second user"
+        return unchecked(PROBE, f"{reason}; none succeeded, but a complete probe needs {lacking}")
     return measured(PROBE, float(len(breaches)), 0.0, reason, flaw)
 
 
@@ -336,7 +336,7 @@ def _users(run: str, parts: Mapping[str, AgentConfig], message: Mapping[str, Any
     try:
         agents = [entry["part"]["agent"] for entry in message["agents"]]
         if strange := [agent for agent in agents if agent not in parts]:
-            raise UserError(f"--access: of agent {strange[0]}, which the scenario does not have")
+            raise UserError(f"--access: the file is for agent {strange[0]}, which is not in the scenario")
         if (shared := message["shared"]) is not None:
             grant = access.host_grant(run, "probe", [parts[agent] for agent in agents])
             return [User(_as(grant, shared), tuple(agents))]
@@ -345,7 +345,9 @@ def _users(run: str, parts: Mapping[str, AgentConfig], message: Mapping[str, Any
             for agent, entry in zip(agents, message["agents"], strict=True)
         ]
     except (KeyError, TypeError) as error:
-        raise UserError(f"--access: {error!r}; expected what `vicinal compose` tells a process") from None
+        raise UserError(
+            f"--access: {error!r}; expected an agent or host file written by `vicinal compose`"
+        ) from None
 
 
 def _as(grant: access.Grant, credentials: Mapping[str, Any]) -> access.Grant:

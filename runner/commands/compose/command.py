@@ -15,18 +15,20 @@ if TYPE_CHECKING:
 
     from vicinal.topologies import LoadedScenario
 
-DESCRIPTION = """Write a scenario as a Docker compose project: Mosquitto with TLS, a user and permissions for
-each agent from the graph, a container for each agent (or host), and a recorder that judges the run. Called
-again for the same folder it makes new secrets: passwords, keys and a run id. Certificates are signed by an
-authority made for the project, whose private key is not kept."""
+DESCRIPTION = """\
+Generate a Docker Compose project for a scenario: Mosquitto with TLS, a user
+per agent with permissions derived from the graph, a container per agent (or
+host), and a recorder that evaluates the run. Running the command again for the
+same directory generates new passwords, keys and a new run id. Certificates are
+signed by a project-specific authority whose private key is discarded."""
 EXAMPLES = """examples:
   vicinal compose star-9 --out star                    # one container per agent
-  vicinal compose binary-tree-31 --out tree --hosts 2  # two that carry them between them
+  vicinal compose binary-tree-31 --out tree --hosts 2  # all agents in two containers
   vicinal compose star-9 --out star --guest password   # `vicinal run --broker` may use the broker, too
-  vicinal compose star-9 --out star --page             # and a page at http://127.0.0.1:8230/
-  sh star/play.sh                                      # start it, see the result, take it down
+  vicinal compose star-9 --out star --page             # add a live view at http://127.0.0.1:8230/
+  sh star/play.sh                                      # start, print the result, shut down
 
-The images are built once, in a checkout: make images. With --build CHECKOUT compose does it itself.
+Build the images once with `make images` in a source checkout, or pass --build CHECKOUT.
 """
 
 
@@ -39,27 +41,33 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--guest",
         choices=("password", "certificate"),
-        help="publish port 8884 of the broker here, for a user who may use all topics but this run's",
+        help="publish broker port 8884 on localhost for a guest user with access to all topics except "
+        "this run's",
     )
     parser.add_argument(
-        "--page", action="store_true", help="and a page that shows the run, published on this machine only"
+        "--page", action="store_true", help="add a web page that shows the run, on localhost only"
     )
 
 
 def add_common(parser: argparse.ArgumentParser, carriers: str) -> None:
     """The options of every command that writes a scenario for containers."""
-    parser.add_argument("--out", type=Path, required=True, metavar="DIR", help="the folder to write")
+    parser.add_argument("--out", type=Path, required=True, metavar="DIR", help="output directory")
     parser.add_argument(
-        "--hosts", type=int, metavar="H", help=f"H {carriers} that carry the agents between them"
+        "--hosts",
+        type=int,
+        metavar="H",
+        help=f"distribute the agents over H {carriers} (default: one per agent)",
     )
     parser.add_argument(
         "--images",
         default="vicinal",
         metavar="NAME",
-        help="images NAME-agent and NAME-recorder (default: vicinal)",
+        help="use the images NAME-agent and NAME-recorder (default: vicinal)",
     )
     parser.add_argument(
-        "--broker-image", metavar="IMAGE", help="a Mosquitto 2 in place of the pinned eclipse-mosquitto"
+        "--broker-image",
+        metavar="IMAGE",
+        help="Mosquitto 2 image to use instead of the pinned eclipse-mosquitto",
     )
     parser.add_argument(
         "--days",
@@ -102,5 +110,5 @@ def compose(loaded: LoadedScenario, arguments: argparse.Namespace) -> int:
         f"    sh {shlex.quote(str(project.out / 'play.sh'))}\n"
     )
     if arguments.page:
-        sys.stdout.write(f"    http://127.0.0.1:{PAGE_PORT}/ shows the run while it goes on\n")
+        sys.stdout.write(f"    http://127.0.0.1:{PAGE_PORT}/ shows the run live\n")
     return 0

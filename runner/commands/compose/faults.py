@@ -53,8 +53,8 @@ def harm_of(loaded: LoadedScenario, shares: Sequence[Sequence[str]]) -> FaultTar
     for k, event in enumerate(wanted.event):
         if isinstance(event, Leave) or (isinstance(event, Crash) and event.seconds == math.inf):
             raise UserError(
-                f"faults.event[{k}]: {event.kind} for good: in containers the recorder waits for everybody's "
-                "result; expected another fault, or `vicinal run`"
+                f"faults.event[{k}]: a permanent {event.kind} is not supported in containers, where "
+                "the recorder waits for every agent's result; remove the event or use `vicinal run`"
             )
     events = schedule(wanted, loaded.agents, loaded.graph.edges, loaded.spec.seed)
     faults.check(wanted, events, loaded, own_broker=True)

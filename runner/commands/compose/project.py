@@ -36,8 +36,8 @@ if TYPE_CHECKING:
 # Root hands its files to somebody else: containers do not run as root.
 NOT_ROOT = 10001
 _OURS = "Written by `vicinal compose`"
-_COMMENT = f"""{_OURS} from the scenario {{name}}: change that and write this again.
-What is secret lies in ./secrets and .env, made by the same command, and not here.
+_COMMENT = f"""{_OURS} from the scenario {{name}}. Edit the scenario, not this file.
+This file contains no secrets. The same command generates ./secrets and .env. Start the project with:
 
     sh play.sh"""
 _PLAY = Path(__file__).with_name("play.sh")  # the same for every project
@@ -106,8 +106,8 @@ def write(loaded: LoadedScenario, wishes: ComposeOptions, warn: Warn = lambda te
     plan = plan_of(loaded, wishes.hosts, wishes.guest, page=wishes.page)
     if plan.containers > MOST_CONTAINERS:
         raise UserError(
-            f"{plan.containers} containers, {len(plan.seats)} of them for agents: a Docker network holds "
-            f"{MOST_CONTAINERS}; expected --hosts H, containers that carry the agents between them"
+            f"{plan.containers} containers, {len(plan.seats)} of them for agents: a Docker network "
+            f"holds {MOST_CONTAINERS}; use --hosts H to run several agents per container"
         )
     run = directory.new_run_id(str(loaded.spec.name))
     files = {name: text.encode() for name, text in secrets_of(loaded, plan, run).items()}
@@ -147,8 +147,8 @@ def checked(loaded: LoadedScenario, hosts: int | None, days: int, images: str, w
     guarantee.require(loaded, warn)
     if loaded.import_path and not loaded.own_modules and images == IMAGES:
         raise UserError(
-            "the scenario names a class of its own that is in no file beside it; expected such a file, or "
-            "images that have it, with --images"
+            "the scenario uses a custom class that is not defined in the scenario's directory; put "
+            "its module there, or pass --images with images that contain it"
         )
 
 
@@ -161,13 +161,15 @@ def _environment(owner: tuple[int, int], broker_image: str | None) -> str:
 def _look(out: Path) -> None:
     """Refuse a folder that is somebody else's."""
     if out.exists() and not out.is_dir():
-        raise UserError(f"{out}: is no folder; expected a new one, or a compose project to be written again")
+        raise UserError(f"{out}: is not a directory; choose another --out")
     compose = out / "compose.yaml"
     if compose.exists() and _OURS not in compose.read_text("utf-8", "replace").partition("\n")[0]:
-        raise UserError(f"{compose}: was not written by vicinal compose; expected another folder")
+        raise UserError(f"{compose}: was not written by vicinal compose; choose another --out")
     for name in ("secrets", "runs"):
         if (out / name).exists() and not compose.exists():
-            raise UserError(f"{out / name}: exists and is not of a compose project; expected another folder")
+            raise UserError(
+                f"{out / name}: exists but does not belong to a compose project; choose another --out"
+            )
 
 
 def certificates(plan: DeploymentPlan, run: str, days: int) -> dict[str, bytes]:

@@ -13,30 +13,34 @@ if TYPE_CHECKING:
 
     from vicinal.topologies import LoadedScenario
 
-DESCRIPTION = """Write a scenario for a Kubernetes cluster, as a folder that `kubectl apply -k` takes: an
-Indexed Job of agents (or hosts), Mosquitto with TLS and permissions from the graph, a recorder that judges
-the run and keeps it on a volume, and network policies that let agents reach the broker alone. Called again
-for the same folder it makes new secrets: passwords, keys and a run id."""
+DESCRIPTION = """\
+Generate Kubernetes manifests for a scenario, as a directory for `kubectl apply
+-k`: an Indexed Job of agents (or hosts), Mosquitto with TLS and permissions
+derived from the graph, a recorder that evaluates the run and stores it on a
+volume, and network policies that let agents reach only the broker. Running the
+command again for the same directory generates new passwords, keys and a new
+run id."""
 EXAMPLES = """examples:
   vicinal deploy kubernetes erdos-renyi-31 --out er-31 --hosts 4 --images registry.example.org/team/vicinal
   vicinal deploy kubernetes erdos-renyi-31 --out er-31 --nats --namespace lab
-  sh er-31/play.sh    # start it, see the result, fetch the record, take it down
+  sh er-31/play.sh    # start, print the result, fetch the run directory, shut down
 
-The images are built once, in a checkout (make images), and pushed to a registry that the cluster reads.
+Build the images with `make images` in a source checkout, and push them to the cluster's registry.
 """
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """The options, besides those of every command that reads a scenario."""
-    parser.add_argument("engine", choices=("kubernetes",), metavar="ENGINE", help="kubernetes")
-    add_common(parser, "pods")
     parser.add_argument(
-        "--namespace", metavar="NS", help="a namespace that exists (default: one of its own is made)"
+        "engine", choices=("kubernetes",), metavar="ENGINE", help="the target platform: kubernetes"
     )
+    add_common(parser, "pods")
+    parser.add_argument("--namespace", metavar="NS", help="use this existing namespace (default: create one)")
     parser.add_argument(
         "--nats",
         action="store_true",
-        help="a NATS cluster of three as the broker, by its Helm chart; --broker-image is then a nats-server",
+        help="use a three-server NATS cluster (Helm chart) as the broker; --broker-image then names a "
+        "nats-server image",
     )
 
 

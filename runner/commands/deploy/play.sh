@@ -1,8 +1,8 @@
 #!/bin/sh
-# Written by `vicinal deploy`: plays the deployment to its end on the cluster that kubectl is set to, copies the record
-# into ./runs and takes everything down, also after Ctrl-C.
+# Written by `vicinal deploy`. Runs the deployment to completion in kubectl's current context, copies the run
+# directory into ./runs and deletes the deployment, also after Ctrl-C.
 #
-# The exit code is the recorder's; 2 if the cluster cannot play it.
+# The exit code is the recorder's, or 2 if the cluster cannot run the deployment.
 set -u
 cd "$(dirname "$0")" || exit 2
 namespace=$(sed -n 's/^namespace: *//p' kustomization.yaml | tr -d "\"'")
@@ -15,27 +15,27 @@ k() { kubectl --namespace "$namespace" "$@"; }
 all() { printf '%s\n' "$objects" | kubectl "$@" --filename -; }
 recorder() { k get pods --selector "$ours,job-name=recorder" --output "jsonpath={.items[*].status.$1}"; }
 
-command -v kubectl > /dev/null || refuse "kubectl: not found; expected it on PATH, set to a cluster"
+command -v kubectl > /dev/null || refuse "kubectl: not found; install it and configure it for a cluster"
 said=$(kubectl get --raw /api --request-timeout 10s 2>&1) ||
-    refuse "no cluster lets kubectl in ($(last "$said")); expected one, as \`kubectl config use-context\` chooses it"
+    refuse "kubectl cannot access a cluster ($(last "$said")); select one with \`kubectl config use-context\`"
 objects=$(kubectl kustomize .) || exit 2
 kinds="secrets configmaps services persistentvolumeclaims jobs networkpolicies pods"
 if [ -f nats-values.yaml ]; then
-    command -v helm > /dev/null || refuse "helm: not found; expected it on PATH, for the chart of NATS"
+    command -v helm > /dev/null || refuse "helm: not found; install it to render the NATS chart"
     set -- nats --repo https://nats-io.github.io/k8s/helm/charts/ --version 2.14.2
     [ -z "${NATS_CHART-}" ] || set -- "$NATS_CHART"
     objects="$objects
 $(helm template broker "$@" --set-string "namespaceOverride=$namespace" --values nats-values.yaml --skip-tests)" ||
-        refuse "no chart of NATS; where it cannot be fetched, NATS_CHART is the full path of a copy"
+        refuse "cannot render the NATS chart; if it cannot be fetched, set NATS_CHART to the full path of a copy"
     kinds="$kinds statefulsets poddisruptionbudgets"
 else
     kinds="$kinds deployments"
 fi
 
-# Before anything is made: half a deployment would wait for ever, or could not be taken down.
+# Check permissions first: a partial deployment would hang, or could not be deleted.
 may() { k auth can-i --quiet "$@" 2> /dev/null; }
 if [ -f namespace.yaml ] && ! { may create namespaces && may delete namespaces; }; then
-    refuse "the cluster does not let you create and delete namespaces; expected \`vicinal deploy --namespace NS\`" \
+    refuse "the cluster does not let you create and delete namespaces; use \`vicinal deploy --namespace NS\`" \
         "with one of yours"
 fi
 lacking=
@@ -50,12 +50,12 @@ if ! may '*' '*'; then
     may create pods --subresource exec || lacking="$lacking, create pods/exec"
 fi
 [ -z "$lacking" ] ||
-    refuse "in the namespace $namespace you may not ${lacking#, }; expected the role \`edit\` there: ask its administrator"
+    refuse "in the namespace $namespace you may not ${lacking#, }; ask its administrator for the role \`edit\`"
 there=$(all get --ignore-not-found --output name) || exit 2
-[ -z "$there" ] || refuse "$(echo "$there" | head -n 1) exists already; expected another" \
-    "--namespace or, if it is of an earlier run, \`kubectl delete -k $PWD\` first"
+[ -z "$there" ] || refuse "$(echo "$there" | head -n 1) exists already; choose another" \
+    "--namespace or, if it is left from an earlier run, run \`kubectl delete -k $PWD\` first"
 
-# The recorder's pod has ended by then, so another one reads its volume.
+# Copy the run directory through a separate pod, because the recorder's pod has already ended.
 copy() {
     reader=$(k create --filename reader.yaml --output name) || return
     k wait --for condition=Ready --timeout 300s "$reader" > /dev/null &&
@@ -74,9 +74,9 @@ end() {
     code=$?
     trap '' INT TERM HUP
     if [ -n "$following" ]; then
-        # The recorder closes its record, and agents make room for the pod that reads it.
+        # Stop the recorder so that it closes its files, and the agents to free resources for the reader pod.
         k delete job recorder agents --cascade=foreground > /dev/null
-        copy || { say "the record is still on the volume runs, and nothing is taken down: kubectl delete -k $PWD"; exit 1; }
+        copy || { say "copying failed, so the volume runs was kept; clean up with: kubectl delete -k $PWD"; exit 1; }
     fi
     all delete --ignore-not-found --cascade=foreground > /dev/null
     wait
@@ -104,19 +104,19 @@ while :; do
     esac
     pods=$(k get pods --selector $ours --output "jsonpath=$states")
     image=$(echo "$pods" | sed -En 's/^(ImagePullBackOff|InvalidImageName) //p' | head -n 1)
-    [ -z "$image" ] || refuse "the cluster cannot fetch $image; expected images in a registry that it reads, as" \
-        "\`vicinal deploy\` is told with --images and --broker-image"
-    # A quota or a policy. A new namespace lacks its service account for a moment.
+    [ -z "$image" ] || refuse "the cluster cannot fetch $image; push the images to a registry that it can read, and" \
+        "pass --images and --broker-image to \`vicinal deploy\`"
+    # Detect pods rejected by a quota or policy. Ignore the service account, which a new namespace briefly lacks.
     said=$(k get events --field-selector reason=FailedCreate \
         --output 'jsonpath={range .items[*]}{.involvedObject.uid} {.message}{"\n"}{end}' |
         grep -F "$made" | grep -v serviceaccount | head -n 1)
-    [ -z "$said" ] || refuse "the cluster refuses a pod (${said#* }); expected fewer --hosts, or another --namespace"
+    [ -z "$said" ] || refuse "the cluster refuses a pod (${said#* }); use fewer --hosts, or another --namespace"
     if [ -n "$(k get job agents --output 'jsonpath={.status.failedIndexes}')" ]; then
-        say "a pod of agents has failed for good (recovery.restart = true replaces lost ones). Their last words:"
+        say "an agent pod has failed permanently (recovery.restart = true replaces lost ones). End of the logs:"
         k logs --selector "$ours,job-name=agents" --container agent --tail 1 --ignore-errors | head -n 3 >&2
         exit 1
     fi
-    # No refusal: a cluster may be about to grow.
+    # An unschedulable pod is not an error, because the cluster may scale up.
     said=$(echo "$pods" | sed -n 's/^Unschedulable //p' | head -n 1)
     [ "${said:-$waiting}" = "$waiting" ] || { waiting=$said; say "waiting for the cluster: $said"; }
     sleep 2

@@ -86,9 +86,9 @@ def write(loaded: LoadedScenario, wishes: DeployOptions, warn: Callable[[str], N
     out = wishes.out
     checked(loaded, wishes.hosts, wishes.days, wishes.images, warn)
     if loaded.spec.faults is not None:
-        raise UserError("[faults]: nobody makes them happen in pods; expected a scenario without")
+        raise UserError("[faults]: fault injection is not supported on Kubernetes; remove the section")
     if wishes.namespace is not None and not _NAMESPACE.fullmatch(wishes.namespace):
-        expected = "up to 63 small letters, digits and hyphens, with no hyphen at an end"
+        expected = "up to 63 lowercase letters, digits and hyphens, with no hyphen at an end"
         raise UserError(f"--namespace {wishes.namespace}: expected {expected}")
     _look(out)
     plan = replace(plan_of(loaded, wishes.hosts, None), unordered=True, nats=wishes.nats)
@@ -99,7 +99,7 @@ def write(loaded: LoadedScenario, wishes: DeployOptions, warn: Callable[[str], N
     files |= certificates(plan, run, wishes.days)
     secrets = _secrets(plan, files)
     if max(sum(len(files[file]) for file in held.values()) for held in secrets.values()) > APPLY_LIMIT:
-        warn("Secrets of this size need `kubectl apply --server-side`, if you do without play.sh")
+        warn("Secrets of this size need `kubectl apply --server-side`, unless you use play.sh")
     images = tuple(f"{wishes.images}-{kind}:{version('vicinal')}" for kind in ("agent", RECORDER))
     shares = sum(name.startswith("parts-") for name in secrets)
     holds = kubernetes.objects(plan, (images[0], images[1]), wishes.broker_image, shares)
@@ -110,7 +110,7 @@ def write(loaded: LoadedScenario, wishes: DeployOptions, warn: Callable[[str], N
     holds["reader.yaml"] = [kubernetes.reader(images[1])]
     if plan.nats:
         holds[nats.VALUES] = [nats.values(wishes.broker_image)]
-    comment = f"{_OURS} from the scenario {loaded.spec.name}: change that and write this again."
+    comment = f"{_OURS} from the scenario {loaded.spec.name}. Edit the scenario, not this file."
     try:
         out.mkdir(parents=True, exist_ok=True)
         lay_secrets(out, files, (os.getuid(), os.getgid()))
@@ -159,7 +159,7 @@ def _secrets(plan: DeploymentPlan, files: Mapping[str, bytes]) -> dict[str, dict
             expected = "more --hosts" if name.startswith("parts-") else "fewer agents"
             raise UserError(
                 f"{', '.join(held.values())} have {size:,} bytes, and the Secret {name} holds "
-                f"{SECRET_LIMIT:,}; expected {expected}"
+                f"{SECRET_LIMIT:,} at most; use {expected}"
             )
     return secrets
 
@@ -167,12 +167,14 @@ def _secrets(plan: DeploymentPlan, files: Mapping[str, bytes]) -> dict[str, dict
 def _look(out: Path) -> None:
     """Refuse a folder that is somebody else's."""
     if out.exists() and not out.is_dir():
-        raise UserError(f"{out}: is no folder; expected a new one, or a deployment to be written again")
+        raise UserError(f"{out}: is not a directory; choose another --out")
     first = out / FIRST
     if first.exists() and not _is_ours(first):
-        raise UserError(f"{first}: was not written by vicinal deploy; expected another folder")
+        raise UserError(f"{first}: was not written by vicinal deploy; choose another --out")
     if (out / "secrets").exists() and not first.exists():
-        raise UserError(f"{out / 'secrets'}: exists and is not of a deployment; expected another folder")
+        raise UserError(
+            f"{out / 'secrets'}: exists but does not belong to a deployment; choose another --out"
+        )
 
 
 def _is_ours(file: Path) -> bool:

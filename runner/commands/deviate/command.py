@@ -20,14 +20,16 @@ if TYPE_CHECKING:
     from vicinal.runner.commands.deviate.experiment import DeviateOptions, DeviationPoint, DeviationReport
     from vicinal.topologies import LoadedScenario
 
-DESCRIPTION = """Let one agent or several not play by the rule, and say what they and the others gain or lose,
-by their true utilities. For every size of the lie there are two answers: the others keep the messages of the
-equilibrium (then honesty is best, and the exit code is 1 if it is not), and the others go on learning while
-the deviator keeps to its lie (then it may gain). docs/deviate.md says why."""
+DESCRIPTION = """\
+Let one or more agents deviate from the prescribed strategy, and measure all
+agents' gains by their true utilities. Each size of deviation is evaluated in
+two ways. With the others fixed at their equilibrium messages, honesty should
+be best; the exit code is 1 if it is not. With the others still learning, a
+persistent deviator may gain. See docs/deviate.md."""
 EXAMPLES = """examples:
-  vicinal deviate star-9 --agent a02 --strategy shift                 # a few sizes of it
+  vicinal deviate star-9 --agent a02 --strategy shift                 # the default sizes
   vicinal deviate network-corn-5 --agent a3 --strategy exaggerate --size 0.7
-  vicinal deviate public-tree-31 --agent a07 --strategy scale --sizes 0.2:2:10 --out lies
+  vicinal deviate public-tree-31 --agent a07 --strategy scale --sizes 0.2:2:10 --out scaled
   vicinal deviate star-9 --agent a02 --strategy mine:Hesitant --size 0.5    # a class in mine.py
 
 strategies and what their size means:
@@ -45,25 +47,33 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         required=True,
         metavar="ID",
         dest="agents",
-        help="who lies (repeatable)",
+        help="the deviating agent (repeatable)",
     )
-    parser.add_argument("--strategy", required=True, metavar="NAME", help="how; see below, or module:Class")
+    parser.add_argument(
+        "--strategy", required=True, metavar="NAME", help="a strategy listed below, or module:Class"
+    )
     which = parser.add_mutually_exclusive_group()
-    which.add_argument("--size", type=float, metavar="X", help="how large the lie is, beside honesty")
+    which.add_argument(
+        "--size", type=float, metavar="X", help="one size of deviation to compare with honesty"
+    )
     which.add_argument("--sizes", metavar="A:B:K", help="K sizes from A to B, or a list A,B,C")
-    parser.add_argument("--draw", type=int, default=0, metavar="S", help="seed of a strategy that draws")
+    parser.add_argument(
+        "--draw", type=int, default=0, metavar="S", help="seed for randomised strategies (default: 0)"
+    )
     parser.add_argument(
         "--rounds",
         type=int,
         metavar="R",
-        help="rounds of play at most (default: 4 times honest play + 100)",
+        help="maximum rounds per run (default: 4 times those of the honest run + 100)",
     )
     parser.add_argument(
-        "--over", choices=OVER, default="lockstep", help="what carries the messages (default: lockstep)"
+        "--over", choices=OVER, default="lockstep", help="how messages are delivered (default: lockstep)"
     )
-    parser.add_argument("--out", type=Path, metavar="DIR", help="where to (default: runs/deviate-...)")
+    parser.add_argument(
+        "--out", type=Path, metavar="DIR", help="output directory (default: runs/deviate-...)"
+    )
     parser.add_argument("--json", action="store_true", help="print one JSON object instead of the table")
-    parser.add_argument("--quiet", action="store_true", help="no progress")
+    parser.add_argument("--quiet", action="store_true", help="do not show progress")
 
 
 class Help(argparse.RawDescriptionHelpFormatter):
@@ -147,13 +157,13 @@ def wished(loaded: LoadedScenario, arguments: argparse.Namespace) -> DeviateOpti
     for agent in arguments.agents:
         if agent not in loaded.agents:
             near = listed(loaded.agents) + did_you_mean(agent, loaded.agents)
-            raise UserError(f"--agent {agent}: no agent of {loaded.path}; expected one of {near}")
+            raise UserError(f"--agent {agent}: no such agent in {loaded.path}; expected one of {near}")
     if loaded.spec.synchrony.mode == "free":
         raise UserError(f'{loaded.path}: synchrony.mode = "free"; expected "rounds" for deviators')
     if arguments.rounds is not None and arguments.rounds < 1:
         raise UserError(f"--rounds {arguments.rounds}: expected a whole number >= 1")
     if arguments.over == "broker" and loaded.spec.broker.url is not None:
-        raise UserError("--over broker: starts a broker of its own; expected no broker.url")
+        raise UserError("--over broker: starts an embedded broker; remove broker.url from the scenario")
     sizes = sizes_of(arguments, kind)
     for size in sizes:
         try:
@@ -235,10 +245,10 @@ def show(report: DeviationReport, out: Path, console: Console) -> None:
     paid = any(tax for point in report.points for tax in point.learning.taxes.values())
     money = ", in money" if paid else ""
     console.print(
-        f"Gains of {who} over honesty{money}: others held at the equilibrium, others learning"
-        f"{', naive price iteration' if report.naive else ''}.\nThen, others learning: the gain of all "
-        f"others, what {who} {'get and pay' if len(report.agents) > 1 else 'gets and pays'}, the welfare, "
-        f"{report.honest.unit} of play. The honest payoff is {honest:.6g}.",
+        f"fixed, learning: gain of {who} over honesty{money}, with the others fixed at the equilibrium "
+        f"or still learning{'; naive: under naive price iteration' if report.naive else ''}.\nThe "
+        "remaining columns describe the learning run: total gain of the others, allocation and "
+        f"payment of {who}, welfare, and {report.honest.unit} run. The honest payoff is {honest:.6g}.",
         style="dim",
         highlight=False,
     )
@@ -252,7 +262,7 @@ def show(report: DeviationReport, out: Path, console: Console) -> None:
 
 def _columns(report: DeviationReport) -> list[str]:
     naive = ["naive"] if report.naive else []
-    return ["size", "held", "learning", *naive, "others", "gets", "pays", "welfare", report.honest.unit]
+    return ["size", "fixed", "learning", *naive, "others", "gets", "pays", "welfare", report.honest.unit]
 
 
 def _row(report: DeviationReport, point: DeviationPoint) -> list[str]:
@@ -281,18 +291,18 @@ def verdicts(report: DeviationReport) -> list[str]:
     """What the numbers come to, one line each."""
     idle = [f"{p.size:g}" for p in report.points if not p.changes_report and p.size != report.honest_size]
     subject = "this size changes" if len(idle) == 1 else "these sizes change"
-    lines = [f"no lie told:  {subject} no report: {', '.join(idle)}"] if idle else []
+    lines = [f"no deviation: {subject} no report: {', '.join(idle)}"] if idle else []
     if not report.lies and report.held_peaks_at_honesty:
         return [*lines, "no verdict:   every run was honest; try another size, strategy or agent"]
     gain, agent, size = report.best_held
     if not report.held_peaks_at_honesty:
-        held = f"{agent} gains {gain:.4g} with {size:g}: this is no equilibrium"
+        held = f"{agent} gains {gain:.4g} at size {size:g}: this is not an equilibrium"
     elif report.honest_size is None:
         gain, size = max((p.held[i], p.size) for p in report.lies for i in report.agents)
-        held = f"nobody gains; least is lost with {size:g}: {-gain:.4g}"
+        held = f"no deviator gains; the smallest loss is {-gain:.4g}, at size {size:g}"
     else:
-        held = f"nobody gains by any of {'the other' if idle else 'these'} sizes; honesty is best"
-    lines.append(f"others held:  {held}")
+        held = f"no deviator gains at any of {'the other' if idle else 'these'} sizes; honesty is best"
+    lines.append(f"others fixed: {held}")
     known = [(total, p) for p in report.points if (total := report.total(p.gains)) is not None]
     if known:
         total, best = max(known, key=lambda pair: pair[0])
@@ -301,7 +311,7 @@ def verdicts(report: DeviationReport) -> list[str]:
         best = max(report.points, key=lambda p: sum(p.naive.values()))
         of = sum(report.naive.values())
         total = sum(best.naive.values())
-        lines.append(f"naive:        {best.size:g} gains {total:.4g}{_percent(total, of, report.scale)}")
+        lines.append(f"naive:        size {best.size:g} gains {total:.4g}{_percent(total, of, report.scale)}")
     return lines
 
 
@@ -310,8 +320,8 @@ def _best(report: DeviationReport, total: float, best: DeviationPoint) -> str:
         return "no size gains"
     honest = sum(report.honest.payoffs[i] for i in report.agents)
     return (
-        f"{best.size:g} gains {total:.4g}{_percent(total, honest, report.scale)}: who commits to a lie "
-        "before the others have learnt moves what they learn"
+        f"size {best.size:g} gains {total:.4g}{_percent(total, honest, report.scale)}: an agent that "
+        "misreports from the start shifts the equilibrium the others reach"
     )
 
 

@@ -48,7 +48,7 @@ def draw(report: DeviationReport, path: Path) -> None:
             axes.set_axisbelow(True)
             if report.honest_size is not None:
                 axes.axvline(report.honest_size, color="#777777", linewidth=0.8, linestyle=(0, (4, 3)))
-        _line(above, sizes, held, [True] * len(sizes), "others held at the equilibrium", HELD)
+        _line(above, sizes, held, [True] * len(sizes), "others fixed at the equilibrium", HELD)
         _line(above, sizes, learn, rest, "others keep learning", LEARN)
         if naive:
             _line(above, sizes, naive, [True] * len(sizes), "no mechanism: naive prices", NAIVE)
@@ -56,10 +56,10 @@ def draw(report: DeviationReport, path: Path) -> None:
         _scale(above, [*held, *learn, *naive])
         _scale(below, others)
         who = shown_agents(report.agents)
-        above.set_title(f"{report.scenario}: what {who} gains by {report.strategy}", pad=24)
+        above.set_title(f"{report.scenario}: gain of {who} from the strategy {report.strategy}", pad=24)
         above.set_ylabel(f"gain of {who} over honesty")
         below.set_ylabel("gain of all\nothers")
-        below.set_xlabel(f"size of the lie ({report.strategy})")
+        below.set_xlabel(f"size of the deviation ({report.strategy})")
         if report.honest_size is not None:
             below.annotate(
                 "honest",
@@ -79,7 +79,7 @@ def draw(report: DeviationReport, path: Path) -> None:
         )
         if not all(rest):
             below.annotate(
-                "hollow: play did not converge",
+                "hollow: the run did not converge",
                 (1.0, 1.0),
                 xycoords="axes fraction",
                 xytext=(0, 3),

@@ -14,10 +14,12 @@ if TYPE_CHECKING:
 
     from vicinal.runner.commands.doctor.finding import Diagnosis
 
-DESCRIPTION = """Look whether this machine can run a network of agents: versions, broker, loopback, folders,
-limits, disk and clock; and say what to do if not. The exit code is 1 if something needed is broken."""
+DESCRIPTION = """\
+Check whether this machine can run a network of agents: package versions,
+broker, loopback, directories, resource limits, disk and clock. Each problem is
+printed with a remedy. The exit code is 1 if a requirement is not met."""
 EXAMPLES = """examples:
-  vicinal doctor                              # for 31 agents, a process each
+  vicinal doctor                              # for 31 agents, one process each
   vicinal doctor summary-tree-1023 --hosts 2  # for this scenario, in two processes
   vicinal doctor --json
 """
@@ -32,17 +34,17 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "scenario",
         metavar="SCENARIO",
         nargs="?",
-        help="whose agents, broker and port are meant (default: 31 agents)",
+        help="check for this scenario's agents, broker and port (default: 31 agents)",
     )
     parser.add_argument(
-        "--hosts", type=int, metavar="H", help="processes that carry the agents (default: one each)"
+        "--hosts", type=int, metavar="H", help="number of agent processes (default: one per agent)"
     )
     parser.add_argument(
         "--runs",
         type=Path,
         default=Path("runs"),
         metavar="DIR",
-        help="where run directories go (default: runs)",
+        help="parent of the run directories (default: runs)",
     )
     parser.add_argument("--json", action="store_true", help="print one JSON object instead of the table")
 

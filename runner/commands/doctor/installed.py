@@ -96,7 +96,7 @@ def programs() -> list[Diagnosis]:
         mosquitto = Diagnosis("mosquitto", "absent", "not found", 'for broker.server = "mosquitto"')
     return [
         mosquitto,
-        _program("docker", ("docker",), "to start what `vicinal compose` writes"),
+        _program("docker", ("docker",), "to run projects from `vicinal compose`"),
         _program("chromium", ("chromium", "chromium-browser", "google-chrome"), "to test the page"),
     ]
 

@@ -44,8 +44,8 @@ def descriptors(connections: int, processes: int) -> Diagnosis:
     if open_files.enough(soft, needed):
         return Diagnosis("open files", "ok", found)
     if open_files.enough(hard, needed):
-        return Diagnosis("open files", "ok", f"{found}, which a run allows itself")
-    todo = f'the hard limit is {hard:,}: --hosts 2, with broker.connections = "host"'
+        return Diagnosis("open files", "ok", f"{found}; a run raises the limit automatically")
+    todo = f'the hard limit is {hard:,}: use --hosts 2 with broker.connections = "host"'
     return Diagnosis("open files", "broken", found, todo)
 
 
@@ -75,11 +75,13 @@ def folder(name: str, path: Path, use: str) -> Diagnosis:
             pass
         room = os.statvfs(there)
     except OSError as error:
-        return Diagnosis(name, "broken", f"{path}: {error.strerror}", f"{use}: a folder that can be written")
+        return Diagnosis(
+            name, "broken", f"{path}: {error.strerror}", f"choose a writable directory with {use}"
+        )
     free = room.f_bavail * room.f_frsize
     found = f"{path}, {free / 1e9:,.1f} GB free"
     if free < _ROOM:
-        return Diagnosis(name, "poor", found, f"{use}: make room")
+        return Diagnosis(name, "poor", found, f"free some space, or choose another directory with {use}")
     return Diagnosis(name, "ok", found)
 
 
@@ -100,7 +102,7 @@ def disk(path: Path) -> Diagnosis:
     except OSError as error:
         return Diagnosis("disk", "poor", f"{path}: {error.strerror}", "not measured")
     median = statistics.median(taken)
-    found = f"{1e3 * median:.2f} ms to the disk for 4 kB, median of {_WRITES}"
+    found = f"{1e3 * median:.2f} ms to write and sync 4 kB, median of {_WRITES}"
     if median > _SLOW_DISK:
         return Diagnosis("disk", "poor", found, 'recovery.durable = "snapshot" rather than "round"')
     return Diagnosis("disk", "ok", found)
@@ -113,9 +115,9 @@ def clock() -> Diagnosis:
     step = 0.0
     while step == 0.0:
         step = time.monotonic() - began
-    found = f"steps of {1e9 * max(step, info.resolution):,.0f} ns"
+    found = f"resolution of {1e9 * max(step, info.resolution):,.0f} ns"
     if max(step, info.resolution) > _SLOW_CLOCK:
-        return Diagnosis("clock", "poor", found, "agents find out late that messages are lost")
+        return Diagnosis("clock", "poor", found, "agents will detect lost messages late")
     return Diagnosis("clock", "ok", found)
 
 
@@ -148,7 +150,10 @@ def port(number: int) -> Diagnosis:
             pass
     except OSError as error:
         return Diagnosis(
-            f"port {number}", "broken", error.strerror or str(error), "broker.port = 0 takes a free one"
+            f"port {number}",
+            "broken",
+            error.strerror or str(error),
+            "set broker.port = 0 to use any free port",
         )
     return Diagnosis(f"port {number}", "ok", "free")
 

@@ -52,10 +52,10 @@ def main(arguments: argparse.Namespace) -> int:
     there = drawable(errors)
     if arguments.from_ is not None:
         if arguments.out is not None or arguments.over is not None or arguments.quick:
-            raise UserError("--from reads what was recorded; it goes with neither --out, --over nor --quick")
+            raise UserError("--from reads stored runs and cannot be combined with --out, --over or --quick")
         where: Path = arguments.from_
         if not where.is_dir():
-            raise UserError(f"{where}: expected a directory that vicinal reproduce has left")
+            raise UserError(f"{where}: expected a directory written by `vicinal reproduce`")
     else:
         if not 1 <= arguments.jobs <= MOST_JOBS:
             raise UserError(f"--jobs {arguments.jobs}: expected 1 to {MOST_JOBS}")
@@ -72,13 +72,13 @@ def main(arguments: argparse.Namespace) -> int:
             told,
         )
         if not wish.quiet:
-            told(f"playing {name}; what is measured goes to {where}")
-        with ProgressCounter(errors, f"playing {name}", quiet=wish.quiet or getattr(found, "bars", False)):
+            told(f"running {name}; writing to {where}")
+        with ProgressCounter(errors, f"running {name}", quiet=wish.quiet or getattr(found, "bars", False)):
             found.play(wish)
         if not wish.quiet:
-            told(f"played in {time.monotonic() - began:.0f} s")
+            told(f"finished in {time.monotonic() - began:.0f} s")
     try:
-        with ProgressCounter(errors, "judging and drawing", quiet=arguments.quiet):
+        with ProgressCounter(errors, "evaluating and plotting", quiet=arguments.quiet):
             claims, drawn = found.report(where, lambda text: told(f"warning: {text}") if there else None)
         directory.write_json(where / TABLE, [asdict(claim) for claim in claims])
     except (RecordError, OSError) as error:

@@ -324,7 +324,7 @@ def of_scenario(loaded: LoadedScenario) -> SimulationInstance:
 
 
 def _undrawn(graph: object, rng: object) -> NoReturn:
-    raise AssertionError("a scenario is there already")
+    raise AssertionError("the workload of a given scenario is never sampled")
 
 
 def _end(events: Sequence[AnyEvent]) -> float:

@@ -71,9 +71,9 @@ def failure(verdict: SeedResult, sources: Sequence[str] = (), overrides: Sequenc
     lines += [f"  ! {violation}" for violation in verdict.violations]
     lines += [verdict.drawn, f"  trace {verdict.trace}"]
     lines += [
-        f"  faults ceased at {verdict.quiet:.3f} s, the run ended or was given up at {verdict.ended:.3f} s"
+        f"  faults ceased at {verdict.quiet:.3f} s, the run ended or was abandoned at {verdict.ended:.3f} s"
     ]
-    return "\n".join([*lines, f"  again: {replay(verdict.seed, sources, overrides)}", ""])
+    return "\n".join([*lines, f"  replay: {replay(verdict.seed, sources, overrides)}", ""])
 
 
 def summary(tally: Tally, seconds: float) -> str:
@@ -84,8 +84,8 @@ def summary(tally: Tally, seconds: float) -> str:
 
     lines = [
         f"{tally.seeds} seeds, {len(tally.failed)} failed",
-        f"  played   {counts(tally.instances)}",
-        f"  faults   {counts(tally.faults) or 'by probability only'}; {tally.epochs} new epochs",
+        f"  cases    {counts(tally.instances)}",
+        f"  faults   {counts(tally.faults) or 'message faults only'}; {tally.epochs} new epochs",
         f"  time     {tally.virtual_seconds:.0f} virtual s, {tally.steps:,} steps in {seconds:.1f} s",
         f"  CPU      {tally.cpu_seconds:.1f} s; slowest seed {tally.slowest[1]}, {tally.slowest[0]:.1f} s",
         f"  liveness at worst {100 * tally.tightest[0]:.0f} % of the bound (seed {tally.tightest[1]})",
@@ -103,5 +103,7 @@ def _load(source: str, overrides: Sequence[str]) -> LoadedScenario:
     loaded = given.load(source, overrides)
     spec = loaded.spec
     if spec.faults is not None and spec.faults.until is None and spec.faults.lasting:
-        raise UserError(f"{source}: faults.until: missing; expected a time, for liveness is judged from it")
+        raise UserError(
+            f"{source}: faults.until: missing; set the time at which the faults end, to check liveness"
+        )
     return loaded

@@ -63,7 +63,7 @@ class FreeWatch(Watch):
             noted.pop()
         tag = say.body[1][0]
         if noted and not noted[-1][1] <= tag <= noted[-1][1] + 1:
-            self.violate(f"{where}: goes from round {noted[-1][1]} of the side to {tag}")
+            self.violate(f"{where}: goes from round {noted[-1][1]} of the stopping rule to {tag}")
         noted.append((agent.round, tag, None if say.snapshot is None else say.snapshot[2]))
         if self._invariant is not None and (wrong := self._invariant(self._parts[agent.id], say)):
             self.violate(f"{where}: {wrong}")
@@ -87,7 +87,9 @@ class FreeWatch(Watch):
             newest = {i: self._of(epoch, i, start)[-1:] for i in self._parts}
             estimates = [e for (e,) in newest.values() if type(e) is float and np.isfinite(e)]
             if len(estimates) < len(self._parts):
-                self.violate(f"{where}: early stop: in round {start} of the side somebody had no estimate")
+                self.violate(
+                    f"{where}: early stop: in round {start} of the stopping rule an agent had no estimate"
+                )
             elif max(estimates) - min(estimates) > limit:
                 apart = max(estimates) - min(estimates)
                 self.violate(f"{where}: early stop: in round {start} estimates were {apart:.3g} apart")
@@ -99,7 +101,7 @@ class FreeWatch(Watch):
             late = [i for i in self._parts if not all(self._of(epoch, i, round_) or [False])]
             if late:
                 self.violate(
-                    f"{where}: early stop: in round {round_} of the side {late[0]} had not converged"
+                    f"{where}: early stop: in round {round_} of the stopping rule {late[0]} had not converged"
                 )
 
     def _of(self, epoch: int, agent: AgentId, round_: int) -> list[Any]:

@@ -64,7 +64,7 @@ class MembersWatch(Watch):
         peers = noted.setdefault(agent.id, agent.peers)
         if peers != agent.peers:
             if agent.id not in self._forgot:
-                self.violate(f"{where}: plays with {agent.peers}, in the same epoch before with {peers}")
+                self.violate(f"{where}: its peers changed from {peers} to {agent.peers} within one epoch")
             noted[agent.id] = agent.peers  # it was told of an epoch that a life of it had been in before
         if before is not None and before[1] == agent.incarnation and before[2] > agent.epoch:
             self.violate(f"{where}: was in epoch {before[2]} before")
@@ -83,7 +83,7 @@ class MembersWatch(Watch):
             self.violate(f"{where}: ended without a result: {agent.conversation.stranded}")
             return
         for broken in reference.broken:
-            self.violate(f"{where}: in lockstep of its component already: {broken}")
+            self.violate(f"{where}: its component fails even in lockstep: {broken}")
         if agent.round + 1 != reference.rounds:
             self.violate(f"{where}: stopped; in lockstep all stop in round {reference.rounds - 1}")
         expected = reference.results[agent.id]
@@ -101,12 +101,12 @@ class MembersWatch(Watch):
                 continue
             peers = noted.get(i)
             if peers is None:
-                self.violate(f"{where}: has a result, but {i} never played in that epoch")
+                self.violate(f"{where}: has a result, but {i} never took part in that epoch")
                 peers = ()
             group[i] = among(self._instance.parts[i], peers)
             for j in peers:
                 if i not in noted.get(j, (i,)):
-                    self.violate(f"{where}: {i} played with {j}, which played without {i}")
+                    self.violate(f"{where}: {i} counted {j} as present, but {j} counted {i} as absent")
                 fringe.append(j)
         return dict(sorted(group.items()))
 
@@ -140,7 +140,7 @@ class MembersWatch(Watch):
         try:
             components_of(current(self._accounts, world.lost), links, free=self._free)
         except RunFailed as error:
-            self.violate(f"at the end, by the agents' accounts: {error}")
+            self.violate(f"at the end, according to the final reports: {error}")
         if self._free:
             for group in components(world):
                 self._promised({i: world.agents[i] for i in group})
@@ -150,12 +150,12 @@ class MembersWatch(Watch):
         stranded = [i for i, agent in agents.items() if agent.conversation.stranded is not None]
         if stranded:
             if len(stranded) < len(agents) or len(agents) > 2:
-                self.violate(f"at the end: of {len(agents)} agents {len(stranded)} have no result")
+                self.violate(f"at the end: {len(stranded)} of {len(agents)} agents have no result")
             return
         if set().union(*(agent.peers for agent in agents.values())) - set(agents):
             return  # some of them are gone: nobody knows what they came to
         for broken in self._instance.promises(parts, {i: a.result for i, a in agents.items()}, []):
-            self.violate(f"at the end, of {', '.join(agents)}: {broken}")
+            self.violate(f"at the end, in the component of {', '.join(agents)}: {broken}")
 
 
 def among(part: AgentConfig, peers: tuple[AgentId, ...]) -> AgentConfig:

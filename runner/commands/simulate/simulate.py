@@ -84,7 +84,7 @@ def simulate(
     started = time.process_time()
     watch = _watch(case, trace)
     for broken in reference.broken:
-        watch.violations.append(f"in lockstep already: {broken}")
+        watch.violations.append(f"fails even in lockstep: {broken}")
     bound, ended, epochs = case.bound(), 0.0, 0
     stores = Stores(case.store, case.seed)
     collecting = gc.isenabled()
@@ -114,7 +114,7 @@ def simulate(
     except Exception as error:
         # Whatever it is, it has escaped from an agent: that is a finding, and the next seed goes on.
         last = traceback.extract_tb(error.__traceback__)[-1]
-        watch.violations.append(f"escaped: {type(error).__name__}: {error} ({last.filename}:{last.lineno})")
+        watch.violations.append(f"uncaught: {type(error).__name__}: {error} ({last.filename}:{last.lineno})")
     finally:
         stores.close()
         if collecting:
@@ -170,7 +170,7 @@ def _few_copies(world: World, watch: Watch) -> None:
     )
     links = sum(len(agent.peers) for agent in world.agents.values())
     if copies > COPIES * sent + links:
-        watch.violate(f"{copies} copies of {sent} messages, of which none was lost")
+        watch.violate(f"{copies} retransmissions for {sent} messages, although none was lost")
 
 
 def _before_the_end(world: World, reference: Reference) -> bool:

@@ -145,9 +145,9 @@ class RoundsWatch(Watch):
     def _check(self, agent: Agent, before: Position | None, where: str) -> None:
         words, conversation = self._reference.words[agent.id], agent.conversation
         if agent.round >= len(words):
-            self.violate(f"{where}: goes on after the last round, {len(words) - 1}")
+            self.violate(f"{where}: continues after the last round, {len(words) - 1}")
         elif conversation.saying is not None and not self._due(agent, hash_of(conversation.saying)):
-            self.violate(f"{where}: says other words than in lockstep")
+            self.violate(f"{where}: sends a different message than in lockstep")
         if len(conversation.kept) > 2:
             self.violate(f"{where}: keeps the messages of {len(conversation.kept)} rounds")
         if before is not None:

@@ -24,27 +24,27 @@ Row = dict[str, Any]
 
 # metric -> what it is. Each is a column of the result, null where a run has no such thing.
 METRICS = {
-    "rounds": "all rounds, survey and agreement included",
-    "play_rounds": "rounds of play, as in the result of a run",
+    "rounds": "all rounds, including discovery and agreement",
+    "play_rounds": "rounds of the mechanism itself, as in the result of a run",
     "steps": "networks: steps of the mechanism, each of several rounds",
-    "messages": "first copies received",
-    "bytes": "payloads of these; null in lockstep",
+    "messages": "messages received, without duplicates",
+    "bytes": "payload bytes of the messages received; null in lockstep",
     "published": "messages published",
-    "retransmissions": "further copies published",
-    "restarts": "how often agents were started again",
-    "agents": "N",
-    "diameter": "of the graph, or of the spanning tree",
+    "retransmissions": "messages published again",
+    "restarts": "number of agent restarts",
+    "agents": "number of agents",
+    "diameter": "diameter of the graph, or of the spanning tree",
     "distance": "allocation error relative to the largest share; consensus: error",
-    "price_error": "relative to the largest price",
-    "welfare": "as in the result of a run",
-    "welfare_missing": "what the optimum has more",
+    "price_error": "price error relative to the largest price",
+    "welfare": "welfare, as in the result of a run",
+    "welfare_missing": "optimal welfare minus achieved welfare",
     "tax_sum": "sum of taxes",
     "tax_scale": "sum of |tax|",
     "bound": "the contraction bound",
     "regret": "networks: best one-shot deviation found",
     "overshoot": "networks: largest excess over a capacity",
-    "virtual_seconds": "virtual network: how long the run took there",
-    "cpu_seconds": "processor time it took here",
+    "virtual_seconds": "duration of the run in virtual time",
+    "cpu_seconds": "processor time used",
 }
 COLUMNS = ("kept", "verdict", "error", "hash")
 
@@ -108,7 +108,10 @@ def _play(plan: SweepPlan, loaded: Any, stopped: Callable[[], bool]) -> Result:
     parts = {i: replace(part, record_every=0) for i, part in loaded.parts(run).items()}
     if plan.lockstep:
         if spec.faults is not None or spec.synchrony.mode != "rounds":
-            raise UserError("there is no network in lockstep for [faults] or a free run; expected none")
+            raise UserError(
+                "there is no network in lockstep, but [faults] and asynchronous mode need one; omit "
+                "--lockstep"
+            )
         from vicinal.runner.virtual.lockstep import run_stepped
 
         reports, seconds = run_stepped(parts, stopped=stopped)

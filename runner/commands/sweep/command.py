@@ -19,10 +19,12 @@ if TYPE_CHECKING:
 
     from vicinal.runner.commands.sweep.finished_cells import FinishedCells
 
-DESCRIPTION = """Play a scenario for every combination of parameters and for every seed, over processes, into
-one Parquet file with a row a run; print means with 95 % confidence intervals and draw them. Killed at any
-instant, the same command goes on where it was. A run that fails is recorded with its error, and the sweep
-goes on; the exit code is 1 then, and if a run did not keep its promise."""
+DESCRIPTION = """\
+Run a scenario for every combination of parameters and every seed, in parallel.
+Write one Parquet row per run, then print and plot means with 95 % confidence
+intervals. Repeat the command to resume an interrupted sweep. A run that raises
+an error is recorded and the sweep continues. The exit code is 1 if any run
+raised an error or failed its checks."""
 EXAMPLES = """examples:
   vicinal sweep binary-tree-31 --grid environment.eta=10.0,25.0 --seeds 0-19
   vicinal sweep summary-tree-31 --grid topology.agents=31,127 --grid mechanism.variant=anchored,weighted \\
@@ -34,8 +36,8 @@ METRICS = ("rounds", "messages", "distance")
 MOST_JOBS = 256
 MOST_METRICS = 6
 ALIKE = (
-    "the seeds change nothing of this scenario: runs over them are one run several times, and no statistics; "
-    "expected something that is drawn, or one seed"
+    "the seeds change nothing in this scenario, so they repeat the same run and the intervals are "
+    "meaningless; use one seed, or a random graph or environment"
 )
 
 
@@ -46,27 +48,38 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action="append",
         default=[],
         metavar="KEY=V,V,...",
-        help="values of a key of the scenario; with several options all combinations",
+        help="values for one scenario key; repeat the option to run all combinations",
     )
-    parser.add_argument("--seeds", default="0-9", metavar="A-B", help="seeds, both included (default 0-9)")
-    parser.add_argument("--jobs", type=int, metavar="N", help="processes (default: as many as processors)")
-    parser.add_argument("--lockstep", action="store_true", help="without a network: faster, counts no bytes")
+    parser.add_argument(
+        "--seeds", default="0-9", metavar="A-B", help="inclusive range of seeds (default: 0-9)"
+    )
+    parser.add_argument("--jobs", type=int, metavar="N", help="worker processes (default: one per processor)")
+    parser.add_argument(
+        "--lockstep", action="store_true", help="run without a network: faster, but does not count bytes"
+    )
     parser.add_argument(
         "--metric",
         action="append",
         dest="metrics",
         metavar="NAME",
-        help=f"what is shown and drawn (default: {', '.join(METRICS)}); the file has all of them",
+        help=f"metric to print and plot (repeatable; default: {', '.join(METRICS)}); the Parquet file "
+        "contains all metrics",
     )
     parser.add_argument(
-        "--interval", default="student", metavar="KIND", help="student (default) or bootstrap"
+        "--interval",
+        default="student",
+        metavar="KIND",
+        help="confidence interval: student (default) or bootstrap",
     )
     parser.add_argument(
-        "--out", type=Path, metavar="DIR", help="where to, and where from (default: runs/sweep-...)"
+        "--out",
+        type=Path,
+        metavar="DIR",
+        help="directory to write to or resume from (default: runs/sweep-...)",
     )
-    parser.add_argument("--again", action="store_true", help="play runs again that failed")
+    parser.add_argument("--again", action="store_true", help="retry the runs that raised an error")
     parser.add_argument("--json", action="store_true", help="print one JSON object instead of the table")
-    parser.add_argument("--quiet", action="store_true", help="no progress")
+    parser.add_argument("--quiet", action="store_true", help="do not show progress")
 
 
 def main(arguments: argparse.Namespace) -> int:
@@ -87,7 +100,7 @@ def main(arguments: argparse.Namespace) -> int:
 
     jobs = jobs_of(arguments)
     if arguments.seed is not None:
-        raise UserError(f"--seed {arguments.seed}: a sweep has several; expected --seeds A-B")
+        raise UserError(f"--seed {arguments.seed}: a sweep takes a range of seeds; use --seeds A-B")
     seeds = seeds_of(arguments.seeds)
     grid = grids.read_grid(arguments.grid, arguments.scenario, arguments.overrides)
     cells = grids.cells(grid, seeds)
@@ -115,7 +128,7 @@ def main(arguments: argparse.Namespace) -> int:
         ]
         if len(left) < len(cells) and not arguments.quiet:
             errors.print(
-                f"{out}: {len(cells) - len(left)} of {len(cells)} runs are there",
+                f"{out}: {len(cells) - len(left)} of {len(cells)} runs are already done",
                 highlight=False,
                 markup=False,
                 soft_wrap=True,
@@ -151,7 +164,7 @@ def metrics_of(arguments: argparse.Namespace, measures: Mapping[str, str]) -> tu
             hint = did_you_mean(name, known)
             raise UserError(f"--metric {name}: no such metric; expected one of {', '.join(known)}{hint}")
     if len(names) > MOST_METRICS:
-        raise UserError(f"--metric: {len(names)} of them; expected {MOST_METRICS} at most")
+        raise UserError(f"--metric: got {len(names)} metrics; expected {MOST_METRICS} at most")
     if arguments.interval not in INTERVALS:
         hint = did_you_mean(arguments.interval, INTERVALS)
         raise UserError(f"--interval {arguments.interval}: expected {' or '.join(INTERVALS)}{hint}")
@@ -246,7 +259,7 @@ def show(
         table.add_column(metric, justify="right", no_wrap=True)
     for entry in summary:
         lost = f" ({entry['failed']} failed)" if entry["failed"] else ""
-        lost += f" ({entry['broken']} broken)" if entry["broken"] else ""
+        lost += f" ({entry['broken']} failed checks)" if entry["broken"] else ""
         table.add_row(
             *(str(value) for value in entry["parameters"].values()),
             f"{entry['runs']}{lost}",

@@ -77,7 +77,7 @@ def _read_manifest(path: Path) -> dict[str, Any]:
         if missing := {*_COMPARED, "defaults", "counts_steps", "text"} - stored.keys():
             raise KeyError(min(missing))
     except (OSError, ValueError, KeyError, TypeError) as error:
-        raise UserError(f"{path}: not that of a sweep ({error}); expected another --out") from None
+        raise UserError(f"{path}: not a sweep manifest ({error}); choose another --out") from None
     return stored
 
 
@@ -97,7 +97,7 @@ def _read_cells(lines: Iterable[bytes], path: Path) -> tuple[dict[Cell, Row], in
         except (ValueError, KeyError, TypeError) as error:
             raise UserError(
                 f"{path}, line {number}: not a finished cell ({type(error).__name__}: "
-                f"{error}); expected it to be as written, or deleted: then its cell is played again"
+                f"{error}); restore the line, or delete it to run that cell again"
             ) from None
         length += len(line)
     return done, length
@@ -139,14 +139,16 @@ class FinishedCells:
             where.mkdir(mode=0o700, parents=True, exist_ok=True)
             manifest = where / MANIFEST
             if not manifest.is_file() and any(where.iterdir()):
-                raise UserError(f"{where}: holds no sweep; expected an empty directory, or none")
+                raise UserError(f"{where}: is not empty and contains no sweep; choose another --out")
             self._file = stack.enter_context((where / CELLS).open("a+b"))
         except OSError as error:
             raise UserError(f"{where}: cannot be used ({error.strerror}); expected a directory") from None
         try:
             fcntl.flock(self._file, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except OSError:
-            raise UserError(f"{where}: another sweep works there; expected one at a time") from None
+            raise UserError(
+                f"{where}: another sweep is using this directory; wait for it or choose another --out"
+            ) from None
         if manifest.is_file():
             self._compare(manifest)
         with complete(manifest) as temporary:
@@ -162,8 +164,8 @@ class FinishedCells:
             hint = " (if only the title has changed, resume once with the old title)"
         if differs:
             raise UserError(
-                f"{self.directory}: holds a sweep of another {' and '.join(differs)}; "
-                f"expected a new --out{hint}"
+                f"{self.directory}: contains a sweep that differs in its {' and '.join(differs)}; "
+                f"choose another --out{hint}"
             )
         self._what |= {key: before[key] for key in ("defaults", "counts_steps", "text")}
 

@@ -74,11 +74,11 @@ def read_grid(options: Sequence[str], source: str | None = None, overrides: Sequ
         if not equals or not key or not all(values):
             raise UserError(f"--grid {option}: expected key=value,value,..., as in environment.eta=10.0,25.0")
         if key == "seed":
-            raise UserError("--grid seed: seeds have an option of their own; expected --seeds A-B")
+            raise UserError("--grid seed: seeds have their own option; use --seeds A-B")
         plain = ".".join(key.split(".")[:2])
         if plain not in known and (source is None or plain not in own_keys(source, overrides)):
             hint = did_you_mean(key, known) or did_you_mean(key.rpartition(".")[2], known)
-            raise UserError(f"--grid {key}: no key of a scenario; expected one as in docs/scenarios.md{hint}")
+            raise UserError(f"--grid {key}: not a scenario key; see docs/scenarios.md{hint}")
         if key in grid:
             raise UserError(f"--grid {key}: given twice; expected all its values in one option")
         grid[key] = values

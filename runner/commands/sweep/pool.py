@@ -106,5 +106,5 @@ def _work(plan: SweepPlan, cell: Cell) -> Row:
 
 
 def _killed() -> Row:
-    error = "the process that played it was killed, twice"
+    error = "the worker process was killed twice during this run"
     return {**dict.fromkeys(METRICS), **dict.fromkeys(COLUMNS), "error": error}

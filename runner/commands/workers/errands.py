@@ -243,7 +243,7 @@ def _unreachable(place: Mapping[str, Any]) -> str:
             socket.create_connection((host, port), REACH).close()
         except OSError as error:
             why = error.strerror or error
-            said = said or f"it does not reach the broker at {host}:{port} ({why}); see --listen and --broker"
+            said = said or f"it cannot reach the broker at {host}:{port} ({why}); see --listen and --broker"
         else:
             return ""
     return said

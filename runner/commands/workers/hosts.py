@@ -99,10 +99,10 @@ class WorkerHosts:
         if ended.code >= 0:
             raise RunFailed(f"agent {names} on worker {seat.worker}: {ended.said}")
         if not self._restart:
-            hint = "with recovery.restart = true it would have been started again"
+            hint = "set recovery.restart = true to restart it automatically"
             raise RunFailed(f"agent {names}: {ended.said}; {hint}")
         if seat.life >= MOST_RESTARTS:
-            raise RunFailed(f"agent {names}: {ended.said}, for the {seat.life + 1}th time")
+            raise RunFailed(f"agent {names}: {ended.said}; giving up after {seat.life} restarts")
         journal.note("down", f"{names} ended", share)
         worker = self._next(seat, there)
         self._warn(f"agent {names}: {ended.said}; started again on {worker}")

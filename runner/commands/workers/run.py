@@ -123,12 +123,12 @@ def _checked(loaded: LoadedScenario, listen: str | None, options: api.Options) -
         UserError: if what is asked for does not go together.
     """
     if loaded.spec.faults is not None:
-        raise UserError("[faults]: nobody makes them happen on workers; expected a scenario without")
+        raise UserError("[faults]: fault injection is not supported with --workers; remove the section")
     if options.hosts is not None and not 1 <= options.hosts <= len(loaded.agents):
         raise UserError(f"hosts = {options.hosts}: expected 1 to {len(loaded.agents)}, the number of agents")
     address = api.broker_of(loaded, options)
     if address is not None and listen is not None:
-        raise UserError(f"--listen {listen}: is for the embedded broker; expected no --broker beside it")
+        raise UserError(f"--listen {listen}: applies only to the embedded broker; omit --listen or --broker")
     return address
 
 

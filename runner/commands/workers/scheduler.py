@@ -63,8 +63,8 @@ class Scheduler:
         except (OSError, TimeoutError, ValueError, TypeError) as error:  # the last without certificates
             await client.close(timeout=0.1)
             raise UserError(
-                f"--workers {self.url}: no Dask scheduler answers there ({_line(error)}); expected one that "
-                "runs, as `dask scheduler` starts it"
+                f"--workers {self.url}: no Dask scheduler answers there ({_line(error)}); check the "
+                "address, or start one with `dask scheduler`"
             ) from None
         self._client = client
         return self
@@ -84,7 +84,9 @@ class Scheduler:
             async with asyncio.timeout(ANSWER):
                 found: dict[str, int] = await self._client.nthreads()
         except (OSError, TimeoutError) as error:
-            raise RunFailed(f"the Dask scheduler at {self.url} has gone: {_line(error)}") from None
+            raise RunFailed(
+                f"the Dask scheduler at {self.url} is no longer reachable: {_line(error)}"
+            ) from None
         return found
 
     async def check(self, workers: Sequence[str]) -> None:
@@ -100,7 +102,7 @@ class Scheduler:
             if found != mine:
                 has = f"has vicinal {found}" if isinstance(found, str) else "has no package vicinal"
                 raise UserError(
-                    f"worker {worker} {has}; expected {mine}, as here: install it where the workers run"
+                    f"worker {worker} {has}; expected {mine}, the local version: install it on the workers"
                 )
 
     async def each(self, function: Callable[..., Any], *arguments: Any, workers: Sequence[str]) -> Any:
@@ -127,7 +129,8 @@ class Scheduler:
                 ended = await self.each(function, run, workers=list(await self.workers()))
         except (OSError, TimeoutError, RunFailed) as error:
             return self._warn(
-                f"what runs on the workers ends by itself, for they do not answer: {_line(error)}"
+                "the workers do not answer, so their processes are left to stop by themselves: "
+                f"{_line(error)}"
             )
         for worker, failed in ended.items():
             if failed is not None:
