@@ -240,7 +240,7 @@ def broker_of(loaded: LoadedScenario, chosen: Options) -> Address | None:
         for name, path in files.items():
             if path is not None:
                 raise UserError(
-                    f"{name} = {path}: the embedded broker speaks no TLS; expected a broker's URL"
+                    f"{name} = {path}: the embedded broker does not support TLS; expected a broker's URL"
                 )
         return None
     try:
@@ -276,7 +276,7 @@ def _check_place(chosen: Options) -> None:
             # The URL may hold a password.
             shown = f"--{name}" if name == "broker" else f"--{name} {given}"
             raise UserError(
-                f"{shown}: {here} plays in one process without a broker; expected only one of the two"
+                f"{shown}: {here} runs in one process without a broker; expected only one of the two"
             )
 
 
@@ -372,7 +372,7 @@ def finish(loaded: LoadedScenario, ended: RunReports, foreseen: Mapping[str, Any
         # ``vicinal check`` judges the run again from these reports.
         accounts.write(run_dir, ended.reports)
     except OSError as error:
-        chosen.warn(f"what the agents report is not on file: {error}")
+        chosen.warn(f"the agents' reports could not be saved: {error}")
     if loaded.spec.record.every:
         try:
             parquet.merge(run_dir)
@@ -384,7 +384,7 @@ def finish(loaded: LoadedScenario, ended: RunReports, foreseen: Mapping[str, Any
     except Exception as error:  # record why the run has no result, then raise again
         why = str(error) or type(error).__name__
         if isinstance(error, UtilityError):
-            why = f"the agents are done, but there is no optimum to hold them against: {error}"
+            why = f"the agents finished, but the optimum could not be computed: {error}"
         directory.write_json(run_dir / "failed.json", {"error": why})
         if isinstance(error, UtilityError):
             raise RunFailed(why) from error
@@ -394,7 +394,7 @@ def finish(loaded: LoadedScenario, ended: RunReports, foreseen: Mapping[str, Any
     try:
         directory.write_json(run_dir / "result.json", {**result.as_dict(), **finished})
     except OSError as error:
-        chosen.warn(f"the result is not on file: {error}")
+        chosen.warn(f"the result could not be saved: {error}")
     if chosen.plot:
         draw(loaded, result, chosen.warn)
     return result

@@ -101,7 +101,7 @@ def load(
         if not rest or not table.agents:
             raise
         # Truncate the list, because one wrong column causes an error for every agent.
-        raise ScenarioError("\n".join([*first, f"and {len(rest)} more mistakes"])) from None
+        raise ScenarioError("\n".join([*first, f"and {len(rest)} more errors"])) from None
     missing = [agent for agent in loaded.agents if agent not in table.agents]
     if table.agents and missing and kind is not None and kind.all_want:
         raise ScenarioError(

@@ -45,7 +45,7 @@ class Explicit(Section):
     )
     directed: bool = Field(default=False, description="true or false")
     labels: dict[AgentId, str] = Field(
-        default_factory=dict, description="a table: agent id = what it is called, any text"
+        default_factory=dict, description="a table: agent id = its display name, any text"
     )
 
 
@@ -208,7 +208,7 @@ class Stopping(Section):
     """
 
     rule: Literal["counters", "windows", "proof", "observed"] = Field(
-        default="counters", description='"counters" or "windows"; of networks "proof" or "observed"'
+        default="counters", description='"counters" or "windows"; for networks "proof" or "observed"'
     )
     tolerance: float = Field(default=1e-6, gt=0, lt=1, description="a number in (0, 1)")
     scale: float | None = Field(
@@ -231,7 +231,7 @@ class Broker(Section):
     ca: str | None = Field(
         default=None,
         min_length=1,
-        description="the path of a PEM file, whom the broker's certificate is to be signed by",
+        description="the path of a PEM file with the authority that signed the broker's certificate",
     )
     cert: str | None = Field(
         default=None, min_length=1, description="the path of a PEM file, a client certificate; with key"
@@ -297,7 +297,7 @@ class Scenario(Section):
     )
     topology: Topology = Field(
         description="a table with `generator`, with `nodes` and `edges`, with `file`, "
-        "or, of a network, with `links`"
+        "or, for a network, with `links`"
     )
     environment: AnyEnvironment = Field(
         description="a table with `capacities` and optionally `kind`, `eta`; other kinds have other keys"
@@ -309,7 +309,7 @@ class Scenario(Section):
     stopping: Stopping = Field(default_factory=Stopping, description="a table")
     broker: Broker = Field(default_factory=Broker, description="a table")
     recovery: Recovery = Field(default_factory=Recovery, description="a table")
-    faults: Faults | None = Field(default=None, description="a table; without it nothing goes wrong")
+    faults: Faults | None = Field(default=None, description="a table; without it no faults are injected")
     record: Record = Field(default_factory=Record, description="a table")
 
     @model_validator(mode="before")

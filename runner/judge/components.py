@@ -124,7 +124,7 @@ def components_of(
         RunFailed: if the reports contradict each other.
     """
     if (wrong := contradiction(reports)) is not None:
-        raise RunFailed(f"the agents' accounts contradict each other: {wrong}")
+        raise RunFailed(f"the agents' reports contradict each other: {wrong}")
     present: dict[str, set[str]] = {i: set(report["neighbours"]) for i, report in reports.items()}
     for i, report in reports.items():
         for j in report["neighbours"]:
@@ -188,8 +188,8 @@ def _overtaken(
         parted = across.get(i, set()) & silent & set(reports[i]["absent"])
         if parted and reports[i]["epoch"] > epoch:
             why = (
-                f"its result, of epoch {epoch}, was found with others, of which {i} has begun again in epoch "
-                f"{reports[i]['epoch']}; nobody was left to tell agent {start}"
+                f"its result, of epoch {epoch}, is obsolete: agent {i} has restarted in epoch "
+                f"{reports[i]['epoch']}; no agent remained to inform agent {start}"
             )
             return Component(tuple(sorted(group)), tuple(sorted(group - known)), epoch, None, None, why)
     return None
@@ -207,8 +207,7 @@ def _component(members: list[str], reports: Reports, *, free: bool) -> Component
     counted = common("agents", {i: reports[i]["result"]["agents"] for i in heard})
     if counted != len(members):
         raise RunFailed(
-            f"agent {heard[0]} and those connected with it counted {counted} of themselves, but there are "
-            f"{len(members)}"
+            f"agent {heard[0]} and its component counted {counted} members, but there are {len(members)}"
         )
     rounds = {i: reports[i]["rounds"] for i in heard}
     return Component(

@@ -132,15 +132,15 @@ def gather(
             if (report["result"] or {}).get("stopped") is not None:
                 # `vicinal record` may have been given a different scenario from the one that the agents ran.
                 raise RunFailed(
-                    f'agent {i} ran freely, but the scenario that judges it has synchrony.mode = "rounds"; '
-                    "expected the scenario that the agents play"
+                    f'agent {i} ran asynchronously, but the scenario that judges it has synchrony.mode = "rounds"; '
+                    "expected the scenario that the agents run"
                 )
     parts = components_of(standing, loaded.graph.edges, free=free)
     if missing := [i for i in loaded.agents if i not in standing and i not in roll.gone]:
-        raise RunFailed(f"agent {missing[0]} has told nothing")
+        raise RunFailed(f"agent {missing[0]} sent no final report")
     with_result = [part for part in parts if part.stranded is None]
     if not with_result:
-        raise RunFailed(next((part.stranded for part in parts if part.stranded), "nobody is left"))
+        raise RunFailed(next((part.stranded for part in parts if part.stranded), "no agent remains"))
     results = {i: standing[i] for part in with_result for i in part.reported}
     results = {i: results[i] for i in sorted(results)}
     if free:

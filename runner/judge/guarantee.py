@@ -34,7 +34,7 @@ def require(loaded: LoadedScenario, warn: Callable[[str], None]) -> Mapping[str,
         raise UserError(f"{loaded.path}: {seen.refuse}")
     if seen.doubt is not None:
         if not getattr(loaded.spec.mechanism, "unguaranteed", False):
-            raise UserError(f"{loaded.path}: mechanism: {seen.doubt}; to play all the same: --unguaranteed")
+            raise UserError(f"{loaded.path}: mechanism: {seen.doubt}; pass --unguaranteed to run it anyway")
         warn(seen.doubt)
     if seen.remark is not None:
         warn(seen.remark)

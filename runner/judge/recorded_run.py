@@ -152,7 +152,7 @@ def _result(directory: Path) -> dict[str, Any]:
 def _record(directory: Path, loaded: LoadedScenario) -> Record:
     found = record.read(directory)
     if found.unreadable:
-        raise UserError(f"{found.unreadable[0]}: not a record in Parquet, or torn; expected a complete one")
+        raise UserError(f"{found.unreadable[0]}: not Parquet, or truncated; expected a complete record")
     if loaded.spec.record.every and not (directory / "telemetry.parquet").exists():
         parts = directory / "telemetry"
         if not parts.is_dir():

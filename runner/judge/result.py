@@ -196,11 +196,11 @@ class Result(RunStatistics):
         if self.passed:
             return "kept"
         broken = [
-            f"{law.name} {law.text}, {law.flaw or f'promised {law.tolerance:.3g}'}" for law in self._broken
+            f"{law.name} {law.text}, {law.flaw or f'tolerance {law.tolerance:.3g}'}" for law in self._broken
         ]
         if self.stalled:
             broken.insert(0, f"stalled: {self.stalled}")
-        return "; ".join([*broken, f"{self.stopped_unsatisfied} agents stopped unsatisfied"]) + self.trouble
+        return "; ".join([*broken, f"{self.stopped_unsatisfied} agents did not converge"]) + self.trouble
 
     def as_dict(self) -> dict[str, Any]:
         """Return the result as JSON data."""
@@ -288,7 +288,7 @@ def read(path: Path, data: dict[str, Any], loaded: LoadedScenario) -> Result:
     known = {f.name: f for f in fields(Result) if f.name not in ("numbers", "nodes")}
     needed = {name for name, f in known.items() if f.default is MISSING and f.default_factory is MISSING}
     if missing := sorted(needed - found.keys()):
-        raise UserError(f"{path}: {missing[0]!r} is missing; expected what a run writes when it has ended")
+        raise UserError(f"{path}: {missing[0]!r} is missing; expected the result file of a finished run")
     if isinstance(found.get("components"), list):
         found["components"] = [_component(path, part) for part in found["components"]]
     for said in ("finished", "component_size", "kept_promise", "verdict", "laws"):  # not fields of Result
@@ -301,4 +301,4 @@ def _component(path: Path, part: Any) -> Component:
         lists = tuple(part["agents"]), tuple(part["unheard"])
         return Component(*lists, *(part[key] for key in ("epoch", "diameter", "rounds", "stranded")))
     except (KeyError, TypeError) as error:
-        raise UserError(f"{path}: a component without {error}; expected what a run writes") from None
+        raise UserError(f"{path}: a component without {error}; expected a run's result file") from None

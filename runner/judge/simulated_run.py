@@ -54,7 +54,7 @@ def kept(
     found = Result.of_play(family.name, whole, first, numbers)
     for law in family.checks(found):
         if law.verdict == "fail":
-            yield f"{law.name}: {law.text}, promised {law.tolerance:.3g}{f'; {law.flaw}' if law.flaw else ''}"
+            yield f"{law.name}: {law.text}, limit {law.tolerance:.3g}{f'; {law.flaw}' if law.flaw else ''}"
 
 
 def settles(taxes: Sequence[float]) -> Iterator[str]:

@@ -50,7 +50,7 @@ def test_a_stored_run_can_be_plotted_swept_and_simulated(tmp_path):
     grid = ["--grid", "mechanism.rules.step=0.1,0.3", "--metric", "spread", "--seeds", "0", "--jobs", "1"]
     assert main(["sweep", scenario, *grid, "--lockstep", "--out", str(out)]) == 0
     rows = [json.loads(line) for line in (out / "cells.jsonl").read_text().splitlines()]
-    spreads = sorted(row.get("row", row)["spread"] for row in rows)
+    spreads = sorted(row["row"]["spread"] for row in rows)
     assert spreads == pytest.approx([np.ptp(expected(step), axis=0).max() for step in (0.3, 0.1)])
     assert main(["simulate", scenario, "--seeds", "0-5"]) == 0
 
@@ -66,8 +66,8 @@ def test_a_protocol_needs_neither_inputs_nor_a_record(tmp_path):
     [
         ({"protocol": lambda config: None}, "top level of a module"),
         ({"mechanism": "summary"}, "only one of the two"),
-        ({"private": {(0, 0): [1.0]}}, "no input for"),
-        ({"private": {**DATA, "stranger": [1.0]}}, "stranger: not an agent"),
+        ({"private": {(0, 0): [1.0]}}, "an input for every agent"),
+        ({"private": {**DATA, "stranger": [1.0]}}, "stranger: no such agent"),
         ({"private": {**DATA, (0, 0): [np.nan]}}, "finite numbers"),
         ({"private": [1.0] * 6}, "a dict from each node"),
     ],

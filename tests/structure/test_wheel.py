@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[2]
-FOLDERS = ("mechanisms", "node", "broker", "topologies", "runner")
+FOLDERS = ("mechanisms", "node", "broker", "topologies", "runner", "vicinal/interface", "vicinal/_compat")
 
 
 @pytest.fixture(scope="module")
@@ -27,7 +27,7 @@ def test_the_wheel_holds_every_file_of_the_package(wheel):
         ["git", "ls-files", *FOLDERS], cwd=ROOT, check=True, capture_output=True, text=True
     ).stdout.split()
     inside = {name for name in zipfile.ZipFile(wheel).namelist() if ".dist-info/" not in name}
-    expected = {f"vicinal/{name}" for name in tracked}
+    expected = {"vicinal/" + name.removeprefix("vicinal/") for name in tracked}
     expected |= {f"vicinal/{name.name}" for name in (ROOT / "vicinal").iterdir() if name.is_file()}
     expected |= {f"{name}/__init__.py" for name in ("broker", "node", "runner", "topologies")}
     assert inside == expected

@@ -214,7 +214,10 @@ NAMES = {
     "mechanisms.network.prices.ring_model": {"Bend": "ValueCurvature"},
     "mechanisms.network.prices.taker": {"Claim": "GapContribution"},
     "mechanisms.network.strategies": {"Bent": "DeviatingTaker"},
-    "mechanisms.proportional.agent": {"Traded": "MarketResult"},
+    "mechanisms.proportional.agent": {
+        "Traded": "MarketResult",
+        "ROUNDING": "mechanisms.proportional.bidding:ROUNDING",
+    },
     "mechanisms.proportional.bidding": {
         "Bidder": "MarketBidder",
         "Damped": "DampedBidder",

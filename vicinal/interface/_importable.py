@@ -29,7 +29,7 @@ def find_root(name: str) -> Path | None:
     Returns None for ``__main__``, which other processes cannot import, and for modules without a file.
     """
     module = name.partition(":")[0]
-    file = getattr(sys.modules.get(module), "__file__", None)
+    file: str | None = getattr(sys.modules.get(module), "__file__", None)
     if file is None or module == "__main__":
         return None
     return Path(file).absolute().parents[module.count(".") + file.endswith("__init__.py")]

@@ -10,9 +10,8 @@ from pydantic import Field, PydanticUserError, TypeAdapter, ValidationError
 from vicinal.interface import plugins
 from vicinal.interface.direct import DirectMechanism, _instantiate
 from vicinal.interface.environment import Environment
-from vicinal.interface.errors import invalid, listed, shown
+from vicinal.interface.errors import Invalid, invalid, not_everybody, shown
 from vicinal.interface.mechanism import PRIVATE_INPUTS
-from vicinal.interface.nearest import did_you_mean
 from vicinal.interface.section import Section
 
 if TYPE_CHECKING:
@@ -44,11 +43,8 @@ class PrivateInputs(Environment):
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[AgentId, PrivateInput]:
         values = spec.environment.values
-        if unknown := [agent for agent in values if agent not in graph]:
-            expected = f"one of {listed(list(graph))}{did_you_mean(unknown[0], list(graph))}"
-            raise invalid(f"{_KEY}.{unknown[0]}", "not an agent of the graph", expected)
-        if missing := [agent for agent in graph if agent not in values]:
-            raise invalid(_KEY, f"no input for {listed(missing)}", "an input for every agent")
+        if problems := not_everybody(_KEY, values, list(graph), "an input"):
+            raise Invalid(*problems)
         try:
             adapter = TypeAdapter(_find_input_type(type(plugins.family(spec.mechanism.name))))
         except PydanticUserError as error:

@@ -64,7 +64,7 @@ class Check:
         """Return the check judged by another tolerance. A check without a judged number is unchanged."""
         if self.number is None or self.tolerance is None or self.verdict not in ("pass", "fail"):
             return self
-        reason = f"{self.reason}; tolerance as asked for"
+        reason = f"{self.reason}; tolerance set by the user"
         return measured(self.name, self.number, tolerance, reason, self.flaw)
 
 

@@ -111,7 +111,7 @@ class Precheck:
         remark: a notice for the user that does not prevent the run.
     """
 
-    title: str = "what the agents will find out before they play"
+    title: str = "parameters that the agents will agree on"
     facts: Mapping[str, Any] = field(default_factory=dict)
     kept: Mapping[str, Any] = field(default_factory=dict)
     refuse: str | None = None

@@ -134,9 +134,8 @@ def family(name: str) -> Mechanism:
             )
     if not hasattr(found, "protocols"):
         raise BadFamily(f"{what} has no protocols; declare them, or subclass DirectMechanism")
-    imported = (
-        list(found.protocols.values()) if place.source != "vicinal" else []
-    )  # tests cover the bundled ones
+    # A test checks the imports of the bundled mechanisms.
+    imported = list(found.protocols.values()) if place.source != "vicinal" else []
     if imported:
         from vicinal.interface.direct import DirectMechanism
 

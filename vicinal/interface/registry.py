@@ -27,9 +27,9 @@ _LIVES: Mapping[str, tuple[str, str | None]] = {
 }
 # The protocols of deviating agents for the same mechanisms, called with (config, resume, strategy).
 _LYING: Mapping[str, str] = {
-    **dict.fromkeys(("private-goods", "public-goods"), "answers:allocating"),
-    "summary": "answers:scaling",
-    **dict.fromkeys(("unicast", "multicast", "linear"), "takers:quoting"),
+    **dict.fromkeys(("private-goods", "public-goods"), "goods.strategies:allocating"),
+    "summary": "goods.strategies:scaling",
+    **dict.fromkeys(("unicast", "multicast", "linear"), "network.strategies:quoting"),
 }
 
 
@@ -56,11 +56,11 @@ def life_of(contract: Mapping[str, Any], *, free: bool = False) -> str:
     name = str(contract.get("mechanism"))
     if name not in _LIVES:
         raise ValueError(
-            f"unknown mechanism {name!r}; expected a contract with a life, or one of {', '.join(_LIVES)}"
+            f"unknown mechanism {name!r}; expected rules with a `life` key, or one of {', '.join(_LIVES)}"
         )
     life = _LIVES[name][free]
     if life is None:
-        raise ValueError(f"mechanism {name!r} keeps rounds; expected no free-running agents")
+        raise ValueError(f"mechanism {name!r} runs only in rounds, not in asynchronous mode")
     return f"vicinal.mechanisms.{life}"
 
 
@@ -73,7 +73,7 @@ def lying(contract: Mapping[str, Any]) -> str:
     name = str(contract.get("mechanism"))
     if name not in _LYING:
         raise ValueError(f"no strategies for the mechanism {name!r}; expected one that allocates")
-    return f"vicinal.interface.strategies.{_LYING[name]}"
+    return f"vicinal.mechanisms.{_LYING[name]}"
 
 
 def protocol_of(part: AgentConfig, resume: Any = None) -> Protocol:

@@ -1,4 +1,4 @@
-"""What should stay true of the pool; run it in this folder."""
+"""Tests of the uniform rule. Run them in this folder."""
 
 import pytest
 

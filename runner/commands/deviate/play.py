@@ -296,7 +296,7 @@ def _judged(
         judged = f"the mean of the last {span}" if span else "the last one"
         how = f"not converged within {rounds} {unit}; {judged} is judged"
         if span > 1 and _still(rows):
-            how = f"not converged within {rounds} {unit}: nothing moves, but somebody is never satisfied"
+            how = f"not converged within {rounds} {unit}: allocations are constant, but a residual remains"
     environment, game = stage.loaded.environment, stage.loaded.game()
     columns = zip(*([x.tolist() for x, _ in row] for row in rows.values()), strict=True)
     allocations = [dict(zip(rows, column, strict=True)) for column in columns]

@@ -52,6 +52,6 @@ def deviating(
         ValueError: for a mechanism without strategies, and in asynchronous mode.
     """
     if part.free:
-        raise ValueError("strategies are played in rounds; expected no free-running agents")
+        raise ValueError("strategies run only in rounds, not in asynchronous mode")
     factory = resolve(life or registry.lying(part.rules))
     return start_protocol(lambda own, state: factory(own, state, strategy), part, resume)
