@@ -18,6 +18,7 @@ sys.path.insert(0, str(Path(__file__).parents[2]))
 from tests.mechanisms.network.instances import described, of_family
 from vicinal.mechanisms.goods.checking import planner
 from vicinal.mechanisms.network.contracts.valuations import FAMILIES
+from vicinal.mechanisms.network.judging import _convex
 from vicinal.mechanisms.network.judging.optimum import NotSolved, program, solve
 
 # Part of the welfare: by so much Clarabel may exceed a capacity, and gain by it.
@@ -34,7 +35,7 @@ def compared(family: str, seed: int) -> tuple[float, float]:
     contracts = of_family(family, seed)
     values = {i: c.valuation for i, c in contracts.items()}
     found = solve(program(contracts), values)
-    theirs = planner.network(contracts, {i: described(v) for i, v in values.items()})
+    theirs = _convex.network(contracts, {i: described(v) for i, v in values.items()})
     welfare = sum(values[i].value(max(0.0, x)) for i, x in theirs.items())
     return found.residual, (welfare - found.welfare) / found.welfare
 

@@ -37,13 +37,11 @@ class Unicast(Mechanism):
     # Whoever is silent may still use its share.
     leaving = frozenset({"leave"})
     deviations = NetworkDeviations()
-    says = (
-        "what an agent demands and which prices it quotes on each of its links, for the others on that link"
-    )
+    says = "the agent's demand and price quotes on each of its links, sent to the other members of that link"
     not_applicable: ClassVar[Mapping[str, str]] = {
-        NASH: "equilibrium messages are not unique (demands may be scaled, prices may tie), and what is "
-        "proved at the end is the accuracy of allocations, not of messages",
-        CONTRACTION: "price-taking dynamics with momentum and restarts; no bound a round is claimed",
+        NASH: "equilibrium messages are not unique (demands may be scaled, prices may tie), and the agents "
+        "prove the accuracy of allocations, not of messages",
+        CONTRACTION: "price-taking dynamics with momentum and restarts; no bound per round is claimed",
     }
 
     check = staticmethod(scenario.check)
@@ -54,13 +52,16 @@ class Unicast(Mechanism):
         from vicinal.mechanisms.network.judging.equilibrium import found
 
         problem = found(game)
-        good = f"of {len(game.private)} agents none is found that gains by leaving it or loses by taking part"
+        good = (
+            f"none of the {len(game.private)} agents was found to gain by deviating or to lose "
+            "by participating"
+        )
         remark = None
         if game.rules["dynamics"]["rule"] == "strategic":
             remark = (
-                'prices = "strategic": best responses of the game. They do not converge here; they are '
-                "played to show that. Prices stay near where they start or run off, and the allocation is "
-                "not the planner's"
+                'prices = "strategic": agents play best responses. They do not converge here, and this '
+                "setting only demonstrates that. Prices stay near their initial values or diverge, "
+                "and the allocation is not optimal"
             )
         return Precheck(
             facts={"": good},
@@ -101,28 +102,28 @@ class Unicast(Mechanism):
             "link_price",
             "prices",
             "Prices of links",
-            "money a unit of capacity",
+            "money per unit of capacity",
             {},
             {name: [price] for name, price in found.link_prices.items()},
             of="link",
             distance="error of link prices",
             read=drawn.link_prices,
         )
-        yield Quantity("price", "net prices", "Net prices", "money a unit", found.prices)
+        yield Quantity("price", "net prices", "Net prices", "money per unit", found.prices)
         taxes = {i: [tax] for i, tax in found.taxes.items()}
         yield Quantity("tax", "taxes", "Taxes", "money; negative: received", taxes, money=True)
-        yield Quantity("residual", "residuals", "Residuals", "part of a capacity", log=True)
+        yield Quantity("residual", "residuals", "Residuals", "fraction of capacity", log=True)
         used = {name: [part] for name, part in found.used.items()}
         yield Quantity(
-            "load", "loads", "Loads of links", "part of the capacity", used, of="link", read=drawn.loads
+            "load", "loads", "Loads of links", "fraction of capacity", used, of="link", read=drawn.loads
         )
         scale = abs(found.optimal_welfare) or 1.0
         yield Quantity(
             "gap_part",
             "gap",
             "Proved gap",
-            "part of the welfare",
-            distance="proved gap,\npart of the welfare",
+            "fraction of welfare",
+            distance="proved gap,\nfraction of welfare",
             log=True,
             read=lambda record, game, part: drawn.gap(record, scale),
         )

@@ -162,12 +162,12 @@ def promises(
     optimum = solve(program(contracts), {i: c.valuation for i, c in contracts.items()})
     missing = optimum.welfare - math.fsum(c.valuation.value(amounts[i]) for i, c in contracts.items())
     if missing > first.gap + 1e-11 * abs(optimum.welfare):
-        yield f"welfare {missing:.3g} below the optimum, proved was {first.gap:.3g}"
+        yield f"welfare {missing:.3g} below the optimum, but the proved bound is {first.gap:.3g}"
     if first.satisfied:
         largest = max(optimum.allocation.values())
         off = max(abs(x - optimum.allocation[i]) for i, x in amounts.items()) / largest
         if off > rules["stopping"]["tolerance"]:
-            yield f"an accuracy of {rules['stopping']['tolerance']:g} was proved, but it is {off:.3g}"
+            yield f"an accuracy of {rules['stopping']['tolerance']:g} was proved, but the error is {off:.3g}"
     elif first.steps != rules["stopping"]["max_rounds"]:
         yield f"stopped without a proof after {first.steps} steps"
 
@@ -183,7 +183,7 @@ def _balances(rules: Mapping[str, Any], results: Mapping[AgentId, Any]) -> Itera
     shares = {i: Share(result.allocation, result.tax) for i, result in results.items()}
     off = checks.imbalance(shares, {i: result.price for i, result in results.items()})
     if off > checks.BALANCED:
-        yield f"taxes add up to {checks.balance(shares)[0]:.3g}, {off:.3g} of all"
+        yield f"taxes add up to {checks.balance(shares)[0]:.3g}, a relative imbalance of {off:.3g}"
 
 
 def workloads(name: str) -> Mapping[str, Workload]:

@@ -64,13 +64,14 @@ def well_formed(make: Callable[[], Learning], seed: int) -> Finding:
     for k, said in enumerate(_draws(seed, _BURN_IN)):
         belief = learning.update(_copied(said))
         if sorted(belief) != sorted(said):
-            worst.count(f"round {k}: beliefs about {sorted(belief)}, heard {sorted(said)}")
+            worst.count(f"round {k}: beliefs about {sorted(belief)}, but messages from {sorted(said)}")
             continue
         for j, message in belief.items():
             good = isinstance(message, np.ndarray) and message.dtype == np.float64
             if not good or message.shape != said[j].shape or not np.isfinite(message).all():
                 worst.count(
-                    f"round {k}: the belief about {j!r} is {message!r}, heard an array {said[j].shape}"
+                    f"round {k}: the belief about {j!r} is {message!r}, but the message has shape "
+                    f"{said[j].shape}"
                 )
     return worst.finding("well formed", 0)
 
@@ -84,7 +85,7 @@ def deterministic(make: Callable[[], Learning], seed: int) -> Finding:
         belief = _copied(one.update(_copied(said)))
         other.update(noise)
         if not _same(belief, expected[k]):
-            worst.count(f"round {k}: another belief after the same messages; does it share memory?")
+            worst.count(f"round {k}: the same messages gave a different belief; do instances share state?")
     return worst.finding("deterministic", 0)
 
 
@@ -96,7 +97,7 @@ def untouched(make: Callable[[], Learning], seed: int) -> Finding:
         learning.update(said)
     for k, (said, before) in enumerate(zip(handed, history, strict=True)):
         if not _same(said, before):
-            worst.count(f"the messages of round {k} were written to")
+            worst.count(f"the messages of round {k} were modified")
     return worst.finding("messages untouched", 0)
 
 
@@ -113,7 +114,7 @@ def within_hull(make: Callable[[], Learning], seed: int) -> Finding:
             outside = np.maximum(at - values.max(axis=0), values.min(axis=0) - at).max()
             worst.see(
                 float(outside) / float(np.abs(heard).max()),
-                f"round {k}: the belief about {j} is {outside:.3g} outside of all that it said",
+                f"round {k}: the belief about {j} is {outside:.3g} outside the convex hull of its messages",
             )
     return worst.finding("within what was heard", 1e-12)
 
@@ -129,7 +130,9 @@ def adaptive(make: Callable[[], Learning], seed: int, rounds: int) -> Finding:
         belief = learning.update(_copied(constant))
     for j, before in first.items():
         left = float(np.abs(belief[j] - constant[j]).max()) / before
-        worst.see(left, f"{rounds} rounds after {j!r} changed its mind, {left:.3g} of the old belief is left")
+        worst.see(
+            left, f"{rounds} rounds after {j!r} changed its message, {left:.3g} of the old belief remains"
+        )
     return worst.finding("adaptive", _LEFT)
 
 
@@ -162,13 +165,13 @@ def restores(make: Callable[[], Learning], seed: int) -> Finding:
     for k, said in enumerate(history):
         state = learning.state()
         if state is None:
-            worst.count(f"round {k}: the state is None, which stands for no snapshot")
+            worst.count(f"round {k}: the state is None, which is reserved for a missing snapshot")
         packed = codec.pack(state)
         learning.update(_copied(said))
         fresh = make()
         fresh.restore(codec.unpack(packed))
         if not _same(_beliefs(fresh, history[k : k + 3])[-1], expected[min(k + 2, len(history) - 1)]):
-            worst.count(f"restored after {k} rounds, it believes otherwise than one that never stopped")
+            worst.count(f"after a restore in round {k}, beliefs differ from those of an uninterrupted run")
     return worst.finding("snapshot and restore", 0)
 
 

@@ -42,7 +42,9 @@ def concave(instance: Instance) -> Finding:
                 sag = 0.5 * (points[0] + points[2]) - points[1]
                 scale = max(1.0, *(abs(u) for u in points))
                 worst.see(
-                    sag / scale, f"{i} has {points[1]:.6g} half way between messages of more on average"
+                    sag / scale,
+                    f"{i} has payoff {points[1]:.6g} midway between two messages, less than "
+                    "their mean payoff",
                 )
     return worst.finding("concave", GAIN)
 
@@ -113,7 +115,7 @@ def contracts(instance: Instance) -> Finding:
     claim = instance.contraction
     assert claim is not None
     if not claim.bound < 1:
-        return Finding("contraction", claim.bound, 1 - 1e-15, "a bound of 1 or more is no contraction")
+        return Finding("contraction", claim.bound, 1 - 1e-15, "a bound of 1 or more is not a contraction")
     worst = WorstCase()
     for salt, scale in ((130, 1.0), (131, 0.1), (132, 5.0)):
         profile = instance.random(salt, scale)
@@ -150,7 +152,10 @@ def _steps(
     goods = next(iter(profile.values())).shape[1]
     for k in range(len(slopes)):
         direction = scale * _steepest(slopes, k, goods, scale, claim.block)
-        yield f"what number {k} of all answers most to", unflat(instance.size * direction, profile)
+        yield (
+            f"the direction to which entry {k} is most sensitive",
+            unflat(instance.size * direction, profile),
+        )
 
 
 def _steepest(slopes: Matrix, k: int, goods: int, scale: Vector, block: bool) -> Vector:

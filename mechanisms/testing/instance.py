@@ -123,7 +123,9 @@ class Instance:
                 rng.normal(0.0, scale * self.size, opening.shape) if self.draw is None else self.draw(i, rng)
             )
             if not self.admissible(i, drawn):
-                raise ValueError(f"{i}: its neighbours refuse a drawn message; give `draw`")
+                raise ValueError(
+                    f"{i}: its neighbours reject a random message; pass `draw` to generate valid ones"
+                )
             profile[i] = drawn
         return profile
 

@@ -32,7 +32,7 @@ def answered(parts: Mapping[AgentId, AgentConfig]) -> Finding:
             try:
                 bool(accepts(wrong, src))
             except Exception as error:  # of the family's code: the finding
-                worst.count(f"{where}: {type(error).__name__}: {error}, when {src} says {wrong!r:.200}")
+                worst.count(f"{where}: {type(error).__name__}: {error}, when {src} sends {wrong!r:.200}")
     return worst.finding(LAW, 0.0)
 
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from vicinal.mechanisms.testing import incentives, messages, welfare
 from vicinal.mechanisms.testing.equilibrium import find_nash
 from vicinal.mechanisms.testing.instance import Instance
-from vicinal.mechanisms.testing.report import Finding, Report
+from vicinal.mechanisms.testing.report import Finding, Report, _finding_name
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping
@@ -76,12 +76,14 @@ def check_mechanism(
         ValueError: for an unknown law in ``without``, or contracts of other agents than those of ``hears``.
     What a contract raises is not caught, except what ``accepts`` raises.
     """
-    if unknown := set(without) - set(LAWS):
-        raise ValueError(f"unknown laws {sorted(unknown)}; expected some of {list(LAWS)}")
+    without = {_finding_name(name) for name in without}
+    if unknown := without - set(LAWS):
+        raise ValueError(f"unknown checks {sorted(unknown)}; expected some of {list(LAWS)}")
     contracts = build(hears, utilities)
     if not set(contracts) == set(hears) == set(utilities):
         raise ValueError(
-            f"contracts of {sorted(contracts)}, utilities of {sorted(utilities)}; expected {sorted(hears)}"
+            f"got contracts for {sorted(contracts)} and utilities for {sorted(utilities)}; expected "
+            f"{sorted(hears)}"
         )
     instance = Instance(
         build, hears, utilities, problem, contraction, seed, draw, contracts, nash, "as given"

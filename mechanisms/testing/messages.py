@@ -42,7 +42,7 @@ def deterministic(instance: Instance) -> Finding:
                 worst.count(f"{i} answers the same messages differently when asked again")
             answers.append((opening, *first))
         if not _equal(*answers):
-            worst.count(f"{i}, built again, opens or answers differently")
+            worst.count(f"{i} gives a different opening or response after its contract is rebuilt")
     return worst.finding("deterministic", 0)
 
 
@@ -66,7 +66,7 @@ def untouched(instance: Instance) -> Finding:
         if not same_bits(own, profile[i]):
             worst.count(f"{i} writes into its own message")
         if steady and not same_bits(before, after):  # if not steady, it is not deterministic
-            worst.count(f"{i}: the outcome is another after best_response was asked for with the same view")
+            worst.count(f"{i}: the outcome changes after best_response is called with the same view")
     return worst.finding("messages untouched", 0)
 
 
@@ -115,7 +115,7 @@ def accepts_its_own(instance: Instance) -> Finding:
         for i in instance.agents:
             for j in instance.listeners(i):
                 if not instance.contracts[j].accepts(profile[i], i):
-                    worst.count(f"{j} refuses a message that {i} says")
+                    worst.count(f"{j} rejects a valid message from {i}")
     return worst.finding("accepts its own messages", 0)
 
 
@@ -165,7 +165,7 @@ def distributed(instance: Instance) -> Finding:
         view = contract.view(heard)
         first = contract.best_response(view), contract.outcome(profile[i].copy(), view)
         for j in heard.strangers:
-            own = "its own message" if j == i else f"the message of {j}, whom it does not hear"
+            own = "its own message" if j == i else f"the message of {j}, which is not its in-neighbour"
             worst.count(f"{i} reads {own}")
         if not _equal(first, everything(instance, i, profile)):
             return Finding("distributed", None, 0, f"{i} is not deterministic")
@@ -176,7 +176,7 @@ def distributed(instance: Instance) -> Finding:
             if j != i:
                 everything(instance, j, more)
         if not _equal(first, everything(instance, i, scrambled)):
-            worst.count(f"{i} answers differently when agents that it does not hear say something else")
+            worst.count(f"{i} responds differently when non-neighbours change their messages")
         contract.outcome(more[i].copy(), view)
         if not same_bits(first[0], contract.best_response(view)):
             worst.count(f"the best response of {i} depends on its own message")

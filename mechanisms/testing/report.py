@@ -9,6 +9,28 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping
 
 
+# Programs compare ``Finding.law`` with these names, so only the printed labels are descriptive.
+_LABELS = {
+    "refuses other bodies": "rejects invalid messages",
+    "within what was heard": "beliefs in convex hull",
+    "loads again": "resolved scenario loads",
+    "quantities fit": "quantities match agents",
+    "checks of words answer": "validators do not raise",
+    "storms change nothing": "same result under faults",
+    "no lie pays": "no profitable misreport",
+}
+
+
+def _finding_name(label: str) -> str:
+    """Return the name of a finding, given its name or its printed label."""
+    return next((name for name, printed in _LABELS.items() if printed == label), label)
+
+
+def _label(name: str) -> str:
+    """Return the text that a report prints for the finding with this name."""
+    return name.replace("law", "check", 1) if name.startswith("law: ") else _LABELS.get(name, name)
+
+
 class BrokenLaw(AssertionError):
     """Something put through the conformance kit breaks a law; the text is the report."""
 
@@ -37,10 +59,10 @@ class Finding:
 
     def __str__(self) -> str:
         if self.number is None:
-            return f"   --    {self.law:<24} {'':24} {self.reason}"
+            return f"   --    {_label(self.law):<24} {'':24} {self.reason}"
         mark, sign = (" BROKEN ", ">") if self.broken else (" holds  ", "<=")
         measured = f"{self.number:>12.6g} {sign:>2} {self.allowed:<8.6g}"
-        return f"{mark} {self.law:<24} {measured} {self.reason}".rstrip()
+        return f"{mark} {_label(self.law):<24} {measured} {self.reason}".rstrip()
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,12 +84,13 @@ class Report:
         Raises:
             ValueError: for an unknown law in ``without``.
         """
-        if unknown := set(without) - set(laws):
-            raise ValueError(f"unknown laws {sorted(unknown)}; expected some of {list(laws)}")
+        without = {name if name in laws else _finding_name(name) for name in without}
+        if unknown := without - set(laws):
+            raise ValueError(f"unknown checks {sorted(unknown)}; expected some of {list(laws)}")
         findings: list[Finding] = []
         for law, check in laws.items():
             malformed = bool(findings) and findings[0].broken
-            why = "it is not well formed" if malformed else "not claimed"
+            why = "skipped because the first check failed" if malformed else "not claimed"
             findings.append(Finding(law, None, 0, why) if malformed or law in without else check())
         return cls(subject, tuple(findings))
 
@@ -88,9 +111,9 @@ class Report:
             KeyError: if the report has no law of this name.
         """
         for finding in self.findings:
-            if finding.law == law:
+            if law in (finding.law, _label(finding.law)):
                 return finding
-        raise KeyError(f"no law {law!r}; expected one of {[finding.law for finding in self.findings]}")
+        raise KeyError(f"no finding {law!r}; expected one of {[finding.law for finding in self.findings]}")
 
     def raise_if_broken(self) -> None:
         """Raise if a law does not hold.
@@ -103,7 +126,7 @@ class Report:
 
     def __str__(self) -> str:
         checked = len(self.findings) - len(self.unchecked)
-        head = f"{self.subject}: {len(self.broken)} of {checked} laws broken"
+        head = f"{self.subject}: {len(self.broken)} of {checked} checks failed"
         return "\n".join([head, *(str(finding) for finding in self.findings)])
 
 

@@ -74,7 +74,7 @@ def _loads_again(loaded: LoadedScenario) -> Finding:
         again = load_scenario(path)
     for what in ("hash", "utilities", "rules"):
         if getattr(again, what) != getattr(loaded, what):
-            worst.count(f"{what} differ after Environment.spelt")
+            worst.count(f"Environment.resolve changes the scenario's {what}")
     return worst.finding("loads again", 0.0)
 
 
@@ -83,7 +83,7 @@ def _written(result: Result) -> Finding:
     try:
         plain = json.loads(json.dumps(result.as_dict(), allow_nan=False))
     except (TypeError, ValueError) as error:
-        return Finding("result is JSON", 1.0, 0.0, f"Family.judge: {error}")
+        return Finding("result is JSON", 1.0, 0.0, f"Mechanism.judge: {error}")
     lost = [name for name in result.numbers if name not in plain]
     return Finding("result is JSON", float(len(lost)), 0.0, ", ".join(lost))
 
@@ -93,17 +93,20 @@ def _shown(result: Result) -> Finding:
     worst, there = WorstCase(), {agent for part in result.components for agent in part.agents}
     for quantity in result.quantities:
         if quantity.of == "agent" and (strange := set(quantity.values) - there):
-            worst.count(f"{quantity.name}: {sorted(strange)[0]} is no agent")
+            worst.count(f"{quantity.name}: {sorted(strange)[0]} is not an agent")
         for name, values in quantity.values.items():
             if name in quantity.targets and len(quantity.targets[name]) != len(values):
-                worst.count(f"{quantity.name}: {name} has {len(values)} numbers, its target another number")
+                worst.count(
+                    f"{quantity.name}: {name} has {len(values)} values, but its target has "
+                    f"{len(quantity.targets[name])}"
+                )
     return worst.finding("quantities fit", 0.0)
 
 
 def _laws(result: Result) -> Iterator[Finding]:
     """All have converged, and every law is kept."""
     restless = result.stopped_unsatisfied
-    yield Finding("converged", float(restless), 0.0, "agents stopped unsatisfied" if restless else "")
+    yield Finding("converged", float(restless), 0.0, "agents stopped without converging" if restless else "")
     for law in result.checks:
         if law.verdict in ("pass", "fail"):
             number = law.number if law.number is not None else 1.0
@@ -114,7 +117,7 @@ def _laws(result: Result) -> Iterator[Finding]:
 def _checks(loaded: LoadedScenario) -> Finding:
     """Whatever a neighbour says is accepted or refused."""
     if loaded.spec.synchrony.mode == "free":
-        return Finding(malformed.LAW, None, 0.0, "words are changed in rounds")
+        return Finding(malformed.LAW, None, 0.0, "not checked in asynchronous mode")
     return malformed.answered(loaded.parts("malformed"))
 
 
@@ -137,7 +140,12 @@ def _lies(loaded: LoadedScenario) -> Finding:
 
     lies = loaded.family.deviations
     if lies is None or loaded.spec.synchrony.mode == "free":
-        return Finding("no lie pays", None, PAYS, "no payoffs" if lies is None else "lies are told in rounds")
+        return Finding(
+            "no lie pays",
+            None,
+            PAYS,
+            "the mechanism has no deviation model" if lies is None else "not checked in asynchronous mode",
+        )
     worst, agent = WorstCase(), loaded.agents[0]
     stage = ExperimentSetup.of(loaded)
     honest = honestly(stage, (agent,))

@@ -64,5 +64,5 @@ def best_deviation(instance: Instance, agent: AgentId, profile: Profile, salt: i
     same = [other.copy() for other in others if other.shape == message.shape]
     best, how = search.best(message, "its message", search.candidates(message, same, SIZES))
     return (best - rest) / search.rounding(message), (
-        f"{agent} gains {best - rest:.3g} (it has {rest:.6g}) by {how}"
+        f"{agent} gains {best - rest:.3g} (on a payoff of {rest:.6g}) by {how}"
     )

@@ -109,7 +109,7 @@ def deterministic(domain: Domain) -> Finding:
     for x, before in zip(points, first, strict=True):
         argument = x.copy()
         if not same_bits(before, answers(argument)):
-            worst.count(f"other answers at {x} when asked again")
+            worst.count(f"a second call at {x} gives different results")
         if not same_bits(argument, x):
             worst.count(f"the argument {x} was changed to {argument}")
     return worst.finding("deterministic", 0)
@@ -192,7 +192,7 @@ def separable(domain: Domain) -> Finding:
     """Where a utility says that it is a sum over goods, each marginal value depends on its own good only."""
     worst, u = WorstCase(), domain.utility
     if not u.separable or u.goods == 1:
-        return Finding("separable", None, 0, "it is not claimed" if not u.separable else "there is one good")
+        return Finding("separable", None, 0, "not claimed" if not u.separable else "there is one good")
     for x in domain.points(20, 5):
         for k in range(u.goods):
             other = domain.points(1, 6)[0]
@@ -219,7 +219,9 @@ def demand(domain: Domain) -> Finding:
             worst.see(float("inf"), f"at price {price} and ridge {ridge}: {error}")
             continue
         if not _is_vector(got, u.goods):
-            worst.see(float("inf"), f"at price {price} it is {got!r}, expected {u.goods} finite numbers")
+            worst.see(
+                float("inf"), f"at price {price} the demand is {got!r}, expected {u.goods} finite numbers"
+            )
             continue
         off = u.gradient(got) - ridge * got - price
         size = (
@@ -230,7 +232,8 @@ def demand(domain: Domain) -> Finding:
         )
         worst.see(
             float(np.abs(off).max() / size),
-            f"at price {price} and ridge {ridge} it is {got}, where the marginal value is off by {off}",
+            f"at price {price} and ridge {ridge} the demand is {got}, where the marginal value "
+            f"is off by {off}",
         )
     return worst.finding("demand", _DEMAND)
 

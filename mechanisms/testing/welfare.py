@@ -60,7 +60,7 @@ def balanced(instance: Instance) -> Finding:
     scale = max(1.0, paid, math.fsum(abs(tax) for tax in taxes))
     total = math.fsum(taxes)
     worst = WorstCase()
-    worst.see(abs(total) / scale, f"taxes sum to {total:.6g}, {scale:.3g} being paid in all")
+    worst.see(abs(total) / scale, f"taxes sum to {total:.6g}, with total payments of {scale:.3g}")
     return worst.finding("budget balance", ACCURACY)
 
 
@@ -72,7 +72,7 @@ def rational(instance: Instance) -> Finding:
         alone = instance.utilities[i].value(instance.problem.outside(i, len(instance.agents)))
         got = instance.utility(i, outcome)
         loss = (alone - got) / max(1.0, abs(alone), abs(got))
-        worst.see(loss, f"{i} has {got:.6g} with the mechanism and {alone:.6g} without")
+        worst.see(loss, f"{i} has payoff {got:.6g} with the mechanism and {alone:.6g} without")
     return worst.finding("individual rationality", ACCURACY)
 
 
@@ -99,7 +99,10 @@ def residuals(instance: Instance) -> Finding:
         contract, message = instance.contracts[i], nash[i]
         for factor in (0.0, -1.0, 2.0):
             scaled, once = contract.size(factor * message), contract.size(message)
-            words = f"the message of {i} has size {once:.3g}, and {factor:g} times that message {scaled:.3g}"
+            words = (
+                f"the message of {i} has size {once:.3g}, but {factor:g} times that message has "
+                f"size {scaled:.3g}"
+            )
             worst.see(abs(scaled - abs(factor) * once) / size, words)
         for cell in np.ndindex(message.shape):
             moved = message.copy()
@@ -110,7 +113,7 @@ def residuals(instance: Instance) -> Finding:
             # It is part of the message of i, and of what those who hear i respond to.
             seen = max(_residual(instance, j, profile) for j in (i, *instance.listeners(i)))
             if not seen > REST * size:
-                worst.see(1.0, f"no residual sees number {cell} of the message of {i} move")
+                worst.see(1.0, f"no residual detects a change in entry {cell} of the message of {i}")
     return worst.finding("residual", REST)
 
 
@@ -128,12 +131,15 @@ def spreads(instance: Instance) -> Finding:
                 asked: set[AgentId] = set()
                 told.append(_spread(instance, i, who, amount, asked))
                 for stranger in sorted(asked - {OWN, *instance.hears[i]}):
-                    worst.count(f"{i} asks how well it remembers {stranger!r}, whom it does not hear")
+                    worst.count(f"{i} asks for the spread of {stranger!r}, which is not its in-neighbour")
             totals.append(max(told))
         if not totals[0] > 0:
-            worst.count(f"no spread says that messages of {who} are remembered that differ from its newest")
+            worst.count(f"all spreads are 0 although the remembered messages of {who} differ from its latest")
         elif not abs(totals[1] - 2 * totals[0]) <= REST * totals[0]:
-            worst.count(f"memories of {who} twice as far off have {totals[1] / totals[0]:g} times the spread")
+            worst.count(
+                f"doubling the variation in the remembered messages of {who} multiplies the spread "
+                f"by {totals[1] / totals[0]:g}, not 2"
+            )
     return worst.finding("spread", 0)
 
 

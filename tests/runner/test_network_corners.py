@@ -130,7 +130,7 @@ def test_a_stall_is_reported_and_fails_efficiency_without_a_second_solver(tmp_pa
     assert not play(tmp_path, "unicast", {"ab": 10}, logs(1, 2), tiny_steps).passed
     (reason,) = {result["stalled"] for result in gather(tmp_path / "run").results.values()}
     assert "hardly fallen in 600 price moves" in reason
-    monkeypatch.setattr(planner, "network", give_up)
+    monkeypatch.setattr("vicinal.mechanisms.network.judging._convex.network", give_up)
     assert verdicts(tmp_path)["efficiency"] == "fail"
 
 

@@ -41,7 +41,7 @@ def test_a_run_is_held_against_the_optimum_of_those_that_are_left(tmp_path):
     assert len(record.epochs) > 1
     lines = {line.name: line for line in judge(tmp_path / "run").lines}
     assert not [line for line in lines.values() if line.verdict == "fail"]
-    assert "epochs before, in which others took part" in lines["feasibility"].reason
+    assert "earlier epochs" in lines["feasibility"].reason
 
 
 PARTS = """
@@ -71,7 +71,7 @@ tolerance = 1e-3
 def test_parts_that_share_a_link_have_no_result_and_those_that_share_none_have_one_each(tmp_path):
     path = tmp_path / "parts.toml"
     path.write_text(PARTS)
-    with pytest.raises(RunFailed, match="agent c: link across: b cannot be heard"):
+    with pytest.raises(RunFailed, match="agent c: link across: b cannot be reached"):
         played(tmp_path, path, leaves(("h", 0.3)))
     path.write_text(PARTS.replace('"b", "h", "c"', '"h", "c"').replace("capacity = 9.0", "capacity = 1.0"))
     apart = run(

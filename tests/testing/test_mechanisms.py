@@ -109,7 +109,7 @@ def test_a_prize_at_the_nash_message_only_is_caught_there():
     report = check(None, build=build, nash=nash)
     assert report.broken == ("no profitable deviation",)
     assert "1e+06 " in report["no profitable deviation"].reason
-    assert "saying nothing" in report["no profitable deviation"].reason
+    assert "a message of zeros" in report["no profitable deviation"].reason
 
 
 def test_a_nash_message_that_is_wrong_where_nobody_reads_is_no_fixed_point():
@@ -242,8 +242,8 @@ def test_the_report_is_an_assertion_with_the_whole_table():
     assert isinstance(error.value, AssertionError)
     text = str(error.value)
     assert text == str(report)
-    assert "1 of 17 laws broken" in text
-    assert all(law in text for law in LAWS)
+    assert "1 of 17 checks failed" in text
+    assert [report[line[9:33].strip()].law for line in text.splitlines()[1:]] == list(LAWS)
     assert "taxes sum to 0.05" in text
 
 
@@ -260,6 +260,13 @@ def test_a_law_that_is_not_claimed_is_not_checked():
         check(PrivateGoods, without=["kindness"])
     with pytest.raises(KeyError, match="kindness"):
         _ = report["kindness"]
+
+
+@pytest.mark.parametrize("name", ["refuses other bodies", "rejects invalid messages"])
+def test_a_finding_is_selected_by_its_name_or_its_printed_label(name):
+    finding = check(mutants.AcceptsAnything, without=[name])[name]
+    assert (finding.law, finding.number) == ("refuses other bodies", None)
+    assert "rejects invalid messages" in str(finding)
 
 
 def test_without_a_problem_welfare_is_not_judged():

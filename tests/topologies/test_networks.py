@@ -420,7 +420,7 @@ MISTAKES = {
         LINEAR.replace('["a", "b", "c", "d", "e"]', '["a", "b", "c", "d"]'),
         'name = "linear"',
         'name = "linear"\nbalance = "everywhere"',
-        "mechanism.balance: row row: concerns 4 agents",
+        "mechanism.balance: row row: has 4 agents",
     ),
     "a negative reduced coefficient": (
         LINEAR,
@@ -432,7 +432,7 @@ MISTAKES = {
         LINEAR,
         "[environment.links.row]",
         'groups = { g = ["a", "b", "c", "d", "e"] }\n[environment.links.row]',
-        "row row: only one amount counts",
+        "row row: constrains only one amount",
     ),
     "floors that fill a row": (
         LINEAR,
@@ -526,9 +526,9 @@ MANY = "".join(f'[environment.links.l{k}]\ncapacity = 1.0\nagents = ["a", "b"]\n
 @pytest.mark.parametrize(
     ("mechanism", "said"),
     [
-        ("unicast", "101 prices: one a link"),
-        ("multicast", "203 prices: one a receiver on a link"),
-        ("linear", "102 prices: one a row and a pair of neighbours in a group"),
+        ("unicast", "101 prices: one per link"),
+        ("multicast", "203 prices: one per receiver and link"),
+        ("linear", "102 prices: one per row and one per pair of neighbours in a group"),
     ],
 )
 def test_more_of_newtons_prices_than_an_agent_can_solve_for_are_refused(tmp_path, mechanism, said):
@@ -559,7 +559,7 @@ def test_four_agents_a_row_cannot_balance_everywhere(tmp_path):
     path = tmp_path / "net.toml"
     text = LINEAR.replace(', "e"]', "]").replace('name = "linear"', 'name = "linear"\nbalance = "everywhere"')
     path.write_text(text)
-    with pytest.raises(ScenarioError, match=r"row row: concerns 4 agents.*at least 5"):
+    with pytest.raises(ScenarioError, match=r"row row: has 4 agents.*at least 5"):
         load_scenario(path)
 
 

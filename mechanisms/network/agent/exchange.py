@@ -107,8 +107,8 @@ def measure(
             for j, told in table.items():
                 if told != quotes[name]:
                     raise Contradiction(
-                        f"agents {part.agent} and {j} were told different facts about link {name}; expected "
-                        "one version at all its members"
+                        f"agents {part.agent} and {j} have different settings for link {name}; expected "
+                        "the same settings at all its members"
                     )
         towards = {name: place for name, place in flooded.towards.items() if name not in tables}
         hops = max((away for away, _ in towards.values()), default=0)
@@ -116,7 +116,7 @@ def measure(
         lacking = ABSENT if absent else float(bool(flooded.missing))
         missing, reach, height = yield from maximum((lacking, float(deepest), float(hops)), diameter)
         if missing >= ABSENT:
-            raise Absent("somebody on a link is not there")
+            raise Absent("a member or relay of a link is missing")
         if not missing:
             if way == "flood":
                 return ExchangePlan(max(1, int(reach)), {}, 0)
@@ -125,7 +125,7 @@ def measure(
             return ExchangePlan(int(reach), branches, max(1, int(height)))
         if rounds >= len(routes.agents):
             if not flooded.missing:
-                raise Unreachable("the members of another agent's link cannot hear one another")
+                raise Unreachable("the members of another agent's link cannot reach one another")
             name, silent = next(iter(flooded.missing.items()))
             raise Unreachable(
                 f"link {name}: agent {part.agent} cannot be reached by {', '.join(silent)}; expected its "
@@ -179,7 +179,7 @@ def exchange(
     else:
         whole = yield from adding
     if silent := [name for name in mine if name not in whole]:
-        raise Withheld(f"link {silent[0]}: {wires.branches[silent[0]].parent} has not told the sums of all")
+        raise Withheld(f"link {silent[0]}: {wires.branches[silent[0]].parent} did not send the totals")
     return {**tables, **{name: contract.of_parts(name, quotes[name], whole[name]) for name in mine}}
 
 
@@ -187,8 +187,8 @@ def _whole(flooded: FloodResult) -> Tables:
     """The tables; the rounds were as many as it takes."""
     for name, silent in flooded.missing.items():
         raise Withheld(
-            f"link {name}: nothing of {', '.join(silent)} has come; who it is or a neighbour on the way from "
-            "there has withheld it"
+            f"link {name}: no quote arrived from {', '.join(silent)}; the sender or a forwarding "
+            "agent withheld it"
         )
     return flooded.tables
 

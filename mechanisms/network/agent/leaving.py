@@ -68,7 +68,7 @@ def wired(
         wires = yield from measure(part, own, routes, way)
     except Unreachable as error:  # at every agent in this round
         yield from _none(part, routes, str(error) if error.link else "")
-        raise AssertionError("links that cannot be reached are somebody's") from error
+        raise AssertionError("no agent reported the unreachable link") from error
     return own, wires
 
 
@@ -89,8 +89,8 @@ def unwound(
         unknown = [j for j in channel.members if j not in present and j not in left]
         if unknown and part.agent in channel.members:
             raise ValueError(
-                f"link {name}: {', '.join(unknown[:3])} cannot be heard, and nobody here knows that it has "
-                "left; expected to hear all that may use a part of the capacity"
+                f"link {name}: {', '.join(unknown[:3])} cannot be reached and is not known to have "
+                "left; a link is allocated only if all its users are reachable"
             )
     return own_of(part, present)
 
@@ -107,4 +107,4 @@ def _none(part: AgentConfig, routes: Routes, reason: str) -> Generator[Say, Hear
     )
     for said in told.values():
         if said:
-            raise TooFew(f"those that are left cannot play: {said}")
+            raise TooFew(f"the remaining agents cannot run the mechanism: {said}")

@@ -289,7 +289,7 @@ def network(
 
 def _describe_stall(gap: float, moves: int, rounded: bool) -> str:
     advice = (
-        "only rounding is left, so raise stopping.tolerance"
+        "only rounding error remains, so raise stopping.tolerance"
         if rounded
         else "try another rule in mechanism.prices"
     )

@@ -107,7 +107,7 @@ class LinearContract(ScaledContract):
                 continue
             if len(row.coefficients) < 5:
                 raise ValueError(
-                    f"row {row.name}: concerns {len(row.coefficients)} agents; balance off the equilibrium "
+                    f"row {row.name}: has {len(row.coefficients)} agents; balance off the equilibrium "
                     "needs at least 5"
                 )
             if row.groups or min(row.coefficients.values()) < 0.0:

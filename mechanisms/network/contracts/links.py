@@ -57,7 +57,7 @@ class LinkConstraint:
         if len(self.members) < 2 and not self.corners:
             raise ValueError(
                 f"link {self.name}: used by {', '.join(self.members) or 'nobody'} alone; expected at least "
-                "2 agents, for nobody may set the price that it pays"
+                "2 agents, so that no agent sets its own price"
             )
         if self.groups is None:
             return
@@ -119,7 +119,7 @@ class LinkContract(ScaledContract):
         if not valuation.increasing:
             raise ValueError(
                 f"agent {me}: utility {type(valuation).__name__} is not strictly increasing; this mechanism "
-                "uses up capacities and needs one that is"
+                "fills the links, so use an increasing utility or the linear mechanism"
             )
         for name, number in weights.items():
             if not 0.0 < number < math.inf:

@@ -78,7 +78,7 @@ class RowConstraint:
                 raise ValueError(f"row {self.name}, agent {j}: coefficient {a}; expected a finite one, not 0")
         if len(coefficients) < 2 and not self.corners:
             raise ValueError(
-                f"row {self.name}: concerns {', '.join(coefficients) or 'nobody'} alone; expected 2 agents"
+                f"row {self.name}: used by {', '.join(coefficients) or 'nobody'} alone; expected 2 agents"
             )
         grouped = {j: group for group in self.groups for j in group.members}
         carriers = tuple(sorted({*coefficients, *grouped}))
@@ -100,8 +100,8 @@ class RowConstraint:
             paying.update({i: a / len(on) for i in on})
         if sum(a > 0.0 for a, _ in reduced) < (1 if self.corners else 2):
             raise ValueError(
-                f"row {self.name}: only one amount counts in it; expected 2 groups or single agents or more, "
-                "or equilibria appear that are no optimum"
+                f"row {self.name}: constrains only one amount; expected at least 2 groups or single agents, "
+                "because otherwise some equilibria are inefficient"
             )
         for j in carriers:
             floor = self.floors.get(j, math.nan)

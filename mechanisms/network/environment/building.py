@@ -60,7 +60,11 @@ def resolve(
     groups = {name: tuple(sorted(members)) for name, members in sorted(environment.groups.items())}
     wanted = environment.backbone is not None and environment.backbone.demands > 0
     if (environment.backbone is None) != (not environment.flows and not wanted):
-        raise invalid("environment", "has only one of backbone and flows", "both, or links by hand")
+        raise invalid(
+            "environment",
+            "has only one of backbone and flows",
+            "both, or explicit links in environment.links",
+        )
     links: dict[str, dict[str, Any]] = {}
     for name, section in sorted(environment.links.items()):
         if twice := sorted(set(section.agents) & set(section.coefficients)):
@@ -105,7 +109,7 @@ def resolve(
             groups[group] = tuple(sorted({*groups.get(group, ()), *members}))
     links = _without_idle(links, mechanism.name, {i for shared in groups.values() for i in shared}, corners)
     if not links and not groups:
-        raise invalid("environment.links", "missing", "links by hand, or a backbone with flows")
+        raise invalid("environment.links", "missing", "a table of links, or a backbone with flows")
     users: set[str] = {i for link in links.values() for i in link["coefficients"]} | set(environment.flows)
     if mechanism.name == "linear":
         users |= {i for shared in groups.values() for i in shared}
@@ -114,7 +118,9 @@ def resolve(
         unknown = sorted(set(joined) - set(agents))
         if unknown:
             raise invalid(
-                f"environment.groups.{name}", f"agent {unknown[0]} is on no link", "agents of links"
+                f"environment.groups.{name}",
+                f"agent {unknown[0]} is on no link",
+                "only agents that use a link",
             )
     for one, two in itertools.combinations(sorted(groups), 2):
         if both := sorted(set(groups[one]) & set(groups[two])):
@@ -200,7 +206,7 @@ def _without_idle(
             raise invalid(
                 f"environment.links.{name}",
                 f"link {name} (capacity {link['capacity']}) is used by {agent} alone",
-                "at least 2 agents on a link that can bind: nobody may set the price that it pays",
+                "at least 2 agents on a link that can bind, so that no agent sets its own price",
             )
     return kept | binding
 
@@ -255,7 +261,9 @@ def check_graph(network: LinkNetwork, mechanism: str, graph: nx.DiGraph) -> None
     strangers = sorted(set(network.agents) - set(graph))
     if strangers:
         raise invalid(
-            "topology", f"agent {strangers[0]} of a link is not in the graph", "all agents of links"
+            "topology",
+            f"agent {strangers[0]} of a link is not in the graph",
+            "a node for every agent that uses a link",
         )
     if idle := sorted(set(graph) - set(network.agents)):
         raise invalid(
@@ -278,7 +286,7 @@ def check_graph(network: LinkNetwork, mechanism: str, graph: nx.DiGraph) -> None
             raise invalid(
                 f"environment.links.{name}.relays" if name in network.links else f"environment.groups.{name}",
                 f"agents {members[0]} and {listed(cut)} of link {name} cannot reach one another over it",
-                "members that are connected in the topology, if need be through relays",
+                "members that are connected in the topology, directly or through relays",
             )
 
 

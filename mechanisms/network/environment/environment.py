@@ -40,7 +40,7 @@ class SharedLinks(Environment):
         """That of [topology], or made from the links."""
         graph, directed = scenario.graph_of(spec, folder)
         if directed:
-            expected = "an undirected graph; tables go both ways"
+            expected = "an undirected graph, because the members of a link exchange quotes in both directions"
             raise invalid("topology", "has edges of one direction", expected)
         return graph, directed
 
@@ -77,7 +77,7 @@ class SharedLinks(Environment):
 
     def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
         """The utility, and the links."""
-        title = "[environment.valuations]  private, and the links that each agent is told of"
+        title = "[environment.valuations]  private utilities, and the links that each agent knows"
         return title, {**own["valuation"], "on": ", ".join(own["rows"] if "rows" in own else own["links"])}
 
     def legend(self, game: Game) -> Legend:

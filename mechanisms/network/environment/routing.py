@@ -32,7 +32,7 @@ def backbone(section: Backbone, folder: Path) -> nx.Graph:
         Invalid: for a file that cannot be read, an edge without a capacity, twice, or to itself.
     """
     if (section.file is None) == (not section.edges):
-        raise invalid("environment.backbone", "has both or none of edges and file", "one of them")
+        raise invalid("environment.backbone", "has both or neither of edges and file", "exactly one of them")
     key = "environment.backbone.edges" if section.file is None else "environment.backbone.file"
     edges, more = (section.edges, {}) if section.file is None else _read(section, folder)
     graph: nx.Graph = nx.DiGraph(**more) if section.directed else nx.Graph(**more)
@@ -45,7 +45,9 @@ def backbone(section: Backbone, folder: Path) -> nx.Graph:
             raise invalid(where, f"the edge {shown([a, b])} is given twice", "each edge once")
         if capacity is None:
             raise invalid(
-                where, f"the edge {shown([a, b])} has no capacity", "one, or environment.backbone.capacity"
+                where,
+                f"the edge {shown([a, b])} has no capacity",
+                "a capacity on the edge, or environment.backbone.capacity",
             )
         if not capacity > 0.0:
             raise invalid(where, f"the edge {shown([a, b])} has capacity {capacity}", "a number > 0")
@@ -147,7 +149,7 @@ def route(graph: nx.Graph, name: str, flow: Flow) -> list[tuple[str, str]]:
                 f"a node of the backbone: {listed(sorted(graph))}{did_you_mean(node, graph)}",
             )
     if flow.source == flow.target:
-        raise invalid(f"{key}.to", f"got {shown(flow.target)}", "another node than from")
+        raise invalid(f"{key}.to", f"got {shown(flow.target)}", "a node other than the source")
     try:
         paths = nx.shortest_simple_paths(graph, flow.source, flow.target)
         found: list[list[str]] = []
@@ -165,7 +167,9 @@ def route(graph: nx.Graph, name: str, flow: Flow) -> list[tuple[str, str]]:
             "end points that the backbone connects",
         ) from None
     if len(found) < flow.path:
-        raise invalid(f"{key}.path", f"got {flow.path}, but there are {len(found)} paths", "as many at most")
+        raise invalid(
+            f"{key}.path", f"got {flow.path}, but there are {len(found)} paths", f"at most {len(found)}"
+        )
     chosen = sorted(found, key=lambda path: (len(path), path))[flow.path - 1]
     return list(itertools.pairwise(chosen))
 

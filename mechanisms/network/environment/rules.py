@@ -32,9 +32,9 @@ STEPWISE = {"strategic": 1.0, "newton": 1.0}
 MOST_PRICES = 100
 # What has one.
 PRICES = {
-    "unicast": "one a link",
-    "multicast": "one a receiver on a link",
-    "linear": "one a row and a pair of neighbours in a group",
+    "unicast": "one per link",
+    "multicast": "one per receiver and link",
+    "linear": "one per row and one per pair of neighbours in a group",
 }
 # Whether they are small enough in the file's unit of money only a search can tell:
 # ``vicinal.mechanisms.network.judging.largest_weights``.
@@ -107,7 +107,7 @@ def told(spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, dict[str,
         except ValueError as error:
             got, _, expected = str(error).partition("; expected ")
             key = "mechanism.balance" if "balance off the equilibrium" in got else "environment"
-            raise invalid(key, got, expected or "what the mechanism is proved for") from None
+            raise invalid(key, got, expected or "a problem that meets the mechanism's assumptions") from None
     return found
 
 
@@ -150,7 +150,7 @@ def check(spec: Scenario) -> None:
         raise invalid(
             "stopping.rule",
             f"got {shown(spec.stopping.rule)}",
-            '"proof" (the accuracy is proved), or "observed" (it seems to be there)',
+            '"proof" (the accuracy is proved), or "observed" (the residuals are small)',
         )
     if spec.synchrony.mode != "rounds":
         raise invalid(
@@ -162,7 +162,8 @@ def check(spec: Scenario) -> None:
         raise invalid(
             "learning.dynamics",
             f"got {shown(spec.learning.dynamics)}",
-            f'no such section, because mechanism.name = "{mechanism.name}": mechanism.prices says how',
+            f'no such section, because mechanism.name = "{mechanism.name}": mechanism.prices '
+            "selects the dynamics",
         )
     if spec.utilities != QuadraticFamily():
         raise invalid("utilities", "given", "no such section; environment.valuations takes its place")
@@ -173,7 +174,7 @@ def check(spec: Scenario) -> None:
         raise invalid(f"environment.flows.{grouped[0]}.group", f"got {got}", "no such key with unicast")
     for key in ("floor", "ceilings"):
         if getattr(environment, key) and mechanism.name != "linear":
-            raise invalid(f"environment.{key}", "given", "no such key but with linear")
+            raise invalid(f"environment.{key}", "given", "no such key, except with the linear mechanism")
 
 
 def _check_unused(mechanism: NetworkMechanism) -> None:
@@ -195,13 +196,13 @@ def _check_stepwise(mechanism: NetworkMechanism) -> None:
         raise invalid(
             "mechanism.kappa",
             f"got {mechanism.kappa}",
-            "at most 1, the whole way to the response" if rule == "strategic" else "no such key",
+            "at most 1, a full step to the best response" if rule == "strategic" else "no such key",
         )
     if mechanism.moves not in (None, 1):
         raise invalid(
             "mechanism.moves",
             f"got {mechanism.moves}",
-            "1: a move needs what the whole network agrees on in its step",
+            "1: this price rule needs network-wide values, which are computed once per step",
         )
 
 

@@ -58,7 +58,7 @@ class Backbone(FromFile):
         default=(), description="a list of [node, node, capacity]; the capacity may be left out"
     )
     capacity: Number | None = Field(
-        default=None, description="a finite number > 0: of every edge that has none of its own"
+        default=None, description="a finite number > 0: the default capacity of an edge"
     )
     directed: bool = Field(
         default=False, description="true or false: whether an edge carries one direction only"
@@ -66,7 +66,7 @@ class Backbone(FromFile):
     demands: int = Field(
         default=0,
         ge=0,
-        description="a whole number >= 0: how many demands of the file are flows, the largest first",
+        description="a whole number >= 0: the number of demands in the file that become flows, largest first",
     )
 
 
@@ -80,7 +80,8 @@ class Flow(Section):
     )
     coefficient: Number = Field(default=1.0, description="a finite number > 0, on every link of the path")
     group: Id | None = Field(
-        default=None, description="the multicast group whose receiver this is; all of it from one node"
+        default=None,
+        description="this receiver's multicast group; all flows of a group must have the same source",
     )
 
 
@@ -101,7 +102,7 @@ class Valuations(Section):
     """Everybody's utility: families in turn over the agents, parameters fixed or drawn; or agent by agent."""
 
     families: Annotated[tuple[str, ...], Field(strict=False, min_length=1)] = Field(
-        default=("log",), description="a list out of " + ", ".join(FAMILIES)
+        default=("log",), description="a list of any of " + ", ".join(FAMILIES)
     )
     w: Drawn = Field(
         default=Uniform(uniform=(1.0, 5.0)), description="{ uniform = [lo, hi] } or a number >= 0"
@@ -112,7 +113,7 @@ class Valuations(Section):
     sigma: Drawn = Field(default=4.0, description="{ uniform = [lo, hi] } or a finite number")
     seed: Seed = None
     agents: dict[Id, ValuationSection] = Field(
-        default_factory=dict, description="a table: agent id = its family and parameters, not drawn"
+        default_factory=dict, description="a table: agent id = its utility family and fixed parameters"
     )
 
 
@@ -130,10 +131,11 @@ class NetworkEnvironment(Section):
     )
     groups: dict[Id, Annotated[tuple[Id, ...], Field(strict=False)]] = Field(
         default_factory=dict,
-        description="a table: group = its agents; multicast groups, or who shares a public good",
+        description="a table: group = its agents; a multicast group, or the users of a public good",
     )
     floor: Number | None = Field(
-        default=None, description="a finite number >= 0: d of chapter 3, at most every optimal amount"
+        default=None,
+        description="a finite number >= 0: the minimum demand, which must not exceed any optimal amount",
     )
     ceilings: dict[Id, Number] = Field(
         default_factory=dict, description="a table: agent id = its largest demand, a finite number > 0"
@@ -170,7 +172,7 @@ class NetworkMechanism(Section):
         default="flood", description='"flood" or "convergecast"'
     )
     moves: int | None = Field(
-        default=None, ge=1, le=1000, description="a whole number from 1 to 1000: price moves in a step"
+        default=None, ge=1, le=1000, description="a whole number from 1 to 1000: price moves per step"
     )
 
 

@@ -45,7 +45,7 @@ def draw_valuations(
         raise invalid(
             "environment.valuations.families",
             f"got {shown(wrong[0])}",
-            f"out of {', '.join(FAMILIES)}{did_you_mean(wrong[0], FAMILIES)}",
+            f"any of {', '.join(FAMILIES)}{did_you_mean(wrong[0], FAMILIES)}",
         )
     rng = np.random.default_rng(seed if section.seed is None else section.seed)
     values: dict[str, list[float]] = {}

@@ -45,8 +45,10 @@ def check_accounts(
         if 2 * proofs[result["proved"]] <= len(results):
             flaws.append(f"agent {i} reports proved {result['proved']}, unlike the others")
         if result["proved"] and not (result["satisfied"] and rules["stopping"]["rule"] == "proof"):
-            flaws.append(f"agent {i} reports proved, but was not satisfied by a proof")
-    reason = "largest relative difference between a reported field and what the last quotes give"
+            flaws.append(f"agent {i} reports proved, but did not stop on a proof of accuracy")
+    reason = (
+        "largest relative difference between a reported field and its value recomputed from the final quotes"
+    )
     return measured("outcome", worst, TOLERANCE, reason, "; ".join(flaws[:5]) or None)
 
 

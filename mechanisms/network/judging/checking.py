@@ -20,7 +20,7 @@ from vicinal.interface.checks import (
 )
 from vicinal.mechanisms.goods.checking import planner
 from vicinal.mechanisms.network.contracts.contract import Share
-from vicinal.mechanisms.network.judging import best_response, checks
+from vicinal.mechanisms.network.judging import _convex, best_response, checks
 from vicinal.mechanisms.network.judging._accounts import check_accounts
 from vicinal.mechanisms.network.judging._assumptions import find_monopolists, find_waivers
 from vicinal.mechanisms.network.judging.in_one_place import gather
@@ -58,12 +58,16 @@ def _generate_lines(evidence: RecordedRun) -> Iterator[Check]:
     try:
         contracts = contracts_of(evidence.loaded.game())
     except ValueError as error:
-        raise UserError(f"{evidence.directory}: those that have a result cannot play: {error}") from None
+        raise UserError(
+            f"{evidence.directory}: the agents with a result do not form a valid game: {error}"
+        ) from None
     try:
         shares, tables, gap = _ends(evidence, contracts)
         accounts = check_accounts(evidence.rules, contracts, evidence.results, tables)
     except (LookupError, TypeError, ValueError, AttributeError) as error:
-        raise UserError(f"{evidence.directory}: the accounts are not those of a network: {error!r}") from None
+        raise UserError(
+            f"{evidence.directory}: the agents' reports are not from a network mechanism: {error!r}"
+        ) from None
     yield accounts
     optimum = solve(program(contracts), {i: c.valuation for i, c in contracts.items()})
     promised = _promised(evidence, checks._amount_scale(contracts, optimum.allocation))
@@ -89,8 +93,8 @@ def _all_told(evidence: RecordedRun) -> None:
     for i, result in evidence.results.items():
         if result.get("agents") != len(evidence.agents):
             raise UserError(
-                f"{evidence.directory}: agent {i} counted {result.get('agents')} agents that took part, "
-                f"{len(evidence.agents)} have a result; expected those of all"
+                f"{evidence.directory}: agent {i} counted {result.get('agents')} participants, but "
+                f"{len(evidence.agents)} have a result; the check needs a result from every participant"
             )
 
 
@@ -140,7 +144,7 @@ def _efficiency(
     valuations = {i: own["valuation"] for i, own in evidence.loaded.utilities.items()}
     largest, best = checks._amount_scale(contracts, optimum.allocation), optimum.allocation
     try:
-        second = planner.network(contracts, valuations)
+        second = _convex.network(contracts, valuations)
     except planner.NotSolved as error:
         opinion = f"not confirmed by cvxpy ({error})"
     else:
@@ -154,15 +158,15 @@ def _efficiency(
     proved = all(result.get("proved") for result in evidence.results.values())
     flaw = None
     if missing > gap + 2e-12 * math.fsum(checks._worth(c, best[i]) for i, c in contracts.items()):
-        flaw = f"agents proved that at most {gap:.2e} of welfare is missing; it is {missing:.2e}"
+        flaw = f"the agents bounded the welfare loss by {gap:.2e}, but it is {missing:.2e}"
     promised = _promised(evidence, largest)
     return measured(
         EFFICIENCY,
         missed,
         promised,
         f"largest |x - x*| relative to the largest x*; x* meets the KKT conditions to {optimum.residual:.1e} "
-        f"and is {opinion}; {promised:.3g} is promised; welfare {missing:.1e} short, "
-        f"{'proved' if proved else 'claimed'} {gap:.1e}, and 1e-12 of shares is kept free",
+        f"and is {opinion}; tolerance {promised:.3g}; welfare loss {missing:.1e}, "
+        f"{'proved' if proved else 'claimed'} bound {gap:.1e} plus a safety margin of 1e-12 of each share",
         flaw,
     )
 
@@ -195,7 +199,7 @@ def _deviation(
         left = max(left, standing.explained / standing.stake)
         gain = (best - has - standing.explained) / standing.stake
         if gain > worst:
-            worst, words = gain, f"{i} has {has:.9g} and could have {best - has:.1e} more"
+            worst, words = gain, f"{i} has payoff {has:.9g} and could gain {best - has:.1e}"
         if flaw is None and has - best > standing.explained + NEGLIGIBLE * standing.stake:
             flaw = (
                 f"agent {i} reports a payoff of {has:.9g}, {has - best:.1e} more than any message found gives"
@@ -205,9 +209,9 @@ def _deviation(
         DEVIATION,
         max(0.0, worst),
         NEGLIGIBLE,
-        "largest gain by one message against the others' last ones, beyond what the distance from the "
-        f"equilibrium explains, relative to what the agent has at stake: {words}; the distance explains "
-        f"{left:.1e} of it at most; a scan of demands with the best prices for each, ever closer, {TRIES} "
+        "largest gain from a unilateral deviation that is not explained by the distance from the "
+        f"equilibrium, relative to the agent's stake: {words}; the distance explains "
+        f"at most {left:.1e}; searched a refined grid of demands with optimal prices, and {TRIES} "
         f"random messages, for {whom}",
         flaw,
     )
@@ -248,21 +252,23 @@ def _feasibility(
         )
         if earlier := evidence.record.epochs[:-1]:
             before = overshoot_of(evidence.record, contracts_of(evidence.whole.game()), earlier)
-            where += f", and in the {len(earlier)} epochs before, in which others took part"
+            where += f", and in the {len(earlier)} earlier epochs"
     else:
         where = f"at the end; {missing}"
     over, when = max((max(checks.overshoot(contracts, x), _below(x)), k) for k, (_, x) in enumerate(profiles))
     unequal = checks.unequal(contracts, profiles[0][1])
-    flaw = f"members of a group differ by {unequal:.2e}; they share one amount" if unequal > 0.0 else None
+    flaw = (
+        f"members of a group differ by {unequal:.2e}, but must get the same amount" if unequal > 0.0 else None
+    )
     told = f", {profiles[when][0]}" if over > 0.0 else ""
     if before > over:
-        over, told = before, ", in an epoch before the last"
+        over, told = before, ", in an earlier epoch"
     return measured(
         FEASIBILITY,
         over,
         0.0,
         f"largest excess over a capacity, relative to it{told}, {where}; every allocation is scaled to "
-        "fit, so 0",
+        "fit, so no excess is allowed",
         flaw,
     )
 
@@ -291,15 +297,16 @@ def _taxes(
     paid = math.fsum(prices[i] * share.allocation for i, share in finals[-1].items())
     if min(parts[-1], relative(sums[-1][0], paid)) > before:
         flaw = (
-            f"in the last recorded step {sums[-1][0]:.2e}, {parts[-1]:.1e} of all; {before:.1e} may be left"
+            f"in the last recorded step taxes sum to {sums[-1][0]:.2e}, a relative imbalance of "
+            f"{parts[-1]:.1e}; the tolerance is {before:.1e}"
         )
     what = "weak balance: the deficit" if weak else "|sum|"
     return measured(
         TAXES,
         parts[0],
         checks.BALANCED,
-        f"sum of taxes {sums[0][0]:.2e}, {what} relative to all; accounts are settled at the end, so "
-        "rounding is all that may be left",
+        f"sum of taxes {sums[0][0]:.2e}, {what} relative to the sum of |taxes|; after the settlement "
+        "only rounding error is allowed",
         flaw,
     )
 
@@ -319,11 +326,11 @@ def _rationality(
             if (loss := -gained / at_stake[i]) > worst:
                 worst, gain, who = loss, gained, i
     if not who:
-        return inapplicable(RATIONALITY, "staying away is worth minus infinity")
+        return inapplicable(RATIONALITY, "the utility of not participating is minus infinity")
     return measured(
         RATIONALITY,
         worst,
         promised,
-        f"largest loss against nothing for nothing, relative to what is at stake ({who} gains {gain:.4g}); "
-        "none at the equilibrium, which is as near as promised",
+        f"largest loss from participating, relative to the agent's stake ({who} gains {gain:.4g}); "
+        "no agent loses at the exact equilibrium, so the run's tolerance applies",
     )

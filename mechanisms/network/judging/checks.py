@@ -74,7 +74,7 @@ def _capacities(contract: NetworkContract) -> Mapping[str, LinkConstraint | RowC
             return contract.links
         case LinearContract():
             return contract.rows
-    raise TypeError(f"no network mechanism: {type(contract).__name__}")
+    raise TypeError(f"not a network contract: {type(contract).__name__}")
 
 
 def _load(channel: LinkConstraint | RowConstraint, amounts: Mapping[AgentId, float]) -> float:

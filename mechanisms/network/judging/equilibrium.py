@@ -39,7 +39,9 @@ def found(game: Game) -> Problem | None:
     try:
         optimum = solve(program(contracts), {i: c.valuation for i, c in contracts.items()})
     except NotSolved as error:
-        return Problem("environment", str(error), "one whose optimum can be told, or no run can be judged")
+        return Problem(
+            "environment", str(error), "a problem whose optimum can be computed, so that runs can be verified"
+        )
     largest = _amount_scale(contracts, optimum.allocation)
     for i, c in contracts.items():
         if (
@@ -62,7 +64,7 @@ def found(game: Game) -> Problem | None:
     if not stopping["tolerance"] < finest:
         return None
     expected = f'at least {math.ceil(finest * 1e8) / 1e8:.3g}, or stopping.rule = "observed"'
-    value = f"is {stopping['tolerance']}, which rounding keeps from being proved of agent {agent}'s share"
+    value = f"is {stopping['tolerance']}, which rounding error makes unprovable for agent {agent}'s share"
     return Problem("stopping.tolerance", value, expected)
 
 
@@ -73,7 +75,7 @@ def _suggest_weights(game: Game, optimum: NetworkOptimum, seen: Excess) -> Probl
     names = ("eta", "xi") if game.rules["mechanism"] == "multicast" else ("eta",)
     return Problem(
         "mechanism.eta",
-        f"is not set, and with the derived weight agent {seen.agent} would leave the equilibrium",
+        f"is not set, and with the derived weight agent {seen.agent} would deviate from the equilibrium",
         " and ".join(f"mechanism.{name} = {weights[name]}" for name in names),
     )
 
@@ -82,7 +84,7 @@ def _problem(rules: Mapping[str, Any], seen: Excess) -> Problem:
     first = seen.weights[0]
     value = f"is {rules[first]}"
     beside = "".join(f" and mechanism.{name} = {rules[name]}" for name in seen.weights[1:])
-    what = f"gains {seen.gain:.3g} by leaving the equilibrium"
+    what = f"gains {seen.gain:.3g} by deviating from the equilibrium"
     if not seen.gain:
         what = f"loses {seen.loss:.3g} by taking part in the equilibrium"
     most = " and ".join(
@@ -94,5 +96,5 @@ def _problem(rules: Mapping[str, Any], seen: Excess) -> Problem:
     return Problem(
         f"mechanism.{first}",
         f"{value}{beside}, with which agent {seen.agent} {what}",
-        f"{most}, by a search; it goes by the unit of money",
+        f"{most}, found by a search; the limit depends on the unit of money",
     )

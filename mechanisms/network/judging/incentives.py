@@ -173,7 +173,7 @@ def unit_price(contract: NetworkContract, tables: Tables) -> float:
                 if last is not None:
                     terms += (-table[last][UP_NEXT], table[last][DOWN_NEXT])
         case _:
-            raise TypeError(f"no network mechanism: {type(contract).__name__}")
+            raise TypeError(f"not a network contract: {type(contract).__name__}")
     return math.fsum(terms)
 
 

@@ -117,7 +117,7 @@ def payoffs(game: Game, deviators: Mapping[str, Strategy]) -> dict[str, float]:
     for (before, _), (prices, demands) in itertools.islice(rounds, LIMIT):
         if all(abs(p - before[name]) <= STILL * max(prices.values()) for name, p in prices.items()):
             return {i: payoff(c, prices, demands) for i, c in true.items()}
-    raise RunFailed(f"the naive iteration does not come to a stand within {LIMIT} rounds")
+    raise RunFailed(f"the naive iteration does not converge within {LIMIT} rounds")
 
 
 def _step(contracts: Mapping[str, UnicastContract]) -> float:

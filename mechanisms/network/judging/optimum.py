@@ -99,7 +99,7 @@ def program(contracts: Mapping[AgentId, NetworkContract]) -> WelfareProgram:
     if isinstance(first, LinearContract):
         return _linear({i: c for i, c in contracts.items() if isinstance(c, LinearContract)})
     if not isinstance(first, UnicastContract | MulticastContract):
-        raise TypeError(f"no network mechanism: {type(first).__name__}")
+        raise TypeError(f"not a network contract: {type(first).__name__}")
     at = {i: k for k, i in enumerate(agents)}
     links = {
         name: link
@@ -209,7 +209,7 @@ def _solve_by_levels(
                 best, residual = found, off
             last = point
     if not residual <= ENOUGH:
-        raise NotSolved(f"the planner's KKT conditions are missed by {residual:.3g}")
+        raise NotSolved(f"the planner's KKT conditions are violated by {residual:.3g}")
     x, prices = np.maximum(best[0], 0.0) * amount, best[1] * price_units
     negligible = ENOUGH * planner._scale(planner.slope(best[0]))
     saturated = np.array([bool(vs) and all(v.increasing for v in vs) for vs in planner._valuations])

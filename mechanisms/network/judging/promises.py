@@ -34,9 +34,9 @@ def outcome(found: Result) -> Iterator[Check]:
     """What came out, against the planner's optimum."""
     group = "outcome against the planner's optimum"
     off, missing = found.allocation_error, found.optimal_welfare - found.welfare
-    text = f"relative to the largest; promised {found.tolerance:.1e}"
+    text = f"relative to the largest; tolerance {found.tolerance:.1e}"
     if found.lonely and off > found.tolerance and not found.numbers.get("waivers"):
-        text += f"; fewer than two demand {', '.join(found.lonely)}: (A4) may fail"
+        text += f"; fewer than two agents demand {', '.join(found.lonely)}: (A4) may fail"
     yield measured(EFFICIENCY, off, found.tolerance, text, value=f"{off:.1e} off", group=group)
     yield shown(
         "price",
@@ -52,7 +52,7 @@ def outcome(found: Result) -> Iterator[Check]:
     known = not any(part.unheard for part in found.components)
     scale = found.numbers.get("welfare_scale", abs(found.optimal_welfare))
     most = found.gap + 2e-12 * scale
-    text = "the agents' bound on that; 1e-12 of shares is kept free besides"
+    text = "the agents' bound on the welfare loss, excluding a safety margin of 1e-12"
     if known:
         yield measured("proved gap", missing, most, text, value=f"{found.gap:.1e}", group=group)
     else:
@@ -62,26 +62,28 @@ def outcome(found: Result) -> Iterator[Check]:
     value, text = _accuracy(found), f"by the agents; prices {found.price_rule}"
     rounding = ROUNDED * len(found.allocation) * scale
     if not found.proved and found.gap <= rounding:
-        value, text = "not provable", f"{text}; the gap is down to rounding"
+        value, text = "not provable", f"{text}; the gap is at the level of rounding error"
     yield shown("accuracy", None, text, value=value, group=group)
 
 
 def promises(found: Result) -> Iterator[Check]:
     """What the mechanism promises, measured."""
-    group = f"{found.mechanism}: what is promised"
+    group = f"{found.mechanism}: guarantees"
     busiest = max(found.used, key=lambda name: found.used[name], default="-")
-    text = f"of a capacity, any round; fullest at the end: {busiest}"
+    text = f"largest relative overload in any round; fullest link: {busiest}"
     yield measured(FEASIBILITY, found.overshoot, 0.0, text, group=group)
-    text = f"sum of taxes; {found.imbalance:.1e} off {found.balance} balance"
+    text = f"sum of taxes; relative imbalance {found.imbalance:.1e} ({found.balance} balance)"
     yield measured(TAXES, found.imbalance, checks.BALANCED, text, value=f"{found.tax_sum:.1e}", group=group)
     # With balance "everywhere" what is handed back depends on everybody's demand and price, so it is as near
     # to what it is at the equilibrium as these are.
     most = max(NEGLIGIBLE, found.tolerance if found.balance == "everywhere" else 0.0)
-    value, text = f"{found.worst_payoff or 0.0:.3g}", "the worst payoff of an agent, over staying away"
+    value, text = f"{found.worst_payoff or 0.0:.3g}", "smallest gain of any agent from participating"
     for name, reason in found.numbers.get("waivers", {}).items():
         yield replace(inapplicable(name, reason), group=group)
     if found.worst_payoff is None:
-        yield replace(inapplicable(RATIONALITY, "staying away is worth minus infinity"), group=group)
+        yield replace(
+            inapplicable(RATIONALITY, "the utility of not participating is minus infinity"), group=group
+        )
     elif found.loss is None:
         yield shown(RATIONALITY, found.worst_payoff, text, value=value, group=group)
     else:
@@ -118,5 +120,5 @@ def _reach(errors: Mapping[int, float], tolerance: float) -> str:
     return (
         f"never within {tolerance:g}"
         if late == max(errors)
-        else f"after {late + 1} steps within {tolerance:g}"
+        else f"within {tolerance:g} after {late + 1} steps"
     )

@@ -61,7 +61,7 @@ class Responder(Taker):
     def __init__(self, contract: NetworkContract, dynamics: Dynamics) -> None:
         super().__init__(dynamics)
         if dynamics.kappa > 1.0:
-            raise ValueError(f"kappa {dynamics.kappa} with best responses; expected at most 1, the whole way")
+            raise ValueError(f"kappa {dynamics.kappa} with best responses; expected at most 1, a full step")
         self.contract = contract
         price, prices = self._opening()
         y = demand(contract.valuation, price, contract.lowest, contract.highest)

@@ -188,7 +188,7 @@ def test_permuting_the_agents_permutes_the_outcome():
             lambda: RowConstraint(
                 "r", 1.0, dict.fromkeys("ab", 1.0), dict.fromkeys("ab", 0.1), (Group("g", ("a", "b")),)
             ),
-            "only one amount counts",
+            "constrains only one amount",
         ),
         (
             lambda: RowConstraint("r", 1.0, dict.fromkeys("ab", 1.0), dict.fromkeys("ab", 0.5)),
@@ -210,7 +210,7 @@ def test_permuting_the_agents_permutes_the_outcome():
                 floor=0.01,
                 balance="everywhere",
             ),
-            "row r: concerns 4 agents",
+            "row r: has 4 agents",
         ),
         (lambda: Log(-1.0), "w > 0"),
         (lambda: Log(1.0, 0.0), "s > 0"),

@@ -141,7 +141,7 @@ def test_it_is_the_same_with_sums_on_trees(name, gone):
         (
             "network-wireless-8",
             ("t2",),
-            "agent t1: row north: concerns 4 agents; balance off the equilibrium needs at least 5",
+            "agent t1: row north: has 4 agents; balance off the equilibrium needs at least 5",
         ),
     ],
 )
@@ -188,9 +188,9 @@ def test_a_share_of_a_member_that_is_cut_off_is_not_handed_out(tmp_path):
     parts = without(path_parts(tmp_path), ("d",))
     cut_off = {i: part for i, part in parts.items() if i != "e"}
     said = reason(cut_off)
-    assert "agent a: link long: e cannot be heard, and nobody here knows that it has left" in said
+    assert "agent a: link long: e cannot be reached and is not known to have left" in said
     # The other part is e alone, which knows no more of the others.
-    assert "agent e: link long: a, b cannot be heard" in reason({"e": parts["e"]})
+    assert "agent e: link long: a, b cannot be reached" in reason({"e": parts["e"]})
 
 
 def test_a_share_of_a_member_that_all_know_has_left_is_handed_out(tmp_path):
@@ -212,7 +212,7 @@ def test_a_relay_that_has_left_is_missed_only_where_no_other_way_is_left(tmp_pat
     ended = in_lockstep(without(closer, ("d",)))
     assert all(r.satisfied and r.agents == 4 for r in ended.results.values())
     far = {i: part for i, part in without(parts, ("d",)).items() if i != "e"}
-    assert "cannot be heard" in reason(far)
+    assert "cannot be reached" in reason(far)
 
 
 def test_silence_shows_of_nobody_that_it_uses_nothing():
@@ -220,7 +220,7 @@ def test_silence_shows_of_nobody_that_it_uses_nothing():
         i: replace(part, on_down="continue")
         for i, part in without(loaded("network-corn-5").parts("test"), ("a2",)).items()
     }
-    assert "agent a1: link corn: a2 cannot be heard, and nobody here knows that it has left" in reason(parts)
+    assert "agent a1: link corn: a2 cannot be reached and is not known to have left" in reason(parts)
 
 
 STORM = {"loss": 0.1, "duplicate": 0.1, "delay": [0.001, 0.05]}

@@ -259,7 +259,7 @@ def test_different_facts_about_a_link_are_found_before_anything_is_played():
     parts["a2"] = AgentConfig(
         **{f: getattr(parts["a2"], f) for f in AgentConfig.__slots__ if f != "utility"}, utility=own
     )
-    with pytest.raises(Contradiction, match="agents a1 and a2 were told different facts about link corn"):
+    with pytest.raises(Contradiction, match="agents a1 and a2 have different settings for link corn"):
         in_lockstep(parts)
 
 
@@ -269,9 +269,9 @@ def test_different_facts_about_a_link_are_found_before_anything_is_played():
         (
             "flood",
             "a2",
-            "link corn: nothing of a2 has come; who it is or a neighbour on the way from",
+            "link corn: no quote arrived from a2; the sender or a forwarding agent",
         ),
-        ("convergecast", "a1", "link corn: a1 has not told the sums of all"),
+        ("convergecast", "a1", "link corn: a1 did not send the totals"),
     ],
 )
 def test_what_a_neighbour_withholds_is_named(exchange, who, message):
