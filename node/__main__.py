@@ -1,13 +1,12 @@
-"""``python -m vicinal.node CONTROL [FD...]``: the process from which the hosts of a run are forked.
+"""The fork server that starts a run's host processes: ``python -m vicinal.node CONTROL [FD...]``.
 
-(``python -m vicinal.node --part FILE`` is one host by itself, without a runner: see
-``vicinal.node.process.standalone``.)
+The server imports the agents' modules once. It then forks a host, in milliseconds, for each FD and for each
+host number and descriptor that arrive on the socket CONTROL. CONTROL may also carry objects with ``played``
+(modules to import) and ``files`` (limits on open files). The server reports each fork and exit there; all
+messages are JSON lines. When the runner closes CONTROL, the server terminates every host by process id. It
+never sees an agent's configuration, which the runner sends over the host's own socket.
 
-It imports what all agents need once, and forks a host in milliseconds for each FD, and whenever CONTROL
-brings a host's number with a descriptor. CONTROL may also bring objects: ``played``, modules to
-import, and ``files``, the limits of open files. It reports each fork and exit there, all as lines of JSON.
-When CONTROL closes because the runner has gone, it ends every host by its process id. It holds no part of any
-agent: those go from the runner to the hosts' own sockets, which it hands on unread.
+``python -m vicinal.node --part FILE`` instead runs a single host; see ``vicinal.node.process.standalone``.
 """
 
 from __future__ import annotations
@@ -28,19 +27,19 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-# So long may a host take to say goodbye after SIGTERM.
+# Seconds that hosts get to shut down before they are killed.
 GRACE = 3.0
 _HANDLED = {signal.SIGTERM, signal.SIGCHLD}
 
 
 def main(control_fd: int, host_fds: list[int], played: Sequence[str] = ()) -> int:
-    """Fork the hosts and watch over them. Returns the exit code.
+    """Fork and supervise the hosts, and return the exit code.
 
     Args:
         control_fd, host_fds: sockets to the runner, one for this process and one for each host.
-        played: modules that agents will need; one that only they can find is left to them.
+        played: modules to preload. Modules that are not found here are left for the hosts to import.
     """
-    # Everything heavy, once, before the first fork.
+    # Do the slow imports once, before the first fork.
     gc.disable()  # imports leave hardly any garbage
     from vicinal.broker.mqtt import module_of
     from vicinal.node.process import runner_line
@@ -58,7 +57,7 @@ def main(control_fd: int, host_fds: list[int], played: Sequence[str] = ()) -> in
 
     def fork(index: int) -> None:
         fd = waiting.pop(index)
-        signal.pthread_sigmask(signal.SIG_BLOCK, _HANDLED)  # until the child has handlers of its own
+        signal.pthread_sigmask(signal.SIG_BLOCK, _HANDLED)  # block until the child has its own handlers
         pid = os.fork()
         if pid == 0:
             for other in (wake, waker, *waiting.values()):
@@ -76,7 +75,7 @@ def main(control_fd: int, host_fds: list[int], played: Sequence[str] = ()) -> in
     signal.signal(signal.SIGCHLD, lambda number, frame: None)
     signal.signal(signal.SIGTERM, lambda number, frame: control.shutdown(socket.SHUT_RD))
     while True:
-        # A child may have ended before the handler was there, so look first and wait afterwards.
+        # Reap before waiting, since a child may have exited before the SIGCHLD handler was installed.
         _reap(children, control)
         ready, _, _ = select.select([control.fileno(), wake], [], [], 1.0)
         if wake in ready:
@@ -100,15 +99,15 @@ def _import(modules: Sequence[str]) -> None:
         try:
             importlib.import_module(module)
         except ModuleNotFoundError:
-            # Of `tests.mine` an installed package may have another `tests`: agents are to look anew.
+            # Undo partial imports: importing `tests.mine` may have loaded an unrelated `tests` package.
             for name in set(sys.modules) - before:
                 del sys.modules[name]
-    gc.freeze()  # a collection in a host would touch, and so copy, what all of them share
+    gc.freeze()  # garbage collection in a host would trigger copy-on-write of the shared pages
 
 
 def _be_host(play: Callable[[socket.socket], int], fd: int) -> int:
-    # The fork server's handlers are not the host's. Ctrl-C in a terminal is the runner's to handle; it closes
-    # our socket, which ends us in good order.
+    # Reset the fork server's signal handlers. The runner handles Ctrl-C and closes the control socket, which
+    # shuts the host down cleanly.
     signal.set_wakeup_fd(-1)
     signal.signal(signal.SIGCHLD, signal.SIG_DFL)
     signal.signal(signal.SIGINT, signal.SIG_IGN)
@@ -117,7 +116,7 @@ def _be_host(play: Callable[[socket.socket], int], fd: int) -> int:
     try:
         return play(socket.socket(fileno=fd))
     except BaseException:
-        # The last boundary before os._exit, which prints nothing by itself.
+        # Print the traceback here, because the caller's os._exit prints nothing.
         import traceback
 
         traceback.print_exc()
@@ -140,7 +139,7 @@ def _reap(children: dict[int, int], control: socket.socket) -> None:
 
 
 def _end(children: dict[int, int], control: socket.socket) -> int:
-    """The runner has gone: the hosts have seen it too and are leaving; make sure of it."""
+    """Wait for the hosts to exit after the runner has, and kill those that take too long."""
     deadline = time.monotonic() + GRACE
     while children and time.monotonic() < deadline:
         _reap(children, control)
@@ -154,7 +153,7 @@ def _end(children: dict[int, int], control: socket.socket) -> int:
 
 
 def _asked(control: socket.socket) -> tuple[list[Any], list[int]]:
-    """The runner's orders, and the descriptors of the hosts among them; none if the runner has gone."""
+    """Read the runner's orders and the attached descriptors. Both are empty if the runner has exited."""
     try:
         data, fds, _, _ = socket.recv_fds(control, 4096, 64)
     except ConnectionError:
@@ -163,14 +162,14 @@ def _asked(control: socket.socket) -> tuple[list[Any], list[int]]:
 
 
 def _tell(control: socket.socket, message: dict[str, object]) -> None:
-    with contextlib.suppress(OSError):  # the runner has gone; nobody is left to tell
+    with contextlib.suppress(OSError):  # the runner has already exited
         control.sendall(json.dumps(message).encode() + b"\n")
 
 
 if __name__ == "__main__":
     if sys.argv[1:2] != [] and sys.argv[1].startswith("-"):
         if "--faults" in sys.argv:
-            # Without what agents compute with: it only starts them.
+            # This supervisor only starts the agents, so it avoids their numerical imports.
             from vicinal.node.process import fault_target
 
             sys.exit(fault_target.main(sys.argv[1:]))

@@ -1,1 +1,1 @@
-"""What stands between an agent's protocol and the wire: rounds, ticks, epochs, presence and durability."""
+"""The driver, which connects a protocol to the network: rounds, ticks, epochs, presence and durability."""

@@ -1,36 +1,33 @@
-"""The driver: turns one protocol into messages on topics, and messages on topics into what it hears.
+"""The driver, which publishes a protocol's messages and feeds it the messages of its neighbours.
 
-No I/O and no event loop: it is given messages and the time, and calls ``publish``. The same driver runs
-under the virtual network and in a process with a broker connection.
+The driver has no I/O and no event loop. It is given messages and the time, and calls ``publish``, so the same
+code runs on the virtual network and over a broker.
 
-The order of things, from the inside out:
+**Rounds.** In rounds mode an agent advances once it has the current round's message from every active
+neighbour (``rounds``). In asynchronous mode it advances at every tick, using each neighbour's newest message
+(``ticks``). Both modes implement ``Synchroniser``. A message is retransmitted until the neighbour's next
+message acknowledges it; broker acknowledgements are not used.
 
-**Rounds.** In rounds mode an agent goes on when it has this round's message of every neighbour that it plays
-with (``rounds``); freely running, at every tick with the newest message of each (``ticks``). Both are a
-``Synchroniser``. A message is resent until the neighbour's next one shows that it has arrived; a receipt by the
-broker counts for nothing.
+**Incarnations.** Each process that runs an agent has an incarnation number. With a store, received messages
+are logged before any message that depends on them is sent (``durability``). The next incarnation replays the
+log and sends identical messages, so neighbours see only a pause. Neighbours accept an incarnation once they
+receive its status. The agent subscribes to its own status topic; if it sees a higher number there, caused by
+a clock reset or a forgery, it moves above that number. If two processes claim the same agent, one of them
+exits (``presence``).
 
-**Lives.** Every process that plays an agent is a life of it, numbered by ``incarnation``. With a store what
-was heard is durable before anything that depends on it is said (``durability``), so the next life replays
-it and says the same words again: to its neighbours nothing has happened but a pause. A life counts once its
-status has been heard, on a topic that the agent itself listens to. So an agent hears of a life of its own
-that has a higher number, from a clock that was set back since or from a forger, and goes on above it. Of
-two processes that claim to be one agent one ends (``presence``).
+**Epochs.** An epoch is one computation from the agents' inputs to their results, with a fixed set of
+neighbours. Every message carries the epoch number. An agent opens the next epoch if it has lost state that
+its neighbours depend on, or if it excludes or readmits a neighbour. An agent that learns of a newer epoch
+restarts in it, so each connected component ends in one epoch with one result. Results of earlier epochs are
+void. Restarts caused by neighbours are rate-limited (``restarts``).
 
-**Epochs.** An epoch is one computation, played from the agents' inputs to its end with the same neighbours.
-Its number is in every message. Whoever cannot go on in it opens the next one: a life without a memory, whose
-neighbours have built upon words that it does not know; and an agent that is to play without a neighbour, or
-with one again. Whoever hears of a newer epoch drops its own and starts there, so all that are connected end
-in one epoch, with one result. How often neighbours may cause that is bounded (``restarts``). Results of
-earlier epochs are void.
+**Absence.** A neighbour that has left permanently is absent. A silent neighbour is awaited or, with ``on_down
+= "continue"``, becomes absent after a grace period (``liveness`` suspects, ``membership`` decides,
+``neighbours`` holds the state). A partitioned network thus computes one result per component, and a common
+result in a new epoch after the partition heals.
 
-**Absence.** A neighbour that has said that it leaves for good is absent. One that is silent is waited for, or
-with ``on_down = "continue"`` absent after a grace period (``liveness`` suspects, ``membership`` decides,
-``neighbours`` keeps what is known). Two neighbours that count each other absent play apart: so a network that
-is cut in two comes to a result in each part, and to one again, in a new epoch, when the cut has healed.
-
-**The end.** An agent that has its result lingers while some neighbour may still need its last message, and is
-there to start again if a new epoch comes; then it is gone.
+**Termination.** An agent with a result lingers while a neighbour may still need its last message, and
+restarts if a new epoch begins. After that its state is ``gone``.
 """
 
 from __future__ import annotations
@@ -68,55 +65,54 @@ if TYPE_CHECKING:
 
     ProtocolOf = Callable[[AgentConfig, Any], Protocol]
 
-# How long to stay for neighbours that do not confirm the last round and are silent. The result is final by
-# then; all that is left is to resend a last message that some neighbour may have lost with every copy of it.
+# Seconds to wait for silent neighbours to acknowledge the last round. The result is already final; the agent
+# stays only to retransmit its last message.
 LINGER = 10.0
-# Rounds between two snapshots. A longer log costs disk and a slower return, a snapshot costs three fsyncs.
+# Rounds between two snapshots. A longer log takes more disk and recovery time; a snapshot takes three fsyncs.
 SNAPSHOT_EVERY = 64
 
 
 class Publish(Interface):
-    """Hand a message to the network and return at once."""
+    """A function that publishes a message without blocking."""
 
     def __call__(self, topic: str, payload: bytes, *, retain: bool = False) -> None: ...
 
 
 class Agent:
-    """One agent's protocol and its place in the network.
+    """The driver that runs one agent's protocol on a network.
 
     Args:
-        part: id, run, neighbours, public rules, whether it runs freely and goes on without others.
-        factory: makes the protocol for a part, from a snapshot or from the start. The part has the neighbours
-            that are there to be played with.
-        publish: hands a message to the network.
-        clock: seconds, monotonic.
-        nonce: tells two processes apart that claim to be the same agent; a later one has a larger nonce.
-        incarnation: which life of the agent this is at least; the store may know of a later one.
-        forgotten: the life to take if the store knows of none before, for an agent that is started again.
-        store: what it must not forget; None forgets all.
+        part: the agent's configuration.
+        factory: creates the protocol from a snapshot or None, and a configuration that lists only the active
+            neighbours.
+        publish: sends a message to the network.
+        clock: returns monotonic seconds.
+        nonce: distinguishes processes that claim the same agent. A later process has a larger nonce.
+        incarnation: the lowest incarnation number to use. The store may require a higher one.
+        forgotten: the incarnation number for a restarted agent whose store is empty.
+        store: durable storage for crash recovery, or None.
         snapshot_every: rounds between two snapshots, for protocols that offer them.
-        crowd: how many agents share its process, itself included.
-        ask: subscribes once more to these topics, so that what is retained there is told again.
-
+        crowd: the number of agents in this process.
+        ask: subscribes to topics again, so that the broker resends their retained messages.
     Attributes:
-        state: ``joining`` until it may play, ``playing``, ``lingering`` while some neighbour may still need
-            the last message, ``gone``.
-        incarnation: which life of the agent this is.
-        conversation: the protocol under way: its round, words and result.
-        keeper: decides when the conversation goes on.
-        announcer: says that the agent is there.
-        neighbours: what it knows of each neighbour, and which of them it plays with.
-        membership: decides that.
-        hears, peers: of those the ones it listens to, and these with those that listen to it; ascending.
-        quitted: whether it has left for good.
-        forgot: whether this life has begun without a memory of those before.
-        amnesic: whether all must start again for that, and have not yet been told.
-        first_round_at: when round 0 was complete, in the clock's seconds; None before.
-        rejected: what was dropped, by kind.
-        restarts: how often which neighbour made it start again.
-        traffic: what was sent and received, counted.
-        memory: what it remembers through.
-        crowd, pace: how many share its process, and by how much less often it says heartbeats for that.
+        state: ``joining``, then ``playing``, then ``lingering`` while a neighbour may still need the last
+            message, then ``gone``.
+        incarnation: the current incarnation number.
+        conversation: the running protocol instance, with its round, messages and result.
+        keeper: the synchroniser, which decides when the protocol advances.
+        announcer: publishes statuses and heartbeats.
+        neighbours: the known state of each neighbour.
+        membership: decides which neighbours are active.
+        hears, peers: the active in-neighbours, and the active neighbours in either direction; ascending.
+        quitted: whether the agent has left permanently.
+        forgot: whether this incarnation started without the state of the previous one.
+        amnesic: whether the new epoch that this state loss requires has yet to be opened.
+        first_round_at: the clock time at which round 0 completed, or None.
+        rejected: the number of dropped messages, by reason.
+        restarts: counts and limits the restarts caused by neighbours.
+        traffic: counters of sent and received messages.
+        memory: the wrapper around the store.
+        crowd, pace: the number of agents in the process, and the resulting factor on the heartbeat interval.
     """
 
     def __init__(
@@ -147,7 +143,7 @@ class Agent:
         self._snapshot_every = snapshot_every
         self.memory = Memory(self.id, store)
         self.incarnation, left = self.memory.begin(incarnation, forgotten)
-        # A later life without a memory: the others have gone on, and only a new epoch brings all together.
+        # An agent that restarts without its state can rejoin its neighbours only in a new epoch.
         self.amnesic = self.forgot = self.incarnation > 0 and left is None
         self.neighbours = Neighbours(part, clock(), self.pace, () if left is None else left.absent)
         self.quitted = False
@@ -168,83 +164,83 @@ class Agent:
                 self.telemetry.add(*measured)
             self.conversation.remade.clear()
         except Malformed:
-            # Whole by its checksum and yet not readable: written by something else. As good as none.
+            # The stored state has a valid checksum but cannot be decoded, so another program wrote it. Treat
+            # it as lost.
             self.amnesic = self.forgot = True
             self._start_afresh(0)
 
     def make_keeper(self) -> Synchroniser:
-        """How this agent keeps time."""
+        """Create the synchroniser for rounds mode or asynchronous mode."""
         return RoundSynchroniser(self) if self._part.tick is None else TickSynchroniser(self, self._part.tick)
 
     def _converse(self, epoch: int, left: StoredState | None = None) -> ProtocolInstance:
-        """A conversation with those that are there to be played with."""
+        """Create a protocol instance that runs with the active neighbours."""
         links = self._relink()
         factory = partial(self._factory, replace(self.neighbours.part, epoch=epoch))
         return ProtocolInstance(self.id, links, factory, epoch, left, free=self.free)
 
     def _relink(self) -> LinkTopics:
-        """Speak to those that are there to be played with, and to nobody else."""
+        """Update the lists of active neighbours and return the topics for sending to them."""
         neighbours = self.neighbours
         self.hears, self.peers = neighbours.hears, neighbours.peers
         exclusive = bool(neighbours.absent)
         return LinkTopics(neighbours.part, self.incarnation, self._since, exclusive=exclusive)
 
     def _start_afresh(self, epoch: int) -> None:
-        """A computation from the inputs, as if nothing had ever been said in this epoch."""
+        """Reset the protocol to its initial state in the given epoch."""
         self._since = 0
         self.neighbours.renew(self.clock())
         self.conversation = self._converse(epoch)
         self.keeper.clear()
 
-    # -- what it is doing ----------------------------------------------------------------------------
+    # Current state
 
     @property
     def round(self) -> int:
-        """The current round, from 0; in free mode the ticks so far."""
+        """The current round, from 0. In asynchronous mode, the number of ticks so far."""
         return self.conversation.round
 
     @property
     def epoch(self) -> int:
-        """The computation this is; grows when an agent has lost its memory."""
+        """The number of the current computation, which grows after state loss or a membership change."""
         return self.conversation.epoch
 
     @property
     def result(self) -> Any:
-        """What the protocol returned; None before."""
+        """The protocol's return value, or None while it is running."""
         return self.conversation.result
 
     @property
     def free(self) -> bool:
-        """Whether it runs freely instead of keeping rounds."""
+        """Whether the agent runs asynchronously instead of in rounds."""
         return self._part.free
 
     @property
     def playing(self) -> bool:
-        """Whether the protocol is under way."""
+        """Whether the protocol is running."""
         return self.state is PLAYING
 
     @property
     def joined(self) -> bool:
-        """Whether it has begun to play, in whatever state it is since."""
+        """Whether the agent has left the ``joining`` state."""
         return self.state is not JOINING
 
     def suspects(self) -> dict[AgentId, str]:
-        """The neighbours that seem not to be there, of those it plays with: ``suspect``, or ``down`` after a
-        while."""
+        """Return the active neighbours that seem to have failed, each as ``suspect`` or ``down``."""
         return self.neighbours.suspects()
 
     def waiting_for(self) -> Sequence[AgentId]:
-        """The neighbours whose hello, message or goodbye is awaited."""
+        """Return the neighbours whose first status, message or final acknowledgement is missing."""
         if self.state is PLAYING:
             return tuple(self.keeper.awaited())
         known = self.neighbours
         there = {JOINING: known.greeted, LINGERING: known.done, GONE: known.lives.keys()}[self.state]
         return known.waiting_for(there)
 
-    # -- what to subscribe to, and hello -------------------------------------------------------------
+    # Subscriptions and announcements
 
     def subscriptions(self) -> dict[str, AgentId]:
-        """Topic -> who publishes there, for all that this agent reads; nothing else ever reaches it."""
+        """Return topic -> publisher for every topic that this agent subscribes to."""
         wanted = {self.announcer.topic: self.id}
         for j in self.neighbours.everybody:
             wanted[topics.status(self.run, j)] = j
@@ -254,13 +250,15 @@ class Agent:
         return wanted
 
     def hello(self) -> None:
-        """Tell the neighbours that this agent listens. To be called once all subscriptions are acknowledged:
-        whoever has heard it may send at once."""
+        """Announce to the neighbours that this agent is ready to receive.
+
+        Call this only after all subscriptions are acknowledged, because neighbours may send immediately.
+        """
         self.neighbours.hello(self.clock())
         self.announcer.tell()
 
     def reconnected(self) -> None:
-        """The connection is there, for the first time or again: say hello, and what may have been lost."""
+        """Announce the agent on a new connection, and retransmit messages that may have been lost."""
         self.hello()
         if self.quitted:
             return
@@ -268,24 +266,25 @@ class Agent:
         self.keeper.resume(self.clock())
 
     def live_with(self, names: frozenset[AgentId]) -> None:
-        """These agents share its process, and nothing is cut between them."""
+        """Register the agents that run in the same process and are reachable without link faults."""
         now = self.clock()
         self.neighbours.liveness.live_with(names, now)
         self.announcer.spoken(now)
 
     def quit(self) -> None:
-        """Leave for good. Neighbours that are not done go on without this agent."""
+        """Leave the run permanently. Unfinished neighbours continue without this agent."""
         self.quitted = True
         self.conversation.close()
         self.state = GONE
         self.announcer.tell()
 
     def rise(self, above: int) -> None:
-        """Go on as a life above this one, of which the neighbours have heard: to them it is the newest."""
-        self.incarnation = min(above + 1, COUNT_LIMIT - 1)  # of equal ones neighbours hear both
+        """Switch to an incarnation number higher than ``above``, so that neighbours accept this process."""
+        # at the limit the numbers are equal, and neighbours accept both processes
+        self.incarnation = min(above + 1, COUNT_LIMIT - 1)
         self.memory.live(self.incarnation)
         if self.state is JOINING:
-            # It has said nothing yet, and whoever was that life may have: as after a loss of memory.
+            # The other incarnation may have sent messages unknown to this one. Treat that as state loss.
             self.amnesic = self.forgot = True
             self.telemetry = Telemetry(self.run, self.id, self.incarnation, self._part.record_every)
             self._start_afresh(0)
@@ -294,27 +293,27 @@ class Agent:
             self.conversation.renew(self._relink())
         self.hello()
 
-    # -- what arrives --------------------------------------------------------------------------------
+    # Incoming messages
 
     def reject(self, kind: str) -> None:
         """Count a message that was dropped."""
         self.rejected[kind] += 1
 
     def receive_status(self, src: AgentId, payload: bytes) -> None:
-        """Take in a status of a neighbour or, echoed by the broker, of this agent's own id.
+        """Handle a neighbour's status, or a status that the broker echoes on this agent's own topic.
 
         Raises:
-            DuplicateAgent: if another process is this agent, and this one is to leave.
-            ContractMismatch: if a neighbour plays by other rules.
+            DuplicateAgent: if another process runs this agent and this process must exit.
+            ContractMismatch: if a neighbour uses different rules.
         """
         if not payload or self.quitted:
-            return  # a retained status was cleared, or nothing concerns this agent any more
+            return  # a retained status was cleared, or this agent has left the run
         try:
             heard = status.read(payload)
         except Malformed as error:
             return self.reject(error.kind)
         if heard.seal != self._part.seal:
-            return self.reject("foreign-run")  # the broker has kept it since an earlier run of the same id
+            return self.reject("foreign-run")  # retained by the broker from an earlier run with the same id
         if src == self.id:
             if self.announcer.echo(heard):
                 self.start_when_ready()
@@ -324,7 +323,7 @@ class Agent:
             self.reject("stranger")
 
     def receive(self, message: Message) -> None:
-        """Take in a decoded message whose topic, run and sender have been checked, whatever the state.
+        """Handle a decoded message, in any state. The caller has checked its topic, run and sender.
 
         Raises:
             Misaligned: if a neighbour is in another protocol in the same round.
@@ -343,35 +342,36 @@ class Agent:
             return self.reject("stale-incarnation" if message.incarnation < life else "unannounced-life")
         known.liveness.heard(src, self.clock())
         if src in known.absent:
-            # It speaks to me, so it counts me present: it was slow, or away, and not dead.
+            # The excluded neighbour is alive and still sends to this agent, so readmit it.
             return self.membership.admit(src, message.epoch)
         if message.epoch != epoch:
             if message.epoch < epoch:
                 return self.reject("stale-epoch")
             known.speaks(src, message.epoch)
             if self.amnesic:
-                return self.reject("stale-epoch")  # the epoch that is about to be opened is newer still
+                return self.reject("stale-epoch")  # this agent is about to open an even newer epoch
             if not self.may_restart(src):
                 return None
             self.enter_epoch(message.epoch)
         self.keeper.take(message)
 
     def asked(self, newest: Message) -> None:
-        """A neighbour has said its last words again, this one the newest, because it lacks mine."""
+        """Handle a neighbour's retransmission request. ``newest`` is the latest message in the request."""
         src, known = newest.src, self.neighbours
         if newest.epoch == self.epoch and src in known.lives and src not in known.absent and not self.quitted:
             self.keeper.asked(newest)
 
-    # -- whom to play with ---------------------------------------------------------------------------
+    # Membership changes
 
     def go_on_without(self, who: dict[AgentId, str]) -> None:
-        """Some neighbours are not there to be played with."""
+        """Exclude neighbours from the computation, restarting it if necessary."""
         self.neighbours.drop(who, self.clock())
         if self.state is JOINING and self.conversation.saying is None:
-            self.conversation.close()  # nothing has been said yet that counted on them
+            self.conversation.close()  # no message has been sent yet, so no new epoch is needed
             self.conversation = self._converse(self.epoch)
-            self.keeper.clear()  # who has left may have spoken before; the others will say theirs again
-            if not self.amnesic:  # a next life must know with whom this one has spoken
+            # discard messages from excluded neighbours; the other neighbours will retransmit theirs
+            self.keeper.clear()
+            if not self.amnesic:  # the next incarnation must know which neighbours were active
                 self._remember_afresh()
             self.start_when_ready()
         elif self.free and self.conversation.saying is not None and self.conversation.saying.survives:
@@ -381,31 +381,33 @@ class Agent:
             self.open_epoch()
 
     def forget(self, who: dict[AgentId, str]) -> None:
-        """Neither speak to these any more nor hear them, in the computation under way."""
+        """Stop exchanging messages with these neighbours, without restarting the computation."""
         if who:
             self.neighbours.drop(who, self.clock())
         self.conversation.relink(self._relink())
 
-    # -- epochs --------------------------------------------------------------------------------------
+    # Epochs
 
     def far(self, epoch: int) -> bool:
-        """Whether an epoch is too far ahead to be one of an honest network: it is to leave no trace."""
+        """Return whether an epoch number is implausibly far ahead and must be ignored."""
         return epoch > self.epoch + FAR
 
     def may_restart(self, src: AgentId) -> bool:
-        """Whether to start again for what a neighbour says; counted either way. What is dropped for that
-        reason is said again by whoever means it."""
+        """Return whether the rate limit allows a restart caused by this neighbour, and count the attempt.
+
+        Refusing is safe, because an honest neighbour repeats its message.
+        """
         if self.restarts.allows(src, self.clock()):
             return True
         self.reject("epoch-storm")
         return False
 
     def open_epoch(self) -> None:
-        """Make everybody start again: nobody has what some agent would need to go on."""
+        """Open a new epoch, which makes all connected agents restart the computation."""
         self.enter_epoch(1 + max(self.epoch, *self.neighbours.epochs.values()))
 
     def enter_epoch(self, epoch: int) -> None:
-        """Drop the computation and start again from the inputs, in this newer epoch."""
+        """Abandon the current computation and restart from the inputs in a newer epoch."""
         self.conversation.close()
         self._start_afresh(epoch)
         self.telemetry.begin(epoch)
@@ -414,21 +416,21 @@ class Agent:
             self.state = PLAYING
             self._begin()
             self.hello()
-            self.keeper.advance()  # whoever has no neighbours left waits for nobody
+            self.keeper.advance()  # an agent without active neighbours advances immediately
 
     def _remember_afresh(self) -> None:
-        """Put the computation, of which nothing has been heard yet, in the place of what the store holds."""
+        """Replace the store's contents with the initial state of the current epoch."""
         absent = tuple(self.neighbours.absent)
         self.memory.reset(StoredState(self.epoch, telemetry=self.telemetry.state(), absent=absent))
 
-    # -- the computation, from its first word to its end ---------------------------------------------
+    # Running the protocol
 
     def start_when_ready(self) -> None:
-        """Begin to play, or go on where a former life has stopped, if nothing is missing for that."""
+        """Start or resume the protocol once the required statuses have arrived."""
         if self.state is not JOINING or not self.announcer.echoed:
             return
-        # Whoever is back with its result needs nobody; its neighbours may have left. An epoch that is new
-        # to all can be told only by who has heard of all.
+        # An agent that recovered its result does not wait, since its neighbours may have left. An agent that
+        # lost its state needs every neighbour's status to choose an unused epoch number.
         if (
             not self.neighbours.complete
             and (self.keeper.barrier or self.amnesic)
@@ -442,21 +444,21 @@ class Agent:
         self.announcer.tell()
         if self.conversation.saying is None:
             self._begin()
-        else:  # back from the store
+        else:  # the protocol was restored from the store
             self.keeper.resume(self.clock())
             if self.conversation.finished:
                 self.finish()
         self.keeper.advance()
 
     def _begin(self) -> None:
-        """Start the protocol and say the first word of the computation."""
+        """Start the protocol and send its first message."""
         if self.conversation.hear(None):
             self.speak()
         else:
             self.finish()
 
     def speak(self) -> None:
-        """Publish what the protocol has just said."""
+        """Publish the message that the protocol has just yielded."""
         now, conversation, traffic = self.clock(), self.conversation, self.traffic
         self.keeper.said(now)
         if conversation.round and self.first_round_at is None:
@@ -470,13 +472,13 @@ class Agent:
             self.telemetry.add(*measured)
 
     def repeat(self, messages: Outgoing) -> None:
-        """Publish further copies of messages."""
+        """Retransmit messages."""
         for topic, payload in messages:
             self._publish(topic, payload)
         self.traffic.resent += len(messages)
 
     def keep_snapshot(self) -> None:
-        """Put a snapshot in the place of what the store holds, if there is one and it is time for it."""
+        """Replace the store's contents with a snapshot, if one is available and due."""
         saved = self.conversation.snapshot(self._snapshot_every)
         if saved is not None:
             saved.telemetry = self.telemetry.state()
@@ -485,15 +487,15 @@ class Agent:
             self.memory.reset(saved)
 
     def finish(self) -> None:
-        """The protocol has returned: stay for neighbours that may need the last words."""
+        """Enter the ``lingering`` state, in which neighbours can still request the last message."""
         self.state = LINGERING
-        # Says that the last round is complete here, which acknowledges the neighbours' last messages.
+        # The new status acknowledges the neighbours' last messages.
         self.announcer.tell()
         self.keeper.finished(self.clock())
         self.leave_when_acknowledged()
 
     def leave_when_acknowledged(self) -> None:
-        """Leave once all have confirmed the last words."""
+        """Leave once all neighbours have acknowledged the last message."""
         if self.state is LINGERING and self.neighbours.done.issuperset(self.peers):
             self._leave()
 
@@ -501,28 +503,27 @@ class Agent:
         self.state = GONE
         self.announcer.tell()
 
-    # -- time ----------------------------------------------------------------------------------------
+    # Timers
 
     @property
     def deadline(self) -> float:
-        """When ``tick`` has something to do unless a round completes before; in the clock's seconds."""
+        """The clock time at which ``tick`` is next due, unless a round completes first."""
         if self.state is GONE:
             return self.announcer.due if self.still_calling else math.inf
         return min(self.keeper.deadline, self.membership.look_at, self.announcer.due)
 
     @property
     def eager(self) -> bool:
-        """Whether ``deadline`` wants to be kept to the millisecond."""
+        """Whether ``deadline`` needs millisecond precision."""
         return self.keeper.eager and self.state is not GONE
 
     @property
     def still_calling(self) -> bool:
-        """Whether it has left, and yet there may be somebody with whom all would have to start again."""
+        """Whether this finished agent keeps sending heartbeats because a missing neighbour may return."""
         return self.state is GONE and not self.quitted and self.neighbours.incomplete
 
     def tick(self, now: float) -> None:
-        """Do what is due: look who is there, say that this agent is if it has been silent for a heartbeat,
-        and let the timekeeper do its part."""
+        """Run the timers that are due: failure detection, heartbeats and the synchroniser."""
         if self.state is GONE:
             if self.still_calling and now >= self.announcer.due:
                 self.announcer.beat(now)
@@ -532,7 +533,7 @@ class Agent:
         if self.state is LINGERING:
             silence = self.neighbours.liveness.silence(self.waiting_for(), now)
             if silence > LINGER * self.pace:
-                self.keeper.again()  # perhaps they hear
+                self.keeper.again()  # retransmit once more before leaving
                 return self._leave()
         if now >= self.keeper.deadline:
             self.keeper.tick(now)

@@ -1,4 +1,4 @@
-"""One computation of one protocol: what round it is in, and what was said in it and in the round before."""
+"""A running protocol instance: its current round and its messages of the last two rounds."""
 
 from __future__ import annotations
 
@@ -18,24 +18,23 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentConfig, AgentId
 
 Outgoing = list[tuple[str, bytes]]
-# No agent that plays says a larger number: it gives up before (``vicinal.mechanisms.game.play.DIVERGED``).
+# Honest agents report divergence before sending a larger number (``vicinal.mechanisms.game.play.DIVERGED``).
 HUGE = 1e100
-# Of messages: one that passes on what it has heard may become too long itself.
+# Errors mention received messages above this size, since forwarding them may exceed the size limit.
 LONG = codec.SIZE_LIMIT // 4
 
 
 class LinkTopics:
-    """The topics of one agent's links, and how its words are spread over them.
+    """The mapping from an agent's outgoing messages to MQTT topics.
 
     Args:
-        part: id, run and neighbours.
-        incarnation: the life that speaks.
-        since: the round of the present epoch in which it began.
-        exclusive: whether somebody may listen who is not to hear: words then go to each neighbour alone.
-
+        part: the agent's configuration.
+        incarnation: the sender's incarnation number.
+        since: the round of the current epoch in which this incarnation started.
+        exclusive: whether to send to each neighbour separately, so that excluded subscribers receive nothing.
     Attributes:
-        hears: the agents it listens to, ascending.
-        peers: these and the agents that listen to it, ascending.
+        hears: the in-neighbours, ascending.
+        peers: the neighbours in either direction, ascending.
     """
 
     def __init__(
@@ -51,11 +50,13 @@ class LinkTopics:
         self._prefix = codec.Prefix(part.voice, part.agent, incarnation, since)
 
     def private(self, j: AgentId) -> str:
-        """The topic that only j reads."""
+        """Return the topic for direct messages to neighbour j."""
         return self._to[j]
 
     def outgoing(self, say: Say, epoch: int, round_: int) -> Outgoing:
-        """A round's messages: one broadcast, or one a neighbour if listeners are told something private."""
+        """Encode a round's output as one broadcast, or one message per neighbour if it has direct
+        messages.
+        """
         encode, prefix, kind, to = codec.encode, self._prefix, say.kind, say.to
         if self._exclusive or (to and not self._listeners.isdisjoint(to)):
             messages = []
@@ -70,27 +71,26 @@ class LinkTopics:
 
 
 class ProtocolInstance:
-    """A protocol under way. Knows rounds and words; publishes nothing.
+    """A running protocol. It tracks rounds and encodes messages, but does not publish them.
 
     Args:
-        agent: whose it is, for errors.
-        links: where words go.
-        factory: makes the protocol.
-        epoch: which computation of the run this is.
-        left: what a store gave back, to go on from there; None: from the start. What was heard since is to
-            be replayed.
-        free: whether neighbours need the last message only, and those it does not listen to may tell it
-            something; in rounds they need the last two.
-
+        agent: the agent's id, for error messages.
+        links: the topics for outgoing messages.
+        factory: creates the generator.
+        epoch: the epoch number.
+        left: the stored state to resume from, or None for a fresh start. The caller replays its log.
+        free: whether the agent runs asynchronously. It then keeps one message for retransmission instead of
+            two, and also accepts direct messages from out-neighbours.
     Attributes:
         round: the current round, from 0.
-        saying: what is said in it; None before the protocol has started.
-        result: what the protocol returned.
-        finished: whether it has.
-        stranded: why it ended without a result, because too few agents are left; None otherwise.
-        kept: the messages that neighbours may still need, newest last.
-        replayed: rounds gone through again on the way here.
-        remade: what was measured in these rounds: (round, measurements).
+        saying: the message of the current round; None before the protocol has started.
+        result: the protocol's return value.
+        finished: whether the protocol has ended.
+        stranded: the reason for ending without a result because too few agents remain, or None.
+        rejections: the messages that the protocol's validators have rejected.
+        kept: the messages kept for retransmission, newest last.
+        replayed: the number of rounds replayed during recovery.
+        remade: (round, measurements) for the replayed rounds.
     """
 
     def __init__(
@@ -122,41 +122,42 @@ class ProtocolInstance:
 
     @property
     def measured(self) -> tuple[int, Mapping[str, float]] | None:
-        """The measurements that came with what is being said, and the round they are of."""
+        """The (round, measurements) attached to the current message, or None."""
         if self.saying is None or self.saying.record is None:
             return None
         return max(self.round - 1, 0), self.saying.record
 
     @property
     def words(self) -> int:
-        """How many messages have been said."""
+        """The number of rounds in which the protocol has sent a message."""
         return 0 if self.saying is None else self.round + 1
 
     @property
     def kind(self) -> str:
-        """Which protocol is being spoken."""
+        """The kind of the current message."""
         return self.saying.kind if self.saying is not None else ""
 
     def relink(self, links: LinkTopics) -> None:
-        """From now on speak to, and hear, others."""
+        """Switch to a different set of neighbours."""
         self._links, self._told_by = links, links.peers if self._keeps == 1 else links.hears
 
     def renew(self, links: LinkTopics) -> None:
-        """Speak in another life, and have what neighbours may still need in its name."""
+        """Switch to a new incarnation number and re-encode the messages kept for retransmission."""
         self.relink(links)
         said = [(self._previous, self.round - 1), (self.saying, self.round)][-self._keeps :]
         self.kept = [links.outgoing(say, self.epoch, round_) for say, round_ in said if say is not None]
 
     def hear(self, messages: Mapping[AgentId, Message] | None, gone: tuple[AgentId, ...] = ()) -> bool:
-        """Let the protocol go on; None starts it.
+        """Advance the protocol by one step.
 
         Args:
-            messages: neighbour -> its message; one that is missing has not been heard.
-            gone: neighbours that are no longer there.
+            messages: neighbour -> its message, for the neighbours that have sent one. None starts the
+                protocol.
+            gone: the neighbours that have been excluded since the last step.
         Returns:
-            Whether it said something; otherwise it has finished.
+            True if the protocol yielded a message, False if it finished.
         Raises:
-            AgentError: whatever the protocol raised, with agent and round.
+            AgentError: wrapping any error from the protocol, with the agent and round.
         """
         said: Mapping[AgentId, Message] = {}
         try:
@@ -164,7 +165,7 @@ class ProtocolInstance:
                 say = next(self._protocol)
             else:
                 said, bodies, told = messages, {}, {}
-                # A comprehension would be a call, and calls are dear in a process that has just woken up.
+                # Plain loops avoid a comprehension's function call, which is slow just after a wake-up.
                 for j in self._links.hears:
                     if j in messages:
                         bodies[j] = messages[j].body
@@ -190,13 +191,19 @@ class ProtocolInstance:
         return True
 
     def replay(self, messages: Mapping[AgentId, Message], gone: tuple[AgentId, ...] = ()) -> None:
-        """Hear again what a former life has heard."""
+        """Replay one step from a previous incarnation's log."""
         if self.hear(messages, gone):
             self._remake()
         self.replayed += 1
 
     def accepts(self, message: Message, *, heard: bool = True) -> bool:
-        """Whether the protocol can read a message, of an agent that it listens to unless not ``heard``."""
+        """Return whether a message passes the protocol's validators, and log it if not.
+
+        With ``heard=False`` the sender is not an in-neighbour, and only its direct message is checked.
+
+        Raises:
+            AgentError: if a validator raises.
+        """
         say = self.saying
         if say is None:
             return True
@@ -211,12 +218,14 @@ class ProtocolInstance:
         return reason is None
 
     def _failed(self, error: Exception, said: Mapping[AgentId, Message] | None = None) -> AgentError:
-        """The protocol is the user's code: whatever it raises or says wrongly ends this agent, named; so is
-        a neighbour that has just said what explains it, a number or a length."""
+        """Wrap a protocol's error in an AgentError that names the agent and the round.
+
+        The text also names neighbours whose huge numbers or long messages may have caused the error.
+        """
         if isinstance(error, AgentError):
             return error
         text = f"agent {self._agent}, round {self.round} ({self.kind}): {type(error).__name__}: {error}"
-        if notes := getattr(error, "__notes__", ()):  # of several agents that are played as one, which it was
+        if notes := getattr(error, "__notes__", ()):  # in a host group, the notes name the failed member
             text += f" ({'; '.join(notes)})"
         largest = {j: codec.largest((message.body, message.told)) for j, message in (said or {}).items()}
         why = [f"{j} sent {size:.3g}" for j, size in sorted(largest.items()) if size > HUGE]
@@ -226,16 +235,16 @@ class ProtocolInstance:
         return AgentError(f"{text}; {', '.join(why[:3])}" if why else text)
 
     def said_to(self, j: AgentId) -> tuple[str, list[bytes]]:
-        """(the topic that one neighbour alone reads, what it may still need to read there, oldest first)."""
+        """Return neighbour j's direct topic and the payloads to retransmit on it, oldest first."""
         topic = self._links.private(j)
-        # A broadcast's payload is what it would have read; whoever does not listen has messages of its own.
+        # Use the payload addressed to j if there is one, and the broadcast otherwise.
         return topic, [dict(outgoing).get(topic, outgoing[0][1]) for outgoing in self.kept if outgoing]
 
     def snapshot(self, every: int) -> StoredState | None:
-        """What a store needs to resume here, if so many rounds have passed since the last one.
+        """Return the state to store if a snapshot is available and ``every`` rounds have passed, else None.
 
-        Only a snapshot of the outermost generator describes everything; one that came up through ``yield
-        from`` leaves out the variables of its callers, and without any the log alone is as correct.
+        A snapshot that passed through ``yield from`` is ignored because it lacks the calling generators'
+        variables. Recovery from the log alone is equally correct.
         """
         say, previous = self.saying, self._previous
         if (
@@ -264,7 +273,7 @@ class ProtocolInstance:
             self._previous = Say(body, to=to, kind=kind)
             self.kept = [self._links.outgoing(self._previous, self.epoch, self.round - 1)]
         self.hear(None)
-        if left.snapshot is None:  # with one, this was measured before it was taken
+        if left.snapshot is None:  # a snapshot's telemetry already includes this measurement
             self._remake()
 
     def _remake(self) -> None:

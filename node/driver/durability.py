@@ -1,4 +1,4 @@
-"""An agent's memory across its lives: its store, and what becomes of the promise when the store fails."""
+"""Keep an agent's state across restarts, and keep the agent running if its store fails."""
 
 from __future__ import annotations
 
@@ -13,15 +13,14 @@ if TYPE_CHECKING:
 
 
 class Memory:
-    """Remembers through a store for as long as that works; without one it forgets everything.
+    """A wrapper around an optional store that stops writing after the first I/O error.
 
     Args:
-        agent: whose it is, for the message that says it has failed.
-        store: None remembers nothing.
-
+        agent: the agent's id, for the failure message.
+        store: the store, or None to keep nothing.
     Attributes:
-        failure: why the store no longer keeps its promise, in words; None while it does.
-        kept: whether there is anything to remember with.
+        failure: a description of the store's failure, or None.
+        kept: whether the agent has a store.
     """
 
     def __init__(self, agent: AgentId, store: Store | None) -> None:
@@ -29,17 +28,17 @@ class Memory:
         self._agent, self._store, self.kept = agent, store, store is not None
 
     def __bool__(self) -> bool:
-        """Whether there is anything to remember with."""
+        """Return whether the agent has a store."""
         return self.kept
 
     def begin(self, incarnation: int, forgotten: int) -> tuple[int, StoredState | None]:
-        """A life begins.
+        """Load the stored state and register a new incarnation.
 
         Args:
-            incarnation: which life it is at least; the store may know of a later one.
-            forgotten: the life to take if the store knows of none before.
+            incarnation: the lowest incarnation number to use.
+            forgotten: the number to use if the store records no earlier incarnation.
         Returns:
-            Which life it is, and what the last one left; None if nothing, or nothing readable.
+            The incarnation number, and the stored state or None if it is missing or unreadable.
         """
         if self._store is None:
             return max(incarnation, forgotten), None
@@ -51,25 +50,25 @@ class Memory:
         life = max(incarnation, last + 1 if last >= 0 else forgotten)
         self.live(life)
         if not life:
-            # Now, and not when the first word is said: a later life must be able to tell that nothing
-            # had been said from having forgotten it.
+            # Store the empty state now, so that the next incarnation can distinguish "nothing sent yet" from
+            # "state lost".
             self.reset(StoredState())
         return life, left
 
     def live(self, life: int) -> None:
-        """Keep which life it is."""
+        """Store the current incarnation number."""
         self._durably(lambda store: store.begin(life))
 
     def reset(self, saved: StoredState) -> None:
-        """Replace everything by this."""
+        """Replace the store's contents with this state."""
         self._durably(lambda store: store.reset(saved))
 
     def append(self, heard: Sequence[bytes]) -> None:
-        """Add what was heard; it is as durable as promised when this returns."""
+        """Append received messages to the log, and return once the store has written them."""
         self._durably(lambda store: store.append(heard))
 
     def _durably(self, action: Callable[[Store], None]) -> None:
-        """Do something with the store; if that fails, say so and promise nothing more."""
+        """Apply an operation to the store. After an I/O error, record it and skip all later operations."""
         if self._store is None or self.failure is not None:
             return
         try:

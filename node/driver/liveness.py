@@ -1,10 +1,10 @@
-"""Who seems to be there: two signals, never one, and every suspicion can be refuted.
+"""A failure detector based on two signals: MQTT last wills and missed heartbeats.
 
-A last will says that the broker lost a neighbour's connection, silence that nothing has come for several
-heartbeats. Either makes a *suspect*; one that stays so through a grace period is *down*. Any message of the
-neighbour's newest life refutes both. On a busy machine all are silent for longer: how long a silence must be
-follows those that have ended, by the estimator that pauses follow as well. Whoever watches is told; an agent
-that goes on without neighbours that are down (``vicinal.node.driver.neighbours``) acts on it, others wait.
+Either signal makes a neighbour a *suspect*. A neighbour that stays suspected for the grace period is *down*.
+Any message from its newest incarnation clears both states. The silence threshold adapts to observed gaps
+between messages (``DurationEstimate``), because all agents are slower on a busy machine. Suspicions appear in
+progress reports. With ``on_down = "continue"`` the agent also excludes neighbours that are down
+(``vicinal.node.driver.neighbours``); otherwise it waits.
 """
 
 from __future__ import annotations
@@ -18,29 +18,28 @@ if TYPE_CHECKING:
 
     from vicinal.node.protocol.part import AgentId
 
-# An agent that has published nothing for this long says that it is there.
+# An agent sends a heartbeat after this many seconds without publishing.
 HEARTBEAT = 0.5
-# Silence of so many heartbeats makes a suspect; a longer one where silences usually are, up to so many times.
+# A neighbour is suspected after PATIENCE missed heartbeats. The threshold adapts by a factor of up to MOST.
 PATIENCE, MOST = 4, 8.0
-# Who was never heard may be starting for so many seconds: on a busy machine a thousand agents take a minute.
+# Seconds allowed for a neighbour's first message. Starting 1,000 agents can take a minute on a busy machine.
 STARTS = 60.0
-# How often an agent compares silences with its clock.
+# Seconds between two checks for silent neighbours.
 LOOK_EVERY = 0.25
-# A suspect for so many seconds is down.
+# Seconds after which a suspected neighbour counts as down.
 GRACE = 10.0
 
 
 class Liveness:
-    """What one agent believes about its neighbours.
+    """One agent's failure detector for its neighbours.
 
     Args:
         peers: the neighbours.
-        now: seconds, on the clock of all later calls.
-        pace: by how much everything takes longer, see ``vicinal.node.driver.pacing.pace_of``.
+        now: the current time in seconds. Later calls must use the same clock.
+        pace: the factor on all timeouts; see ``vicinal.node.driver.pacing.pace_of``.
         grace: seconds after which a suspect is down.
-
     Attributes:
-        sheltered: whether nobody has to be told that this agent is there.
+        sheltered: whether all neighbours run in this process, so that none needs heartbeats.
     """
 
     __slots__ = (
@@ -62,24 +61,24 @@ class Liveness:
         self._pace, self._grace = pace, grace * pace
         self._peers, self._born = tuple(peers), now
         self._heard: dict[AgentId, float] = {}
-        self._since: dict[AgentId, float] = {}  # suspect -> since when
+        self._since: dict[AgentId, float] = {}  # suspected neighbour -> time of first suspicion
         self._looked = self._myself = now
-        self._longest = 0.0  # silence that has ended since the last look
+        self._longest = 0.0  # the longest gap between messages that ended since the last check
         self._mates: frozenset[AgentId] = frozenset()
         self._silences = DurationEstimate()
         self.sheltered = not self._peers
 
     def live_with(self, names: frozenset[AgentId], now: float) -> None:
-        """These share the process of this agent: while it runs so do they, whether they speak or not."""
+        """Register the agents that run in the same process. Their silence never causes suspicion."""
         self._mates, self.sheltered = names, names.issuperset(self._peers)
         self._heard = dict.fromkeys(self._heard, now)
 
     def myself(self, now: float) -> None:
-        """The broker has brought this agent its own words: it is connected."""
+        """Record that the broker echoed this agent's own status, which proves that it is connected."""
         self._myself = now
 
     def heard(self, peer: AgentId, now: float) -> None:
-        """A message of the neighbour's newest life has come; whatever was suspected is refuted."""
+        """Record a message from a neighbour's newest incarnation, and clear any suspicion."""
         silence = now - self._heard.get(peer, now)
         if silence > self._longest and peer not in self._mates:
             self._longest = silence
@@ -88,19 +87,19 @@ class Liveness:
             self._since.pop(peer, None)
 
     def will(self, peer: AgentId, now: float) -> None:
-        """The broker has published the neighbour's last will."""
+        """Suspect a neighbour because the broker has published its last will."""
         self._since.setdefault(peer, now)
 
     def look(self, now: float) -> None:
-        """Compare silences with the clock; to be called every ``LOOK_EVERY`` seconds, times the pace."""
+        """Suspect neighbours that have been silent too long. Call every ``LOOK_EVERY * pace`` seconds."""
         least = self._pace * PATIENCE * HEARTBEAT
         if self._longest:
-            # On a busy machine this agent looks late itself, and knows it before it has waited for anybody.
+            # Include the lateness of this check itself, which is an early sign of a busy machine.
             self._silences.take(min(max(self._longest, 2.0 * (now - self._looked)), MOST * least))
             self._longest = 0.0
         limit = min(max(least, self._silences.longest), MOST * least)
         stood_still = now - self._looked - 2.0 * self._pace * LOOK_EVERY
-        if stood_still > 0.0:  # this agent did, or its machine: it must not blame its neighbours
+        if stood_still > 0.0:  # this agent was stalled itself, so do not count that time as silence
             for times in (self._heard, self._since):
                 times.update({peer: min(at + stood_still, now) for peer, at in times.items()})
         self._looked = now
@@ -111,28 +110,30 @@ class Liveness:
             if now - at > limit if at is not None else now - self._born > STARTS * self._pace:
                 self._since.setdefault(peer, now)
         if self._since and now - max(self._myself, self._born, *self._heard.values()) > limit:
-            # Nothing at all arrives here: it is this agent, or the broker, that is cut off.
+            # No messages arrive at all, so this agent or the broker is cut off. Restart the grace periods.
             self._since = dict.fromkeys(self._since, now)
 
     def silence(self, peers: Iterable[AgentId], now: float) -> float:
-        """Seconds since any of these neighbours was heard; infinite if there are none."""
+        """Return the seconds since the last message from any of these neighbours; infinity for an
+        empty set.
+        """
         return min((now - self.heard_at(peer) for peer in peers), default=float("inf"))
 
     def heard_at(self, peer: AgentId) -> float:
-        """When the neighbour was heard last; if never, when this agent began."""
+        """Return the time of a neighbour's last message, or this agent's start time if there was none."""
         return self._heard.get(peer, self._born)
 
     @property
     def uneasy(self) -> bool:
-        """Whether there is any suspicion."""
+        """Whether any neighbour is suspected."""
         return bool(self._since)
 
     def silent(self, now: float, seconds: float) -> list[AgentId]:
-        """The neighbours that have been suspects for so many seconds; ascending."""
+        """Return the neighbours that have been suspected for more than ``seconds``, sorted."""
         return [peer for peer, since in sorted(self._since.items()) if now - since > seconds]
 
     def suspects(self) -> dict[AgentId, str]:
-        """Neighbour -> ``suspect`` or ``down``; those that are neither are left out."""
+        """Return neighbour -> ``suspect`` or ``down``. Healthy neighbours are omitted."""
         return {
             peer: "down" if self._looked - since > self._grace else "suspect"
             for peer, since in sorted(self._since.items())

@@ -1,7 +1,7 @@
-"""Whom an agent plays with: what follows from its neighbours' statuses, and from their silence.
+"""Decide which neighbours take part in the computation, based on their statuses and their silence.
 
-``vicinal.node.driver.neighbours`` is what the agent knows of them and the rules by which they are counted
-present or absent; here they are applied. What a change means for the computation is the agent's business.
+``vicinal.node.driver.neighbours`` holds the state and the rules that this module applies. ``Agent`` decides
+how a change affects the computation.
 """
 
 from __future__ import annotations
@@ -21,23 +21,22 @@ if TYPE_CHECKING:
     from vicinal.node.driver.status import Status
     from vicinal.node.protocol.part import AgentId
 
-# An agent that waits for a neighbour that seems to be away asks the broker so often, in seconds, for the
-# status that it keeps: that the neighbour has left for good is said only once, and may have been lost.
+# Seconds between two requests for a suspected neighbour's retained status. A neighbour announces its
+# departure only once, and that message may have been lost.
 ASK_EVERY = 2.0
-# So long after asking, what says that the neighbour is there may be what the broker keeps.
+# For this many seconds after such a request, an incoming status may be an old retained one.
 ASKED = 1.0
 
 
 class Membership:
-    """Takes in who comes, goes and stays away, and has the agent play with those that are there.
+    """The handler that excludes and readmits an agent's neighbours.
 
     Args:
-        agent: whose neighbours they are.
-        digest: of the public rules.
-        ask: subscribes once more to these topics, so that what is retained there is told again.
-
+        agent: the agent's driver.
+        digest: the hash of the public rules.
+        ask: subscribes to topics again, so that the broker resends their retained messages.
     Attributes:
-        look_at: when ``look`` is due; in the clock's seconds.
+        look_at: the clock time at which ``look`` is next due.
     """
 
     __slots__ = ("_agent", "_ask", "_asked_at", "_digest", "look_at")
@@ -48,10 +47,10 @@ class Membership:
         self._asked_at = self.look_at - ASK_EVERY
 
     def heard(self, src: AgentId, said: Status) -> None:
-        """Take in a status of a neighbour.
+        """Handle a neighbour's status.
 
         Raises:
-            ContractMismatch: if it plays by other rules.
+            ContractMismatch: if the neighbour uses different rules.
         """
         agent, known, now = self._agent, self._agent.neighbours, self._agent.clock()
         if said.digest != self._digest:
@@ -75,7 +74,7 @@ class Membership:
         known.liveness.heard(src, now)
         if src in known.absent:
             if not known.may_return(said):
-                return agent.announcer.tell_again()  # it does not hear me: perhaps it will hear this
+                return agent.announcer.tell_again()  # the neighbour has not received this agent's status
             self.admit(src, said.epoch if agent.id not in said.without else -1)
         else:
             known.speaks(src, said.epoch)
@@ -88,37 +87,39 @@ class Membership:
             agent.keeper.told(src, said.words)
         if said.state in (DONE, LEFT) and said.epoch == agent.epoch:
             if said.state == DONE and agent.state is GONE:
-                agent.announcer.tell_again()  # it still waits for my goodbye: the network must have lost it
+                agent.announcer.tell_again()  # the neighbour missed this agent's final status
             known.done.add(src)
         if said.state == JOIN and agent.state is not JOINING:
-            agent.announcer.tell_again()  # it may have missed my hello
+            agent.announcer.tell_again()  # the neighbour may have missed this agent's first status
         known.greeted.add(src)
         agent.start_when_ready()
         agent.leave_when_acknowledged()
 
     def _may_be_old(self, src: AgentId, said: Status) -> bool:
-        """Whether a status may be what the broker has kept; if it is not, a heartbeat will say the same."""
+        """Return whether a status may be a stale retained one. If it is current, a heartbeat will
+        repeat it.
+        """
         return not said.beat and said.state in (JOIN, UP) and src in self._agent.neighbours.suspects()
 
     def _parted(self, src: AgentId) -> None:
-        """A neighbour has left for good."""
+        """Handle a neighbour's permanent departure."""
         agent, known = self._agent, self._agent.neighbours
         known.quits(src)
         if src in known.absent:
             return
         if agent.state in (LINGERING, GONE):
-            # My result stands. Whoever lacks its last words will make all start again without it.
+            # Keep the result. Any agent that lacks the departed neighbour's last message opens a new epoch.
             known.done.add(src)
             agent.leave_when_acknowledged()
         else:
             agent.go_on_without({src: "has left permanently"})
 
     def admit(self, src: AgentId, epoch: int) -> None:
-        """An absent neighbour is there again.
+        """Readmit an excluded neighbour and restart the computation.
 
         Args:
             src: the neighbour.
-            epoch: that it is in and counts this agent present in; -1 if it does not.
+            epoch: the neighbour's epoch if it counts this agent as present, otherwise -1.
         """
         agent, known = self._agent, self._agent.neighbours
         if not agent.may_restart(src):
@@ -132,12 +133,11 @@ class Membership:
             agent.open_epoch()
 
     def look(self, now: float) -> bool:
-        """See who is silent, part with those that the run does not wait for, and ask for the others.
+        """Check for silent neighbours, and either exclude them or request their retained status.
 
         Returns:
-            Whether somebody wants to hear that the agent is there, whatever else it says: who is thought away
-            does not hear what is said to the others; and only an own word that comes back tells that anything
-            at all arrives here.
+            Whether heartbeats are needed even while the agent sends other messages. Excluded neighbours
+                receive nothing else, and the echo of a heartbeat proves that the connection works.
         """
         agent, known = self._agent, self._agent.neighbours
         self.look_at = now + LOOK_EVERY * agent.pace

@@ -1,21 +1,20 @@
-"""What one agent knows of each of its neighbours, and which of them it plays with.
+"""An agent's view of its neighbours, and the rules for excluding and readmitting them.
 
-Usually it plays with all that it was configured with, and waits for whoever is slow, stands still or is
-dead. It plays without a neighbour that has left for good and, if the run says ``on_down = "continue"``,
-without one that has been down for a grace period. Such a neighbour is *absent*. An epoch is played with the
-same neighbours from its first word to its last.
+By default all configured neighbours are *active*, and the agent waits for slow, paused or dead ones. A
+neighbour becomes *absent* if it leaves permanently or, with ``on_down = "continue"``, stays suspected for the
+grace period. The set of active neighbours is fixed within an epoch.
 
-A link is used in an epoch only if both ends count each other present, or one would build on words that
-were said without it. Two things see to that. Words go to those alone who are present
-(``vicinal.node.driver.conversation``):
-who is not counted hears nothing. And statuses say who is absent, and which of these have been heard lately:
+A link is used only if both ends count each other as active; otherwise one end would use messages that were
+computed without it. To ensure this, messages go only to active neighbours
+(``vicinal.node.driver.conversation``). In addition, each status lists the absent neighbours, and those of
+them that have sent something recently:
 
-- whoever is counted absent by a neighbour that it plays with, and stays so for the grace period, plays
-  without that neighbour as well: perhaps nothing passes in one direction;
-- an absent neighbour is taken back, in a new epoch, if it counts this agent present, or says that it hears
-  it: then both directions are open.
+- An agent that a neighbour excludes for the grace period excludes that neighbour too, since the link may
+  be broken in one direction.
+- An absent neighbour is readmitted, in a new epoch, if it counts this agent as active or reports receiving
+  from it. Both directions then work.
 
-So a suspicion that was wrong heals, and a part of the network that was cut off comes back as a whole.
+False suspicions therefore heal, and a disconnected component rejoins as a whole.
 """
 
 from __future__ import annotations
@@ -34,22 +33,21 @@ if TYPE_CHECKING:
 
 
 class Neighbours:
-    """Knows; decides nothing, and says nothing.
+    """The known state of an agent's neighbours. This class sends nothing; ``Membership`` acts on it.
 
     Args:
-        part: of the agent: its neighbours, and whether to go on without those that are down.
-        now: seconds, on the clock of all later calls.
-        pace: by how much everything takes longer, see ``vicinal.node.driver.pacing.pace_of``.
-        absent: whom the computation that a store gave back was played without.
-
+        part: the agent's configuration.
+        now: the current time in seconds. Later calls must use the same clock.
+        pace: the factor on all timeouts; see ``vicinal.node.driver.pacing.pace_of``.
+        absent: the neighbours excluded in the state that was restored from the store.
     Attributes:
-        everybody: all that it was configured with, ascending.
-        lives, epochs: of each, the newest that was heard of.
-        greeted: who has said hello.
-        done: who has its result, in this epoch.
-        liveness: who seems to be there.
-        absent: whom it plays without -> why, in words.
-        peers, hears: whom it plays with, and those of them that it listens to; ascending.
+        everybody: all configured neighbours, ascending.
+        lives, epochs: the newest known incarnation and epoch of each neighbour.
+        greeted: the neighbours that have announced themselves.
+        done: the neighbours that have finished this epoch.
+        liveness: the failure detector.
+        absent: excluded neighbour -> the reason, as text.
+        peers, hears: the active neighbours, and the active in-neighbours; ascending.
     """
 
     __slots__ = (
@@ -82,9 +80,9 @@ class Neighbours:
         self.done: set[AgentId] = set()
         self.liveness = Liveness(self.everybody, now, pace, part.grace)
         self.absent: dict[AgentId, str] = dict.fromkeys(absent, "was absent before the restart")
-        self._since = math.inf  # when this agent said hello for the first time
-        self._left: set[AgentId] = set()  # for good
-        self._shunned: dict[AgentId, float] = {}  # present here, and counting me absent since then
+        self._since = math.inf  # the time of this agent's first announcement
+        self._left: set[AgentId] = set()  # neighbours that have left permanently
+        self._shunned: dict[AgentId, float] = {}  # active neighbour -> time since it excludes this agent
         self._dropped_at: dict[AgentId, float] = {}
         self._settle()
 
@@ -95,7 +93,7 @@ class Neighbours:
 
     @property
     def part(self) -> AgentConfig:
-        """The agent's part as far as its neighbours are present, and who is not."""
+        """The agent's configuration, with excluded neighbours moved to ``absent``."""
         if not self.absent:
             return self._part
         return replace(
@@ -107,45 +105,45 @@ class Neighbours:
 
     @property
     def complete(self) -> bool:
-        """Whether all that it plays with have said hello."""
+        """Whether all active neighbours have announced themselves."""
         return self.greeted.issuperset(self.peers)
 
-    # -- what is heard -------------------------------------------------------------------------------
+    # Updates from incoming statuses
 
     def reborn(self, src: AgentId, incarnation: int) -> None:
-        """A neighbour is back, and may have forgotten that it was done."""
+        """Record a neighbour's restart. It may have lost its result, so it no longer counts as finished."""
         self.lives[src] = incarnation
         self.done.discard(src)
 
     def quits(self, src: AgentId) -> None:
-        """A neighbour has left for good: nothing of this life of it counts any more."""
+        """Record a neighbour's permanent departure, and ignore further messages from that incarnation."""
         self.lives[src] += 1
         self._left.add(src)
 
     def speaks(self, src: AgentId, epoch: int) -> None:
-        """A neighbour that is present here is in this epoch, at least; if it had left, it is back."""
+        """Record an active neighbour's epoch, and clear any earlier departure."""
         self.epochs[src] = max(self.epochs[src], epoch)
         self._left.discard(src)
 
     def may_return(self, said: Status) -> bool:
-        """Whether an absent neighbour that says this is to be taken back: both directions are open."""
+        """Return whether an excluded neighbour's status shows that the link works in both directions."""
         return self._me not in said.without or self._me in said.hears
 
     def note(self, src: AgentId, said: Status, now: float) -> None:
-        """Take in whether a neighbour that is present here counts this agent absent."""
+        """Record whether an active neighbour has excluded this agent."""
         if self._me in said.without:
             self._shunned.setdefault(src, now)
         else:
             self._shunned.pop(src, None)
 
-    # -- whom to play with ---------------------------------------------------------------------------
+    # Exclusion and readmission
 
     def hello(self, now: float) -> None:
-        """This agent has said hello; neighbours have a grace period from now to do the same."""
+        """Start the grace period within which neighbours must announce themselves."""
         self._since = min(self._since, now)
 
     def overdue(self, now: float, *, joining: bool) -> dict[AgentId, str]:
-        """Whom to play without from now on -> why. Empty unless the run says to go on."""
+        """Return neighbour -> reason for those to exclude now. Empty unless ``on_down`` is ``continue``."""
         if self._part.on_down != "continue":
             return {}
         grace = self._part.grace * self._pace
@@ -162,7 +160,7 @@ class Neighbours:
         return found
 
     def drop(self, who: dict[AgentId, str], now: float) -> None:
-        """Play without these."""
+        """Exclude these neighbours from the computation."""
         self.absent.update(who)
         for j in who:
             self._dropped_at[j] = now
@@ -172,14 +170,16 @@ class Neighbours:
         self._settle()
 
     def admit(self, src: AgentId) -> None:
-        """Play with this one again."""
+        """Make an excluded neighbour active again."""
         del self.absent[src]
         self._left.discard(src)
         self._settle()
 
     def renew(self, now: float) -> dict[AgentId, str]:
-        """A new computation begins, so this is the time to part with those that would have to be parted with
-        soon: who they are -> why."""
+        """Prepare for a new epoch by excluding neighbours that would soon force another restart.
+
+        Returns neighbour -> reason for the newly excluded neighbours.
+        """
         self.done.clear()
         self._shunned.clear()
         who = {j: "has left permanently" for j in self.peers if j in self._left}
@@ -191,38 +191,40 @@ class Neighbours:
             self.drop(who, now)
         return who
 
-    # -- who seems to be away ------------------------------------------------------------------------
+    # Suspected neighbours
 
     def suspects(self) -> dict[AgentId, str]:
-        """Those that seem not to be there, of those it plays with: ``suspect``, or ``down`` after a while."""
+        """Return the active neighbours that seem to have failed, each as ``suspect`` or ``down``."""
         found, absent = self.liveness.suspects(), self.absent
         return {j: how for j, how in found.items() if j not in absent} if absent else found
 
     def missed(self) -> Sequence[AgentId]:
-        """Those that seem to be away and are waited for; nobody where all go on without them."""
+        """Return the suspected neighbours that the agent waits for. Empty unless ``on_down`` is ``wait``."""
         return tuple(self.suspects()) if self._part.on_down == "wait" else ()
 
-    # -- what to say ---------------------------------------------------------------------------------
+    # Data for outgoing statuses
 
     @property
     def calling(self) -> bool:
-        """Whether there is somebody who should hear from this agent, whatever else it says."""
+        """Whether an exclusion or a suspicion requires heartbeats in addition to ordinary messages."""
         return bool(self.absent) or bool(self._shunned) or self.liveness.uneasy
 
     @property
     def incomplete(self) -> bool:
-        """Whether somebody is missing who may come back: absent, or present and never known to be done. Only
-        where the run says to go on; elsewhere nobody ends without all."""
+        """Whether an excluded or unfinished neighbour may still return.
+
+        Always False with ``on_down = "wait"``, where no agent finishes without its neighbours.
+        """
         if self._part.on_down != "continue":
             return False
         return any(j not in self._left for j in self.absent) or not self.done.issuperset(self.peers)
 
     def without(self) -> tuple[AgentId, ...]:
-        """Whom it plays without, but for those that have left for good."""
+        """Return the excluded neighbours, except those that have left permanently."""
         return tuple(j for j in sorted(self.absent) if j not in self._left)
 
     def heard_absent(self, now: float) -> tuple[AgentId, ...]:
-        """Those of them that have been heard lately."""
+        """Return the excluded neighbours that have sent something recently."""
         recent = now - PATIENCE * HEARTBEAT * self._pace
         return tuple(
             j
@@ -231,6 +233,6 @@ class Neighbours:
         )
 
     def waiting_for(self, there: Iterable[AgentId]) -> Sequence[AgentId]:
-        """Those it plays with that are not there yet."""
+        """Return the active neighbours that are not in ``there``."""
         seen = set(there)
         return tuple(j for j in self.peers if j not in seen)

@@ -1,10 +1,10 @@
-"""When to ask for what has not come.
+"""The timing of retransmission requests.
 
-A connection that is up loses nothing by itself. So slowness is no sign of loss, and copies would add to the
-load that makes agents slow: an agent waits for as long as it takes. It asks on evidence alone: its connection
-was lost, a copy comes first, or a neighbour has said more than has come. For some rounds it is then *eager*,
-and asks whenever it has waited for as long as an answer usually takes. That is measured, so on a busy machine
-copies keep to its pace even where messages get lost.
+A working connection loses nothing, so a slow reply does not indicate loss, and retransmissions would only add
+load. An agent therefore waits indefinitely unless it has evidence of loss: its connection broke, a
+retransmission arrived before the original, or a neighbour reports more messages than have arrived. The agent
+is then *eager* for some rounds, and requests a message after waiting one typical round trip. Round trips are
+measured, so retransmissions slow down on a busy machine.
 """
 
 from __future__ import annotations
@@ -14,27 +14,26 @@ import random
 
 from vicinal.node.driver.usual import DurationEstimate
 
-# The least eager pause: ten times what a timer of the event loop resolves.
+# The shortest retransmission timeout in seconds: ten times the event loop's timer resolution.
 EAGER = 0.01
-# The first one, while nothing is known of answers.
+# The retransmission timeout in seconds before any round trip has been measured.
 QUESTION = 0.05
-# Every further question waits longer. Pauses that double stand for seconds after some unlucky ones, of which
-# every run with losses has a few; and no loss is to cost more than the ceiling.
+# The backoff factor and the longest timeout in seconds. Doubling would cause stalls of several seconds after
+# a few consecutive losses, which occur in every lossy run.
 GROWTH, CEILING = 1.5, 10.0
-# Rounds for which a loss is remembered: of one message in a hundred it is mostly less to the next one.
+# Rounds for which timeouts stay active after a loss. At 1% loss, the next loss usually occurs sooner.
 REMEMBERED = 16
-# How often something is said again at once where messages get lost. Copies travel together and so cost
-# little; if three in ten get lost, one exchange of question and answer in twenty fails, not every second one.
+# Copies per retransmission after a loss. They are written together and cost little. At 30% loss, one
+# request-reply exchange in twenty then fails instead of one in two.
 AT_ONCE = 3
-# Spreads the copies of agents that wait for one another.
+# Relative jitter, so that agents waiting for each other do not retransmit simultaneously.
 JITTER = 0.2
-# So many agents that share a process say heartbeats, and are looked after, at the full pace; of more each
-# does so less often.
+# Above this number of agents per process, heartbeat and timer intervals grow proportionally.
 CROWD = 500
 
 
 def pace_of(crowd: int) -> float:
-    """By how much longer heartbeats and pauses take where so many agents share a process; at least 1."""
+    """Return the factor (at least 1) on heartbeat intervals and timeouts for ``crowd`` agents per process."""
     return max(1.0, crowd / CROWD)
 
 
@@ -42,20 +41,19 @@ class Pacer:
     """The retransmission timer of one agent.
 
     Args:
-        seed: of the jitter.
-        pace: by how much longer pauses take, see ``pace_of``.
-
+        seed: the seed for the jitter.
+        pace: the factor on all timeouts; see ``pace_of``.
     Attributes:
-        deadline: when to ask, in the seconds of ``now``; infinite while nothing is known to be lost.
-        pause: how long to wait for an answer to what was said last.
-        answer: how long one usually takes: what is said again sooner crosses it.
+        deadline: the time of the next request; infinite while there is no evidence of loss.
+        pause: the current timeout, in seconds.
+        answer: the typical round-trip time. An earlier retransmission would cross the reply.
     """
 
     __slots__ = ("_answers", "_eager_rounds", "_jitter", "_pace", "_seed", "answer", "deadline", "pause")
 
     def __init__(self, seed: str, pace: float = 1.0) -> None:
         self._seed, self._pace = seed, pace
-        self._jitter: random.Random | None = None  # made when it is needed: it takes 2.5 kB
+        self._jitter: random.Random | None = None  # created on demand, because it takes 2.5 kB
         self._answers = DurationEstimate()
         self._eager_rounds = 0
         self.answer = self.pause = QUESTION * pace
@@ -68,45 +66,47 @@ class Pacer:
 
     @property
     def times(self) -> int:
-        """How often to say something again at once."""
+        """The number of copies to send per retransmission."""
         return AT_ONCE if self._eager_rounds else 1
 
     def begin(self, now: float) -> None:
-        """A round begins, so the one before has ended."""
+        """Restart the timer at the beginning of a round."""
         if self._eager_rounds:
             self._eager_rounds -= 1
         self.restart(now)
 
     def restart(self, now: float) -> None:
-        """Something was said; wait for an answer, for ever unless messages get lost."""
+        """Reset the timeout after sending. The timer runs only if messages were lost recently."""
         self.pause = self.answer
         self.deadline = now + self.pause if self._eager_rounds else math.inf
 
     def overtaken(self, now: float) -> None:
-        """What was said after a missing message has come. Where messages do not keep their order the missing
-        one may still come, in the time of one way, half of an answer's."""
+        """Handle a gap in a neighbour's messages: allow half a round trip in case they were only
+        reordered.
+        """
         self.deadline = min(self.deadline, now + 0.5 * self.answer)
 
     def lost(self, now: float) -> None:
-        """Something was lost; what is due is not put off."""
+        """Record a loss and start the timer, without postponing an earlier deadline."""
         self._eager_rounds = REMEMBERED
         self.deadline = min(self.deadline, now + self.pause)
 
     def answered(self, took: float) -> None:
-        """A question was answered.
+        """Update the round-trip estimate after a request was answered.
 
         Args:
-            took: seconds; nan if it was put more than once.
+            took: the round trip in seconds; nan if the request was sent more than once.
         """
         if not math.isnan(took):
             self._answers.take(took)
-            # No four deviations: a question too many costs a copy, one too late keeps all waiting.
+            # Add one deviation, not four as in TCP: an early request is cheap, but a late one delays all
+            # agents.
             self.answer = max(EAGER, self._answers.mean + self._answers.deviation)
         elif not self._answers.mean:
             self.answer = min(GROWTH * self.answer, CEILING * self._pace)
 
     def back_off(self, now: float) -> None:
-        """Something was asked; wait for an answer, longer with every question."""
+        """Increase the timeout after sending a request."""
         self.pause = min(GROWTH * self.pause, CEILING * self._pace)
         if self._jitter is None:
             self._jitter = random.Random(self._seed)

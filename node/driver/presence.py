@@ -1,8 +1,7 @@
-"""What an agent says of itself on its own status topic, and what comes back from there.
+"""Publish an agent's status and heartbeats, and handle their echoes.
 
-Statuses are retained, so whoever subscribes later hears the newest one; heartbeats are not. The broker
-echoes both to the agent itself, which is how it learns that it is connected, and of another process that
-claims to be the same agent.
+Statuses are retained, so late subscribers get the newest one; heartbeats are not. The broker echoes both to
+the agent. The echo confirms the connection and reveals other processes that claim the same agent.
 """
 
 from __future__ import annotations
@@ -18,28 +17,27 @@ from vicinal.node.protocol.errors import DuplicateAgent
 if TYPE_CHECKING:
     from vicinal.node.driver.agent import Agent, Publish
 
-# Seconds between two answers to neighbours that ask for this agent's status.
+# The minimum seconds between two replies to requests for this agent's status.
 TELL_EVERY = 0.05
-# An agent whose neighbours all share its process says heartbeats for the sake of lost messages only, so many
-# times less often.
+# The factor on the heartbeat interval if all neighbours run in the same process. Heartbeats then serve only
+# to reveal lost messages.
 QUIET = 16.0
 
 _SAYS = {JOINING: JOIN, PLAYING: UP, LINGERING: DONE, GONE: LEFT}
 
 
 class Presence:
-    """Says that an agent is there, and what it is doing.
+    """The publisher of one agent's status and heartbeats.
 
     Args:
-        agent: of whom it speaks.
-        publish: hands a message to the network.
-        digest: of the public rules.
-        nonce: of the process.
-
+        agent: the agent's driver.
+        publish: sends a message to the network.
+        digest: the hash of the public rules.
+        nonce: the identifier of this process.
     Attributes:
-        topic: on which it speaks.
-        echoed: whether anything that it said has come back: from then on it is heard, and hears.
-        due: when a heartbeat is due, unless something is said before; in the clock's seconds.
+        topic: the agent's status topic.
+        echoed: whether the broker has echoed a status, which proves that sending and receiving work.
+        due: the clock time of the next heartbeat. Sending a message postpones it.
     """
 
     __slots__ = (
@@ -59,50 +57,51 @@ class Presence:
         self._agent, self._publish, self._digest, self._nonce = agent, publish, digest, nonce
         self.topic = topics.status(agent.run, agent.id)
         self.echoed = False
-        self._above = ""  # the process whose life was numbered above this one's
+        self._above = ""  # the nonce of the last process seen with a higher incarnation number
         self._told_at, self._called_at = -TELL_EVERY, agent.clock()
         self.spoken(self._called_at)
 
     def tell(self) -> None:
-        """Tell everybody what the agent is doing, now and whoever comes later."""
+        """Publish the agent's current status as a retained message."""
         self._told_at = self._agent.clock()
         self._publish(self.topic, self._status(self._standing()).pack(), retain=True)
 
     def tell_again(self) -> None:
-        """Tell a neighbour that asks. One that has asked since the last time will hear that time's answer,
-        or ask again; so a neighbour that asks without end makes nobody speak without end."""
+        """Publish the status on a neighbour's request, at most once per ``TELL_EVERY`` seconds.
+
+        The limit prevents a flood of replies. An ignored neighbour gets the previous reply or asks again.
+        """
         if self._agent.clock() >= self._told_at + TELL_EVERY:
             self.tell()
 
     def will(self) -> bytes:
-        """The last will: what the broker is to publish as the agent's status if the connection breaks."""
+        """Return the last will: the status that the broker publishes if the connection breaks."""
         return self._status(DOWN).pack()
 
     def spoken(self, now: float) -> None:
-        """The agent has said something: no heartbeat is needed for a while."""
+        """Postpone the next heartbeat because the agent has just published."""
         agent = self._agent
         quiet = agent.neighbours.liveness.sheltered and agent.joined
         self.due = now + HEARTBEAT * agent.pace * (QUIET if quiet else 1.0)
 
     def beat(self, now: float) -> None:
-        """Say that the agent is there."""
+        """Publish a heartbeat."""
         self.spoken(now)
         self._publish(self.topic, self._status(self._standing(), beat=True).pack())
 
     def tick(self, now: float, *, wanted: bool) -> None:
-        """Say that the agent is there if it has been silent for a heartbeat; if somebody wants to hear just
-        that, whatever else it has said meanwhile."""
+        """Publish a heartbeat if one is due. With ``wanted``, other messages do not postpone it."""
         if now >= self.due or (wanted and now >= self._called_at + HEARTBEAT * self._agent.pace):
             self._called_at = now
             self.beat(now)
 
     def echo(self, heard: Status) -> bool:
-        """Take in what has come from the agent's own topic.
+        """Handle a status received on the agent's own topic.
 
         Returns:
-            Whether this process said it.
+            Whether this process sent the status.
         Raises:
-            DuplicateAgent: if another process is this agent, and this one is to leave.
+            DuplicateAgent: if another process runs this agent and this process must exit.
         """
         agent = self._agent
         if heard.nonce == self._nonce:
@@ -110,7 +109,7 @@ class Presence:
             self.echoed = True
             return True
         if heard.incarnation > agent.incarnation:
-            # Numbered by a clock that was set back since, or forged: then nobody speaks up for it again.
+            # A higher number may come from a clock reset or a forgery. Only a live process raises it twice.
             if heard.nonce == self._above and heard.state in (JOIN, UP):
                 raise DuplicateAgent(
                     f"agent {agent.id}: another process runs this agent in run {agent.run} and is newer "
@@ -120,17 +119,17 @@ class Presence:
             agent.reject("later-life")
             agent.rise(heard.incarnation)
         elif heard.incarnation >= agent.incarnation and heard.state in (JOIN, UP):
-            # The later process leaves, by an order that both see alike, whatever reaches whom first.
+            # The process with the larger nonce exits, so both decide alike in any order of delivery.
             if heard.nonce < self._nonce:
                 raise DuplicateAgent(
                     f"agent {agent.id}: another process already runs this agent in run {agent.run} "
                     f"(incarnation {heard.incarnation}); this process exits"
                 )
-            # Somebody else claims this id after us. It will leave; our hello must stand.
+            # The other process started later and will exit. Overwrite its retained status.
             agent.reject("impostor")
             agent.hello()
         elif heard.state == DOWN and self.echoed:
-            # The broker noticed the end of our last connection only now; we are back already.
+            # The previous connection's last will arrived after the reconnection. Overwrite it.
             agent.hello()
         return False
 

@@ -1,14 +1,13 @@
-"""Rounds, kept by the local synchroniser (alpha): exactly this round's message of every neighbour.
+"""The alpha synchroniser, which gives a protocol exactly one message per neighbour and round.
 
-A round is complete when one message of it has come from every neighbour, so a neighbour is never more than
-one round ahead and two rounds of storage are enough. Who lacks a neighbour's message says its own last two
-again to that neighbour alone, as one, and asks; the neighbour answers likewise. So a pair in which either
-lost something is healed by one exchange, and nobody hears copies that it does not need. That a message is
-lost shows at the latest when the neighbour, which waits as well, says in its next heartbeat how many it has
-said. What the protocol is sent is the same, bit for bit, under any delay, loss, duplication or order.
+A round completes when every neighbour's message has arrived. A neighbour is thus at most one round ahead, and
+two rounds of buffering suffice. To request a missing message, an agent sends its own last two messages
+directly to that neighbour, which replies likewise. One exchange repairs losses in both directions, and other
+agents receive no duplicates. A loss is detected at the latest by the message count in the neighbour's next
+heartbeat. The protocol's input is identical under any delay, loss, duplication or reordering.
 
-On a directed graph the edge i -> j means that i listens to j. The synchroniser needs both directions, so i
-answers j with empty messages, pulses, on the private topic ``i/to/j``; contents travel along edges only.
+On a directed graph, the edge i -> j means that i receives from j. The synchroniser needs both directions, so
+i sends empty messages (pulses) on the topic ``i/to/j``. Protocol data travels only along edges.
 """
 
 from __future__ import annotations
@@ -32,7 +31,7 @@ if TYPE_CHECKING:
 
 
 class RoundSynchroniser(Synchroniser):
-    """The synchroniser of one agent. See ``Synchroniser``."""
+    """The synchroniser for rounds mode."""
 
     barrier = True
 
@@ -42,19 +41,19 @@ class RoundSynchroniser(Synchroniser):
         self._now: dict[AgentId, Message] = {}
         self._next: dict[AgentId, Message] = {}
         self._said_at = -math.inf
-        self._repeated: dict[AgentId, float] = {}  # to whom, and when
-        # In this round:
-        self._asked: dict[AgentId, float] = {}  # who was asked, and when; nan if more than once
-        self._overdue: set[AgentId] = set()  # who has said this round's message for sure
+        self._repeated: dict[AgentId, float] = {}  # neighbour -> time of the last retransmission to it
+        # The next two fields are reset in every round.
+        self._asked: dict[AgentId, float] = {}  # neighbour -> time of the request; nan if it was repeated
+        self._overdue: set[AgentId] = set()  # neighbours known to have sent this round's message
 
     @property
     def deadline(self) -> float:
-        """When to ask for what is missing unless it comes before."""
+        """The time at which missing messages are requested."""
         return self._pacer.deadline if self.agent.playing else math.inf
 
     @property
     def eager(self) -> bool:
-        """See ``Synchroniser``: while messages get lost."""
+        """Whether the retransmission timer is running."""
         return self._pacer.deadline < math.inf
 
     def clear(self) -> None:
@@ -89,7 +88,7 @@ class RoundSynchroniser(Synchroniser):
             self._pacer.overtaken(self.agent.clock())
 
     def take(self, message: Message) -> None:
-        """Keep a message of this round or the next, whatever the state: a neighbour may be faster.
+        """Buffer a message of this round or the next. A fast neighbour may send before this agent starts.
 
         Raises:
             Misaligned: if a neighbour is in another protocol in the same round.
@@ -106,7 +105,8 @@ class RoundSynchroniser(Synchroniser):
         else:
             agent.reject("ahead")
             if agent.incarnation and agent.playing and agent.may_restart(src):
-                # My memory is older than what I said before I lost it: nobody keeps what I would need.
+                # The restored state is outdated, and neighbours no longer hold the messages needed to catch
+                # up.
                 agent.open_epoch()
             return
         if src in slot:
@@ -121,7 +121,7 @@ class RoundSynchroniser(Synchroniser):
             self.told(src, message.round + 1)
 
     def advance(self) -> None:
-        """Go on for as long as rounds are complete."""
+        """Step the protocol for as long as a complete round of messages is available."""
         agent = self.agent
         while len(self._now) == len(agent.peers) and agent.state is PLAYING and self._all_accepted():
             now = self._now
@@ -136,7 +136,10 @@ class RoundSynchroniser(Synchroniser):
                 agent.keep_snapshot()
 
     def _all_accepted(self) -> bool:
-        """Drop what the protocol cannot read; the neighbour's copy of it, resent, may be better."""
+        """Drop invalid messages and return whether the round is still complete.
+
+        A dropped message may be a forgery, so the agent waits for the neighbour's retransmission.
+        """
         agent, conversation = self.agent, self.agent.conversation
         kind = conversation.kind
         for j, message in self._now.items():
@@ -154,19 +157,22 @@ class RoundSynchroniser(Synchroniser):
         return len(self._now) == len(agent.peers)
 
     def tick(self, now: float) -> None:
-        """Ask those whose message is lost, or may be because others were."""
+        """Request the missing messages if there is evidence of loss."""
         missing = self.awaited()
         if not self._overdue.isdisjoint(missing):
             self._pacer.lost(now)
         if not self._pacer.eager:
-            return self._pacer.restart(now)  # it was only late
+            return self._pacer.restart(now)  # the message was late, not lost
         self._pacer.back_off(now)
         for j in missing:
             self._repeat(j, now, asks=True)
 
     def asked(self, newest: Message) -> None:
-        """See ``Synchroniser``. What is older was said long ago; but one that has been started again may be so
-        far behind: it has forgotten what it said, and learns it from what it cannot have the answer to."""
+        """Answer a retransmission request for the current or the previous round.
+
+        Older requests are stale, unless the neighbour has restarted. The reply then shows that neighbour that
+        its restored state is outdated.
+        """
         behind = self.agent.round - newest.round
         if 0 <= behind <= 1 or (behind > 1 and newest.incarnation):
             self._answer(newest.src)
@@ -177,7 +183,7 @@ class RoundSynchroniser(Synchroniser):
             self._pacer.answered(self.agent.clock() - self._asked.pop(src))
 
     def _repeat(self, j: AgentId, now: float, *, asks: bool) -> None:
-        """Say the last two messages again to one neighbour; ask for its own, or answer."""
+        """Retransmit the last two messages to one neighbour, as a request or as a reply."""
         agent = self.agent
         self._repeated[j] = now
         topic, payloads = agent.conversation.said_to(j)
@@ -187,13 +193,15 @@ class RoundSynchroniser(Synchroniser):
             agent.repeat([(topic, codec.encode_again(asks, payloads))] * self._pacer.times)
 
     def _answer(self, j: AgentId) -> None:
-        """Say them to one that asks, unless that was done just now: then they are on their way. Where
-        messages get lost what was said first may as well be lost."""
+        """Answer a request, unless the messages were sent so recently that they are still in transit.
+
+        After recent losses the first request is always answered, since the original may be lost too.
+        """
         now, pacer = self.agent.clock(), self._pacer
         repeated = self._repeated.get(j, -math.inf)
         if now - max(self._said_at, repeated) > pacer.answer or (pacer.eager and repeated < self._said_at):
             self._repeat(j, now, asks=False)
 
     def awaited(self) -> Collection[AgentId]:
-        """Those whose message of this round is missing."""
+        """Return the neighbours whose message for this round is missing."""
         return [j for j in self.agent.peers if j not in self._now]

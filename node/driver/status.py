@@ -1,4 +1,4 @@
-"""An agent's status: the retained message by which neighbours know that it is there."""
+"""The status message, which the broker retains so that neighbours can see an agent's state."""
 
 from __future__ import annotations
 
@@ -18,21 +18,21 @@ JOIN, UP, DONE, LEFT, DOWN, QUIT = "join", "up", "done", "gone", "down", "quit"
 
 @dataclass(frozen=True, slots=True)
 class Status:
-    """What the topic ``<run>/<agent>/status`` holds.
+    """The payload of the topic ``<run>/<agent>/status``.
 
     Attributes:
-        state: ``join``: subscribed, and asks for the status of its neighbours; ``up``: plays; ``done``: the
-            last round is complete, goodbyes are awaited; ``gone``: has left with its result; ``down``: the
-            last will, published by the broker when the connection was lost; ``quit``: leaves for good.
-        incarnation: the agent's life, growing at each restart.
-        epoch: the computation it takes part in.
-        digest: of the public rules it plays by, and the seal of its run (``sealed``).
-        nonce: of its process; tells two processes apart that claim the same id.
-        without: neighbours that it plays without in this epoch, though they may come back.
-        hears: those of them that it has heard lately.
+        state: ``join`` (subscribed, and requesting the neighbours' statuses), ``up`` (running), ``done``
+            (finished, awaiting acknowledgements), ``gone`` (left with a result), ``down`` (the last will,
+            published by the broker when the connection breaks) or ``quit`` (left permanently).
+        incarnation: a number that grows at each restart of the agent.
+        epoch: the agent's current epoch.
+        digest: the hash of the public rules, combined with the launch id by ``sealed``.
+        nonce: distinguishes two processes that claim the same agent.
+        without: the neighbours that are excluded in this epoch but may return.
+        hears: those excluded neighbours that have sent something recently.
         beat: whether this is a heartbeat, which the broker does not retain.
-        words: how many messages it has said in this epoch. They left before the status did, so whoever reads
-            it and lacks one has lost it.
+        words: the number of messages sent in this epoch. They precede the status, so a receiver that has
+            fewer has detected a loss.
     """
 
     state: str
@@ -47,44 +47,44 @@ class Status:
 
     @property
     def rules(self) -> str:
-        """The digest of the public rules alone."""
+        """The hash of the public rules, without the launch id."""
         return self.digest.partition("~")[0]
 
     @property
     def seal(self) -> str:
-        """Of the run; see ``vicinal.node.protocol.part.AgentConfig``."""
+        """The launch id; see ``AgentConfig.seal``."""
         return self.digest.partition("~")[2]
 
     def pack(self) -> bytes:
-        """As bytes; ``read`` is the inverse."""
-        # Not `asdict`, which copies deeply and takes ten times as long: heartbeats are many.
+        """Encode the status; ``read`` is the inverse."""
+        # Heartbeats are frequent, so avoid `asdict`, whose deep copy takes ten times as long.
         return codec.pack({name: getattr(self, name) for name in self.__slots__})
 
 
 def sealed(digest: str, seal: str) -> str:
-    """The digest of the rules together with the seal of the run, if it has one."""
+    """Combine the hash of the rules with the launch id, if there is one."""
     return f"{digest}~{seal}" if seal else digest
 
 
-# Of statuses that are kept; with nobody absent they have some 150 bytes. What is longer is read each time: a
-# neighbour that says a thousand different ones of a mebibyte must not fill the memory.
+# The largest status to cache, in bytes; a typical one has about 150. The limit keeps a neighbour from filling
+# memory with many different huge statuses.
 _KEPT = 1024
 
 
 def read(payload: bytes) -> Status:
-    """Read a status.
+    """Decode a status.
 
     Raises:
-        Malformed: and nothing else, whatever the bytes are; kind ``status`` if they are not of this form.
+        Malformed: for any invalid payload; with kind ``status`` if it decodes but is not a status.
     """
     return _known(payload) if len(payload) <= _KEPT else _read(payload)
 
 
 def _read(payload: bytes) -> Status:
     said = codec.unpack(payload)
-    match {"words": 0, **said} if type(said) is dict else said:  # version 0.1.0 does not tell how many
+    match {"words": 0, **said} if type(said) is dict else said:  # 0.1.0 sends no message count
         case {
-            # A literal alone would be compared with an array, too, which raises.
+            # Match the type first, because comparing a literal with an array raises.
             "state": str("join" | "up" | "done" | "gone" | "down" | "quit") as state,
             "incarnation": incarnation,
             "epoch": epoch,
@@ -95,7 +95,7 @@ def _read(payload: bytes) -> Status:
             "beat": bool(beat),
             "words": words,
         } if (
-            # True is an int, too, and would be said on as True.
+            # Require exactly int: True would pass isinstance and be forwarded as a bool.
             all(type(n) is int and 0 <= n < codec.COUNT_LIMIT for n in (incarnation, epoch, words))
             and all(type(j) is str for j in (*without, *hears))
         ):
@@ -104,5 +104,5 @@ def _read(payload: bytes) -> Status:
             raise Malformed("status", f"not a status: {reprlib.repr(other)}")
 
 
-# The same heartbeat comes again and again, and to all local neighbours of who says it.
+# Cache decoded statuses, since identical heartbeats repeat and reach several local agents.
 _known = lru_cache(maxsize=1024)(_read)

@@ -1,8 +1,8 @@
-"""What an agent must not forget: enough to come back, after any crash, as the agent that it was.
+"""Durable storage that lets an agent recover its exact state after a crash.
 
-A store holds a snapshot (of the protocol, at the start of some round), the previous round's words (which
-neighbours may still need), and the log of what was heard in every round since. The driver appends to the
-log before it sends anything that depends on it. Nothing else is needed: a protocol is deterministic.
+A store holds a protocol snapshot from the start of some round, the previous round's outgoing message (for
+retransmission), and a log of all messages received since. The driver logs a message before sending anything
+that depends on it. This suffices because protocols are deterministic.
 """
 
 from __future__ import annotations
@@ -28,27 +28,27 @@ ENTRY_LIMIT = 1 << 28
 
 
 class StoreMismatch(OSError):
-    """What is stored belongs to another run, agent, version or to other rules.
+    """The stored files belong to a different run, agent, format version or set of rules.
 
-    To an agent that is one more way in which its store cannot be used: it says so and goes on without, and
-    what is not its own stays as it is.
+    The agent treats this like any store failure: it warns, continues without a store and leaves the files
+    unchanged.
     """
 
 
 @dataclass(slots=True)
 class StoredState:
-    """What a store gave back.
+    """The contents of an agent's store.
 
     Attributes:
-        epoch: the computation it belongs to.
-        round: the round in which the snapshot's words are said; the log starts there.
-        snapshot: packed, for ``protocol(resume=...)``; None: a fresh start, in round 0.
-        previous: the packed words of the round before, or None.
-        telemetry: what was measured until then and may not be on file yet (``Telemetry.state``), or None.
-        newest: free mode: the newest payload of each neighbour heard by then.
-        absent: neighbours that the computation is played without.
-        log: the payloads heard in each round since, one tuple a round; in free mode those that had become
-            newest at each tick since.
+        epoch: the epoch of the stored computation.
+        round: the round of the snapshot, at which the log starts.
+        snapshot: the packed value for ``protocol(resume=...)``; None means a fresh start in round 0.
+        previous: the packed outgoing message of the previous round, or None.
+        telemetry: measurements that may not be recorded yet (``Telemetry.state``), or None.
+        newest: in asynchronous mode, each neighbour's newest payload at the time of the snapshot.
+        absent: the neighbours excluded from the computation.
+        log: the payloads received since the snapshot, one tuple per round. In asynchronous mode, one tuple
+            per tick with the payloads that were new at that tick.
     """
 
     epoch: int = 0
@@ -62,16 +62,16 @@ class StoredState:
 
 
 class Store(Protocol):
-    """Where one agent keeps what it must not forget. A call returns when it is as durable as promised.
+    """The interface of an agent's durable storage. Each write completes before the call returns.
 
-    Raises (every method): OSError if it cannot be; the driver then says so and goes on without.
+    Every method may raise OSError. The driver then warns and continues without the store.
     """
 
     def load(self) -> tuple[int, StoredState | None]:
-        """(incarnation of the last life or -1, what it left or None if nothing, or nothing readable)."""
+        """Return the last incarnation number (or -1) and its state (or None if missing or unreadable)."""
 
     def begin(self, incarnation: int) -> None:
-        """A life begins; a later ``load`` tells which."""
+        """Store the number of a new incarnation."""
 
     def reset(self, saved: StoredState) -> None:
         """Replace everything by a snapshot with an empty log."""
@@ -81,7 +81,7 @@ class Store(Protocol):
 
 
 class MemoryStore:
-    """Survives the agent but not the process: for tests and the virtual network."""
+    """An in-memory store for tests and the virtual network. It survives only simulated crashes."""
 
     def __init__(self) -> None:
         self.incarnation = -1
@@ -106,15 +106,14 @@ class MemoryStore:
 
 
 class DiskStore:
-    """Survives the process and, with ``sync``, the machine. Three small files in a folder of its own.
+    """A store in three small files. It survives a process crash and, with ``sync``, a machine crash.
 
     Args:
-        directory: made at the first write, mode 0700.
-        identity: run, agent and rules; a store of anything else is refused.
-        sync: whether every log entry is on the disk (fdatasync) before ``append`` returns. Without it the
-            log survives the death of the process, but not that of the machine.
-        inputs: digest of what the agent computes from. A state that was saved with another digest is not
-            loaded, so the agent opens a new epoch. A state without one is loaded and adopts this one.
+        directory: the store's own folder, created with mode 0700 at the first write.
+        identity: identifies the run, agent and rules. Files with another identity are refused.
+        sync: whether ``append`` calls fdatasync before returning.
+        inputs: digest of the agent's inputs. A state that was saved with another digest is not loaded, so the
+            agent opens a new epoch. A state without one is loaded and adopts this one.
     """
 
     def __init__(self, directory: Path, identity: str, *, sync: bool, inputs: str | None = None) -> None:
@@ -123,10 +122,10 @@ class DiskStore:
         self._log = -1
 
     def load(self) -> tuple[int, StoredState | None]:
-        """See ``Store``.
+        """Read the last incarnation number and the stored state.
 
         Raises:
-            StoreMismatch: if the files are another run's, agent's or version's, naming both; an OSError.
+            StoreMismatch: if the files belong to another run, agent or format version.
         """
         life = self._read("life")
         incarnation = life[0] if life is not None and type(life[0]) is int else -1
@@ -144,8 +143,8 @@ class DiskStore:
             self._write("snapshot", (*snapshot[:-1], self._inputs))
 
     def reset(self, saved: StoredState) -> None:
-        """See ``Store``. A crash at any instant leaves the old state or the new one."""
-        # The log names the snapshot it continues: an old log beside a new snapshot is known for what it is.
+        """Replace the stored state atomically: a crash leaves either the old state or the new one."""
+        # The log's header identifies its snapshot, so an old log beside a new snapshot is ignored.
         where, words = (saved.epoch, saved.round), (saved.snapshot, saved.previous)
         self._write("snapshot", (*where, *words, saved.telemetry, saved.newest, saved.absent, self._inputs))
         self._open_log(saved, fresh=True)
@@ -161,7 +160,7 @@ class DiskStore:
             _datasync(self._log)
 
     def close(self) -> None:
-        """Let go of the files."""
+        """Close the log file."""
         if self._log >= 0:
             os.close(self._log)
             self._log = -1
@@ -186,7 +185,7 @@ class DiskStore:
                 return None
 
     def _read(self, name: str) -> tuple[Any, ...] | None:
-        """The content of one of the small files; None if missing, torn or corrupt."""
+        """Return the contents of a single-entry file, or None if it is missing, truncated or corrupt."""
         try:
             data = (self.directory / name).read_bytes()
         except FileNotFoundError:
@@ -205,7 +204,7 @@ class DiskStore:
         return (*content, None) if version == 2 and name == "snapshot" else content
 
     def _write(self, name: str, content: tuple[Any, ...]) -> None:
-        """Replace a small file; after a crash it is the old one or the new one, whole."""
+        """Replace a single-entry file atomically."""
         path, temporary = self.directory / name, self.directory / f"{name}.new"
         fd = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
         try:
@@ -224,7 +223,7 @@ class DiskStore:
         self.close()
         path = self.directory / "log"
         if not fresh:
-            # Cut a torn tail off, or what is appended behind it could not be read.
+            # Remove a partly written last entry, which would make later entries unreadable.
             entries, whole = _entries(path.read_bytes()) if path.exists() else ([], 0)
             fresh = not entries or entries[0] != (_LOG_VERSION, saved.epoch, saved.round)
             if not fresh:
@@ -242,7 +241,7 @@ class DiskStore:
         except FileNotFoundError:
             return []
         if not entries or entries[0] != (_LOG_VERSION, saved.epoch, saved.round):
-            return []  # the log of the snapshot before
+            return []  # this log belongs to an earlier snapshot
         return [entry for entry in entries[1:] if all(type(payload) is bytes for payload in entry)]
 
 
@@ -252,7 +251,7 @@ def _entry(content: tuple[Any, ...]) -> bytes:
 
 
 def _entries(data: bytes) -> tuple[list[tuple[Any, ...]], int]:
-    """The whole entries at the start of a file, and how many bytes they take."""
+    """Return the intact entries at the start of a file, and their total size in bytes."""
     entries, start = [], 0
     while start + _HEAD.size <= len(data):
         length, check = _HEAD.unpack_from(data, start)
@@ -270,7 +269,7 @@ def _entries(data: bytes) -> tuple[list[tuple[Any, ...]], int]:
     return entries, start
 
 
-# macOS has no fdatasync, and its fsync stops at the disk's own cache: enough for the death of a process.
+# macOS has no fdatasync. Its fsync does not flush the disk's cache, but suffices for process crashes.
 _datasync = getattr(os, "fdatasync", os.fsync)
 
 

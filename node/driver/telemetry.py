@@ -1,12 +1,12 @@
-"""Measurements of one agent: gathered into batches, and kept until the recorder has them on file.
+"""Batch an agent's measurements and keep them until the recorder acknowledges them.
 
-Recording must not slow anybody down, so batches are published like any message and nothing waits for them.
-Like any message they may be lost, with the broker or with the recorder's connection; so each is kept until
-the recorder is known to have written it, and is published again until then. What is kept is bounded.
+Recording must not slow agents down, so batches are published without waiting. They can be lost if the broker
+or the recorder's connection fails. Each batch therefore stays in a bounded buffer and is retransmitted until
+the recorder has written it.
 
-The rows of one computation (an epoch) are counted from 0, whatever the agent's lives: an agent that comes
-back from its store makes the same rows again under the same numbers. So the recorder can tell a repetition
-from a gap, and a gap that will be filled from one that will not.
+Rows are numbered from 0 within an epoch, across incarnations: an agent that recovers from its store produces
+the same rows with the same numbers. The recorder can thus distinguish duplicates, temporary gaps and
+permanent gaps.
 """
 
 from __future__ import annotations
@@ -25,19 +25,20 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
 VERSION = 2
-# Bytes of batches that wait for the recorder. Beyond it the oldest batch is dropped, counted, and the
-# recorder is told that it will not come. 1 MiB holds a minute of 1,000 rounds a second with two numbers each.
+# The buffer size for unacknowledged batches, in bytes. On overflow the oldest batch is dropped and counted,
+# and the recorder is informed. 1 MiB holds about a minute of two numbers per round at 1,000 rounds per
+# second.
 LIMIT = 1 << 20
-# A batch is closed at so many rows at the latest: with 64 columns it is a quarter of the largest message.
+# The maximum rows per batch. With 64 columns, a batch then takes a quarter of the message size limit.
 ROWS = 512
-# ROWS and LIMIT hold up to this many columns. Rows that are k times as wide make batches of a k-th of the
-# rows, to fit a message, and may take k times the bytes, so that as many rounds can wait.
+# ROWS and LIMIT apply up to this many columns. For rows k times as wide, ROWS is divided by k so that a batch
+# fits in a message, and LIMIT is multiplied by k so that the buffer holds as many rounds.
 _COLUMNS = 64
-# A batch that nobody has acknowledged is published again after so many seconds, doubling up to the second.
-# The recorder writes, and then acknowledges, once a second.
+# The initial and maximum retransmission timeouts in seconds; the timeout doubles each time. The recorder
+# writes and acknowledges once per second.
 AGAIN = (5.0, 40.0)
 
-Stream = tuple[int, int]  # epoch, and the life that counted its rows from 0
+Stream = tuple[int, int]  # (epoch, the incarnation that produced row 0)
 
 
 @dataclass(slots=True)
@@ -53,18 +54,17 @@ class _Batch:
 
 
 class Telemetry:
-    """Rows of (round, time, values) under fixed columns; a new set of columns starts a new batch.
+    """One agent's buffer of (round, time, values) rows. A change of columns starts a new batch.
 
     Args:
-        run, agent: whose measurements these are.
-        incarnation: the agent's life.
-        every: keep every so many rounds' rows; 0 keeps none.
-
+        run, agent: the ids of the run and the agent.
+        incarnation: the agent's incarnation number.
+        every: rounds between two recorded rows; 0 records nothing.
     Attributes:
-        topic: where batches are published.
-        latest: the newest value of every column ever recorded, for whoever watches.
-        skipped: rows left out because a number was not finite.
-        dropped: rows lost because too much was waiting.
+        topic: the topic on which batches are published.
+        latest: the newest value of every column, for progress displays.
+        skipped: the number of rows omitted because a value was not finite.
+        dropped: the number of rows lost to buffer overflow.
     """
 
     def __init__(self, run: str, agent: str, incarnation: int, every: int) -> None:
@@ -72,21 +72,21 @@ class Telemetry:
         self.latest: dict[str, float] = {}
         self.skipped = self.dropped = 0
         self._incarnation, self._every = incarnation, every
-        self._kept: list[_Batch] = []  # a deque would take 600 bytes, empty or not
+        self._kept: list[_Batch] = []  # a list, because even an empty deque takes 600 bytes
         self._bytes = 0
-        self._width = 1  # of the widest row so far, in multiples of _COLUMNS
+        self._width = 1  # width of the widest row so far, in multiples of _COLUMNS
         self._again_at, self._pause = math.inf, AGAIN[0]
         self._columns: tuple[str, ...] = ()
         self._open()
         self.begin(0)
 
     def begin(self, epoch: int) -> None:
-        """A computation begins: what is measured from now on belongs to it."""
+        """Start the row stream of a new epoch."""
         self._close()
         self._stream: Stream = (epoch, self._incarnation)
         self._next = self._recorded = 0
         self._columns, self._ended = (), False
-        self._measured: int | None = None  # the round of the last row, kept or not
+        self._measured: int | None = None  # the round of the last measurement, even if it was not recorded
 
     def add(self, round_: int, record: Mapping[str, float]) -> None:
         """Keep the measurements of a round; a row with a number that is not finite is left out."""
@@ -95,9 +95,9 @@ class Telemetry:
             return
         self.latest.update(record)
         columns = tuple(record)
-        # Some protocols measure in every second round only: a row also stands for the rounds since the last.
+        # Some protocols measure only every second round, so a row covers all rounds since the previous row.
         since, self._measured = 1 if self._measured is None else max(1, round_ - self._measured), round_
-        # The first row under new columns is always kept: facts are recorded once, whatever the rhythm.
+        # Always keep the first row with new columns, because constants are reported only once.
         if not self._every or (columns == self._columns and round_ % self._every >= since):
             return
         if columns != self._columns or len(self._rows) >= ROWS // self._width:
@@ -106,26 +106,26 @@ class Telemetry:
             self._widen(columns)
         index, self._next = self._next, self._next + 1
         if index < self._recorded:
-            return  # made again by a later life, and on file already
+            return  # this row comes from a replay and is already recorded
         self._rounds.append(round_)
         self._times.append(time.time())
         self._rows.append(tuple(record.values()))
 
     def __len__(self) -> int:
-        """Rows that were never published."""
+        """Return the number of rows that are waiting to be published."""
         return len(self._rows) + sum(batch.count for batch in self._kept if not batch.sent)
 
     @property
     def settled(self) -> bool:
-        """Whether all that was measured is on file."""
+        """Whether the recorder has acknowledged all measurements."""
         return not self._rows and not self._kept
 
     def take(self, now: float, *, last: bool = False) -> list[bytes]:
-        """The payloads to publish now: what is new, and again what has waited for too long.
+        """Return the payloads to publish now: new batches and overdue retransmissions.
 
         Args:
-            now: seconds, on any clock that is always the same.
-            last: whether this agent measures nothing more, which the last batch says.
+            now: the current time in seconds, always from the same clock.
+            last: whether to end the stream with a final marker batch.
         """
         self._close()
         if last and self._every and not self._ended:
@@ -141,20 +141,20 @@ class Telemetry:
             if not batch.sent:
                 batch.sent = True
                 head = (VERSION, self._incarnation, *batch.stream, floor, batch.first, batch.last)
-                # 0x9b: array of eleven, the seven of the head and the four of the body.
+                # 0x9b starts a MessagePack array of 11 values: 7 from the head and 4 from the body.
                 payloads.append(b"\x9b" + codec.pack(head)[1:] + batch.body[1:])
         if payloads:
             self._again_at = now + self._pause
         return payloads
 
     def again(self) -> None:
-        """Publish all that is not known to be on file once more: connection or recorder were away."""
+        """Mark all unacknowledged batches for retransmission, after the agent or the recorder reconnects."""
         for batch in self._kept:
             batch.sent = False
         self._again_at = math.inf
 
     def recorded(self, stream: Stream, rows: int) -> None:
-        """The recorder has the first so many rows of a stream on file."""
+        """Handle the recorder's acknowledgement of the first ``rows`` rows of a stream."""
         if stream == self._stream:
             self._recorded = max(self._recorded, rows)
         before = len(self._kept)
@@ -166,24 +166,24 @@ class Telemetry:
             self._again_at = math.inf
 
     def discard(self) -> None:
-        """Nobody records: keep nothing of what was measured."""
+        """Discard all buffered measurements. Used when there is no recorder."""
         self._kept.clear()
         self._open()
         self._bytes, self._again_at = 0, math.inf
 
-    # -- across lives ----------------------------------------------------------------------------------
+    # Crash recovery
 
     def state(self) -> bytes:
-        """What a later life needs to go on here, for ``restore``: for the store, beside a snapshot."""
+        """Return the packed state that is stored with a snapshot; ``restore`` is the inverse."""
         self._close()
         kept = tuple((*b.stream, b.first, b.count, b.last, b.body) for b in self._kept)
         return codec.pack((*self._stream, self._next, self._columns, kept))
 
     def restore(self, state: bytes | None, round_: int = 0) -> None:
-        """Go on where an earlier life stood in a round; None: where the first one began.
+        """Restore the state that was saved in the given round. None restores the initial state.
 
         Raises:
-            Malformed: if this is no state.
+            Malformed: if the bytes are not a telemetry state.
         """
         if state is None:
             self._stream = (0, 0)
@@ -199,7 +199,7 @@ class Telemetry:
             case _:
                 raise Malformed("telemetry", "not the state of an agent's telemetry")
 
-    # -- batches ---------------------------------------------------------------------------------------
+    # Batching
 
     def _widen(self, columns: tuple[str, ...]) -> None:
         self._width = max(self._width, math.ceil(len(columns) / _COLUMNS))

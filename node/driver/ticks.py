@@ -1,12 +1,12 @@
-"""Free-running time: every agent ticks on its own, and hears the newest message of each neighbour.
+"""Asynchronous mode: each agent steps on its own timer, using each neighbour's newest message.
 
-There is no barrier: at each tick the protocol is sent what is newest of every neighbour heard so far, be it
-new or not, and what it says goes out at once. So a lost message is healed by the next one, and a slow
-neighbour holds nobody up. What a protocol is sent depends on timing; it must be one that bears that
-(``vicinal.node.consensus.ratio``, ``flow``, ``flooding``; a best response that contracts in a maximum norm),
-and what needs rounds keeps rounds of its own (``vicinal.node.protocol.in_rounds.in_rounds``).
+There is no barrier. At each tick the protocol receives the newest message from every neighbour that has sent
+one, even if it is unchanged, and its output is published immediately. The next message replaces a lost one,
+and a slow neighbour blocks no other agent. The input depends on timing, so the protocol must tolerate that.
+Examples are ``ratio``, ``flow`` and ``flooding`` in ``vicinal.node.consensus``, and best responses that
+contract in a maximum norm. Round-based protocols need ``vicinal.node.protocol.in_rounds``.
 
-Messages of one neighbour are ordered by epoch, incarnation and the sender's count of ticks.
+A neighbour's messages are ordered by epoch, incarnation and tick count.
 """
 
 from __future__ import annotations
@@ -27,18 +27,18 @@ if TYPE_CHECKING:
     from vicinal.node.driver.store import StoredState
     from vicinal.node.protocol.part import AgentId
 
-# Spreads the ticks of agents that were started together.
+# Relative jitter of the tick period, which desynchronises agents that started together.
 JITTER = 0.2
-# An agent that has left tells its last words to a neighbour that still speaks once in so many of its ticks.
+# The minimum interval, in ticks, at which a finished agent resends its last message to a running neighbour.
 ANSWER_EVERY = 0.5
 
 
 class TickSynchroniser(Synchroniser):
-    """The ticks of one agent. See ``Synchroniser``.
+    """The synchroniser for asynchronous mode.
 
     Args:
-        agent: whose time it keeps.
-        period: seconds between two ticks, > 0; each varies by ``JITTER``, drawn from run and agent.
+        agent: the agent's driver.
+        period: seconds between two ticks, > 0. Each interval varies by ``JITTER``, seeded by the agent's id.
     """
 
     barrier = False
@@ -50,14 +50,14 @@ class TickSynchroniser(Synchroniser):
         self._period = period
         self._jitter = random.Random(agent.id)
         self._newest: dict[AgentId, Message] = {}
-        self._unlogged: set[AgentId] = set()  # whose newest message the log does not hold yet
-        self._gone: tuple[AgentId, ...] = ()  # since the last tick
-        self._answered: dict[AgentId, float] = {}  # who was told the last words once more, and when
+        self._unlogged: set[AgentId] = set()  # neighbours whose newest message is not logged yet
+        self._gone: tuple[AgentId, ...] = ()  # neighbours excluded since the last tick
+        self._answered: dict[AgentId, float] = {}  # neighbour -> when the last message was resent to it
         self._deadline = math.inf
 
     @property
     def deadline(self) -> float:
-        """The next tick."""
+        """The time of the next tick."""
         return self._deadline
 
     def clear(self) -> None:
@@ -65,7 +65,7 @@ class TickSynchroniser(Synchroniser):
         self._newest, self._unlogged, self._gone = {}, set(), ()
 
     def replay(self, left: StoredState) -> None:
-        """See ``Synchroniser``. An entry of the log holds what had become newest since the one before."""
+        """Replay the log, in which each entry holds the messages that were new at one tick."""
         self._note(left.newest)
         for gone, *payloads in left.log:
             self._note(payloads)
@@ -93,7 +93,7 @@ class TickSynchroniser(Synchroniser):
     def said(self, now: float) -> None:
         """See ``Synchroniser``."""
         if not self.agent.round:
-            # What came before the protocol could tell whether it can read it.
+            # Validate the messages that arrived before the protocol provided its first validator.
             for j in [j for j, message in self._newest.items() if not self._readable(message)]:
                 del self._newest[j]
                 self._unlogged.discard(j)
@@ -111,13 +111,14 @@ class TickSynchroniser(Synchroniser):
         self._wait(now)
 
     def take(self, message: Message) -> None:
-        """Keep a message if it is newer than what is there and can be read; else the older one stays."""
+        """Replace a neighbour's stored message if the new message is newer and valid."""
         agent, src = self.agent, message.src
         known = self._newest.get(src)
         if known is not None:
             if message.incarnation > known.incarnation:
                 if message.since < known.round:
-                    # It has forgotten what others have built upon, and would go on differently from there.
+                    # The neighbour restarted from an outdated state and would contradict its earlier
+                    # messages.
                     return agent.open_epoch() if agent.may_restart(src) else None
             elif message.round <= known.round:
                 return agent.reject("duplicate" if message.round == known.round else "overtaken")
@@ -137,8 +138,10 @@ class TickSynchroniser(Synchroniser):
             self._answer(src)
 
     def _answer(self, src: AgentId) -> None:
-        """It still speaks, and may lack my last words. They are the same ever after: nobody answers them. Nor
-        are they told as often as it likes."""
+        """Resend the final message, at a limited rate, to a neighbour that is still running.
+
+        Receivers drop repeats as duplicates, so replies cannot loop.
+        """
         agent, now = self.agent, self.agent.clock()
         if now - self._answered.get(src, -math.inf) >= ANSWER_EVERY * self._period:
             self._answered[src] = now
@@ -150,10 +153,10 @@ class TickSynchroniser(Synchroniser):
         return self.agent.conversation.accepts(message, heard=heard)
 
     def advance(self) -> None:
-        """See ``Synchroniser``: nothing happens before the next tick."""
+        """Do nothing, since the protocol advances only at ticks."""
 
     def tick(self, now: float) -> None:
-        """Let the protocol hear what is newest, and say what comes of it; or repeat its last words."""
+        """Step the protocol and publish its output, or resend the last message if it has finished."""
         agent = self.agent
         self._wait(now)
         if not agent.playing:
@@ -173,6 +176,6 @@ class TickSynchroniser(Synchroniser):
         self._deadline = now + self._period * (1.0 + JITTER * self._jitter.uniform(-1.0, 1.0))
 
     def awaited(self) -> Collection[AgentId]:
-        """Those not heard yet, and those that seem to be down; nobody else is waited for."""
+        """Return the neighbours that are suspected or have not sent a message yet."""
         suspects = self.agent.neighbours.suspects()
         return [j for j in self.agent.peers if j not in self._newest or j in suspects]

@@ -1,5 +1,4 @@
-"""What the ways of keeping time have in common: rounds (``vicinal.node.driver.rounds``), free ticks
-(``vicinal.node.driver.ticks``)."""
+"""The base class of the synchronisers for rounds mode (``rounds``) and asynchronous mode (``ticks``)."""
 
 from __future__ import annotations
 
@@ -16,18 +15,17 @@ if TYPE_CHECKING:
 
 
 class Synchroniser(abc.ABC):
-    """Decides when an agent's protocol goes on, and with which of the messages that have come.
+    """The policy that decides when a protocol advances, and with which messages.
 
-    The agent checks who speaks, in which life and in which epoch; what is left is handed to ``take``. The
-    timekeeper lets the protocol hear, has the agent say what comes of it, and repeats what may be lost.
+    The driver checks each message's sender, incarnation and epoch before passing it to ``take``. The
+    synchroniser steps the protocol, has the driver publish the output, and retransmits lost messages.
 
     Args:
-        agent: whose time it keeps.
-
+        agent: the agent's driver.
     Attributes:
-        barrier: whether nothing may be said before every neighbour has said hello.
-        eager: whether ``deadline`` wants to be kept to the millisecond.
-        deadline: when ``tick`` has something to do; in the clock's seconds.
+        barrier: whether all neighbours must announce themselves before the agent sends.
+        eager: whether ``deadline`` needs millisecond precision.
+        deadline: the clock time at which ``tick`` is next due.
     """
 
     barrier: bool
@@ -45,47 +43,47 @@ class Synchroniser(abc.ABC):
 
     @abc.abstractmethod
     def clear(self) -> None:
-        """A new computation begins: forget what was heard in the old one."""
+        """Discard the buffered messages when a new computation begins."""
 
     @abc.abstractmethod
     def replay(self, left: StoredState) -> None:
-        """Let the protocol hear again what it has heard since a snapshot; nothing is said."""
+        """Feed the logged messages to the protocol without publishing its output."""
 
     def lose(self, names: tuple[AgentId, ...]) -> None:
-        """These neighbours are gone, and the protocol goes on without them."""
+        """Continue the protocol without these neighbours."""
         raise NotImplementedError(f"{names} are gone: expected a new epoch")
 
     def remember(self, saved: StoredState) -> None:
-        """Add to a snapshot what ``replay`` needs beside the log."""
+        """Add to a snapshot the state that ``replay`` needs in addition to the log."""
         return
 
     @abc.abstractmethod
     def said(self, now: float) -> None:
-        """Something new is being said."""
+        """Record that the agent is sending a new message."""
 
     @abc.abstractmethod
     def resume(self, now: float) -> None:
-        """The agent is back, from its store or on a new connection: what it said last may never have left."""
+        """Retransmit after a restart or reconnection, since the last message may have been lost."""
 
     def told(self, src: AgentId, words: int) -> None:
-        """A neighbour says how many messages it has said so far."""
+        """Handle a neighbour's report of how many messages it has sent."""
         return
 
     def asked(self, newest: Message) -> None:
-        """A neighbour whose newest message this is lacks this agent's of the same round."""
+        """Handle a neighbour's request for this agent's message in the round of ``newest``."""
         return
 
     def answered(self, src: AgentId) -> None:
-        """A neighbour is about to say its last words again, because this agent has asked for them."""
+        """Record that a neighbour has answered a retransmission request."""
         return
 
     def finished(self, now: float) -> None:
-        """The protocol has returned; its last words may still be needed."""
+        """Record that the protocol has returned. Neighbours may still need its last message."""
         return
 
     @abc.abstractmethod
     def take(self, message: Message) -> None:
-        """Take in a message of this epoch, of the sender's newest life.
+        """Handle a message from the current epoch and the sender's newest incarnation.
 
         Raises:
             AgentError: if the agent cannot go on.
@@ -93,16 +91,16 @@ class Synchroniser(abc.ABC):
 
     @abc.abstractmethod
     def advance(self) -> None:
-        """Go on, if the messages that came before the agent was ready allow it."""
+        """Step the protocol if the buffered messages allow it."""
 
     @abc.abstractmethod
     def tick(self, now: float) -> None:
-        """The deadline has passed."""
+        """Handle the expiry of ``deadline``."""
 
     @abc.abstractmethod
     def awaited(self) -> Collection[AgentId]:
-        """The neighbours whose word is missing while the agent plays."""
+        """Return the neighbours whose message the running protocol is waiting for."""
 
     def again(self) -> None:
-        """Publish once more what neighbours may still need."""
+        """Retransmit the messages that neighbours may still need."""
         self.agent.repeat([message for outgoing in self.agent.conversation.kept for message in outgoing])

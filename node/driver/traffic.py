@@ -1,4 +1,4 @@
-"""What an agent has published and has heard of its neighbours, counted."""
+"""Counters of an agent's sent and received messages."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ if TYPE_CHECKING:
 
 
 class Traffic:
-    """Counts messages of rounds; statuses are not counted.
+    """Counters of protocol messages. Statuses are not counted.
 
     Attributes:
-        sent, sent_bytes: publishes, first copies only.
-        resent: further copies published.
-        received, received_bytes: messages from neighbours, first copies only.
-        heard_from: of whom they were, and how many.
+        sent, sent_bytes: published messages, excluding retransmissions.
+        resent: retransmitted messages.
+        received, received_bytes: messages from neighbours, excluding duplicates.
+        heard_from: neighbour -> number of messages received.
     """
 
     __slots__ = ("heard_from", "received", "received_bytes", "resent", "sent", "sent_bytes")
@@ -29,10 +29,10 @@ class Traffic:
         self.heard_from: Counter[AgentId] = Counter()
 
     def hear(self, messages: Mapping[AgentId, Message]) -> None:
-        """Count what has been heard in a round, a message of each neighbour."""
+        """Count the messages received in one round."""
         self.received += len(messages)
         heard_from, size = self.heard_from, 0
-        for j, message in messages.items():  # once a round: `Counter.update` takes three times as long
+        for j, message in messages.items():  # `Counter.update` takes three times as long as this loop
             heard_from[j] += 1
             size += len(message.raw)
         self.received_bytes += size

@@ -1,7 +1,7 @@
-"""How long something usually takes: the estimator of TCP's retransmission timer (RFC 6298).
+"""Estimate typical durations as TCP's retransmission timer does (RFC 6298).
 
-A mean and a deviation, both smoothed, so a machine that becomes busy is followed within some samples. By
-Karn's rule nothing is taken in that was asked for more than once: nobody knows which question was answered.
+The smoothed mean and deviation adapt to a change in load within a few samples. Following Karn's rule, callers
+omit samples from repeated requests, since the reply could belong to any of them.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ class DurationEstimate:
         self.mean = self.deviation = 0.0
 
     def take(self, took: float) -> None:
-        """Take in how long it took once."""
+        """Update the estimate with one measured duration."""
         if not self.mean:
             self.mean, self.deviation = took, 0.5 * took
             return
@@ -33,5 +33,5 @@ class DurationEstimate:
 
     @property
     def longest(self) -> float:
-        """What is seldom exceeded."""
+        """A duration that is rarely exceeded: the mean plus four deviations."""
         return self.mean + 4.0 * self.deviation

@@ -1,1 +1,1 @@
-"""The drivers of one operating-system process, their connections, and whom they report to."""
+"""The agent process: its drivers, broker connections and reporting."""

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 def open_store(part: AgentConfig, directory: Path, *, sync: bool) -> DiskStore:
-    """Return the store of the agent that has this part."""
+    """Return the store of the agent with this configuration."""
     digest = hashlib.sha256(json.dumps([part.utility, part.hears, part.heard_by], sort_keys=True).encode())
     if isinstance(part.utility, dict) and part.utility.get("family") == "custom":
         digest.update(_read_module(part.utility.get("class", "")))

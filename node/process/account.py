@@ -1,4 +1,4 @@
-"""What an agent tells of itself as plain data: how far it is, what came of it, and what it took."""
+"""Build an agent's progress reports, counters and final report as plain data."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 
 def progress(agent: Agent) -> dict[str, Any]:
-    """Where an agent stands, for whoever watches."""
+    """Return an agent's progress report."""
     return {
         "state": agent.state,
         "round": agent.round,
@@ -30,7 +30,7 @@ def progress(agent: Agent) -> dict[str, Any]:
 
 
 def counts(agent: Agent) -> dict[str, Any]:
-    """What an agent has counted in this life."""
+    """Return the counters of the agent's current incarnation."""
     traffic = agent.traffic
     return {
         "incarnation": agent.incarnation,
@@ -47,13 +47,13 @@ def counts(agent: Agent) -> dict[str, Any]:
 
 
 def counts_of(part: AgentConfig, rounds: int, private: int) -> dict[str, Any]:
-    """What an agent has said and heard that was stepped with others, without a network between them.
+    """Return the message counts that an agent stepped in lockstep would have had on a network.
 
     Args:
-        part: its part.
-        rounds: how many it has played.
-        private: in how many of these it told neighbours things of their own: one message a neighbour. Else a
-            round is one broadcast, and a pulse for whoever is heard and does not listen.
+        part: the agent's configuration.
+        rounds: the number of rounds that it ran.
+        private: the number of rounds with direct messages, which take one message per neighbour. Other rounds
+            take one broadcast, plus an acknowledgement for each one-way incoming edge.
     """
     peers, listeners = {*part.hears, *part.heard_by}, set(part.heard_by)
     public = bool(listeners) + sum(j not in listeners for j in part.hears)
@@ -65,7 +65,7 @@ def counts_of(part: AgentConfig, rounds: int, private: int) -> dict[str, Any]:
 
 
 def describe(agent: Agent) -> dict[str, Any]:
-    """An agent's result, among whom it was found, and what it took, as plain data."""
+    """Return an agent's final report: its result, active neighbours and counters."""
     return {
         "agent": agent.id,
         **result_of(agent.result),
@@ -81,6 +81,6 @@ def describe(agent: Agent) -> dict[str, Any]:
 
 
 def result_of(result: Any) -> dict[str, Any]:
-    """What a protocol returned, and among how many agents that was found."""
+    """Return a protocol's result as plain data, with the component size if the result states it."""
     told = None if result is None else plain(result)
     return {"result": told, "component_size": told.get("agents") if isinstance(told, dict) else None}

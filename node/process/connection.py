@@ -1,4 +1,4 @@
-"""One connection to the broker, made again whenever it is lost."""
+"""A broker connection that reconnects automatically."""
 
 from __future__ import annotations
 
@@ -17,43 +17,41 @@ if TYPE_CHECKING:
 
     MakeTransport = Callable[..., Transport]
 
-# Pauses between two attempts, in seconds: doubling from the first to the second.
+# The initial and maximum delay between connection attempts, in seconds. The delay doubles each time.
 RETRY = (0.05, 1.0)
-# How long a broker may take to let a connection in, and then to subscribe, in seconds: at first, at most.
+# The initial and maximum timeout for connecting and for subscribing, in seconds.
 PATIENCE = (5.0, 40.0)
-# How long a broker may take to answer a further subscription, in seconds.
+# The timeout for a repeated subscription, in seconds.
 ASK_TIMEOUT = 1.0
 
 
 class Gate(asyncio.Semaphore):
-    """Lets a few of many connections be made at a time: a time limit that 500 share is missed by all of them.
+    """A limit on concurrent connection attempts. Hundreds of simultaneous attempts would all time out.
 
     Attributes:
-        patience: how long each may wait for the broker's answer, in seconds. What one has found out holds
-            for all: on a crowded machine hundreds that each give up too early, and try again, never get in.
+        patience: the timeout per attempt, in seconds. It adapts and is shared, because on a busy machine
+            hundreds of clients that give up too early and retry would never connect.
     """
 
     patience = PATIENCE[0]
 
     def took(self, seconds: float) -> None:
-        """Take in how long one has waited, for an answer or in vain: another may need twice as long."""
+        """Set the timeout to twice the duration of the last attempt, within the ``PATIENCE`` bounds."""
         self.patience = min(max(PATIENCE[0], 2.0 * seconds), PATIENCE[1])
 
 
 class Connection:
-    """Publishes for the agents behind it, and keeps them connected.
+    """A self-healing broker connection for one or more agents.
 
     Args:
-        client: which MQTT client library.
-        address: the broker and this connection's credentials; of several servers the next one is tried when
-            one is lost.
-        client_id: MQTT client id; a later connection appends its number.
+        client: the name of the MQTT client library.
+        address: the broker and the credentials. In a cluster, each attempt tries the next server.
+        client_id: the MQTT client id. Reconnections append the attempt number.
         on_message: called with (topic, payload).
-        make: ``vicinal.broker.mqtt.make_transport`` or a stand-in.
-
+        make: ``vicinal.broker.mqtt.make_transport`` or a substitute.
     Attributes:
-        will: last will of the connections to come, or None.
-        losses: how often an open connection was lost.
+        will: the last will for future connections, or None.
+        losses: the number of times that an open connection was lost.
     """
 
     def __init__(
@@ -73,11 +71,11 @@ class Connection:
 
     @property
     def is_open(self) -> bool:
-        """Whether what is published now reaches the broker, unless the connection breaks."""
+        """Whether the connection is currently established."""
         return self._transport is not None
 
     def publish(self, topic: str, payload: bytes, *, retain: bool = False) -> None:
-        """Hand a message to the connection; without one it is lost, as messages may be."""
+        """Publish a message, or drop it if the connection is down."""
         if self._transport is not None:
             self._transport.publish(topic, payload, retain=retain)
 
@@ -90,16 +88,16 @@ class Connection:
         on_loss: OnLost = lambda reason: None,
         gate: Gate | None = None,
     ) -> None:
-        """Connect, subscribe, call ``on_open``; again after every loss, for ever.
+        """Connect, subscribe and call ``on_open``, and repeat this whenever the connection is lost.
 
         Args:
-            topics: what to subscribe to.
-            on_open: called whenever the connection is there.
-            patient: whether the broker may be away at the first attempt, too.
-            on_loss: called with a reason whenever an open connection was lost.
-            gate: passed while connecting, by whoever has many connections to make; None: one of its own.
+            topics: the topics to subscribe to.
+            on_open: called after each successful connection.
+            patient: whether to retry if the first attempt fails.
+            on_loss: called with the reason whenever an open connection is lost.
+            gate: a limit on concurrent attempts that is shared with other connections, or None.
         Raises:
-            BrokerError: if the very first attempt fails (unless patient), or the broker says no at any time.
+            BrokerError: if the first attempt fails (unless ``patient``), or the broker refuses the client.
         """
         attempt, pause, gate = 0, RETRY[0], gate or Gate()
         while True:
@@ -131,13 +129,13 @@ class Connection:
                 self._transport = None
                 on_loss(reason)
                 await transport.close()
-                # A connection that did not last is no reason for hope.
+                # Keep backing off if the connection was short-lived.
                 pause = RETRY[0] if time.monotonic() - since > RETRY[1] else min(2.0 * pause, RETRY[1])
                 await asyncio.sleep(pause)
             attempt += 1
 
     async def subscribe(self, topics: Sequence[str], timeout: float) -> None:
-        """Subscribe once more on the connection as it is; nothing without one.
+        """Subscribe on the current connection. Do nothing if the connection is down.
 
         Raises: as ``Transport.subscribe``.
         """
@@ -145,18 +143,17 @@ class Connection:
             await self._transport.subscribe(topics, timeout)
 
     def ask(self, topics: Sequence[str]) -> None:
-        """Subscribe once more, so that the broker tells again what it retains on these topics; if that fails
-        the next time counts."""
+        """Resubscribe in the background to get the topics' retained messages. Callers retry on failure."""
         task = asyncio.create_task(self._ask(topics), name="ask")
         self._asking.add(task)
         task.add_done_callback(self._asking.discard)
 
     async def _ask(self, topics: Sequence[str]) -> None:
-        with contextlib.suppress(BrokerError):  # a lost connection is noticed, and mended, elsewhere
+        with contextlib.suppress(BrokerError):  # ``keep`` detects a lost connection and reconnects
             await self.subscribe(topics, ASK_TIMEOUT)
 
     async def close(self) -> None:
-        """Write out what was published and say goodbye."""
+        """Flush pending messages and disconnect cleanly."""
         for task in list(self._asking):
             task.cancel()
         await asyncio.gather(*self._asking, return_exceptions=True)

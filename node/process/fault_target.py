@@ -1,15 +1,16 @@
-"""``python -m vicinal.node --part FILE --faults HOST:PORT``: agents in a container, to be harmed on purpose.
+"""Fault injection in containers: ``python -m vicinal.node --part FILE --faults HOST:PORT``.
 
-Another process plays the part. This one starts it, signals it and starts it again at the word of whoever
-makes the faults of the run (``vicinal.runner.launch.fault_line``), who listens there with TLS. Over the
-connection go lines of JSON:
+The agents run in a child process. This process starts, signals and restarts the child on orders from the
+fault injector (``vicinal.runner.launch.fault_line``), which listens at HOST:PORT with TLS. They exchange JSON
+lines:
 
-    out  {"agent": ID}      first: one that it carries
-         {"ended": CODE}    the other process was killed as ordered
-    in   {"start": [ID]}    start it; these agents are to have forgotten
+    out  {"agent": ID}      sent first; names one of this container's agents
+         {"ended": CODE}    the child was killed as ordered
+    in   {"start": [ID]}    erase these agents' stores and start the child
          {"signal": NUMBER}
 
-However else the other process ends, this one ends likewise, so that the container's own policy holds.
+If the child exits for any other reason, this process exits with its code, so that the container's restart
+policy applies.
 """
 
 from __future__ import annotations
@@ -29,12 +30,12 @@ from vicinal.broker.transport import Address, BrokerError
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-# What a signal adds to its number in the exit code that a shell or Docker tells of it.
+# Shells and Docker report death by a signal as this offset plus the signal number.
 BY_SIGNAL = 128
 
 
 def main(arguments: Sequence[str]) -> int:
-    """Do as told until the part has ended by itself. Returns the exit code."""
+    """Follow the fault injector's orders until the agent process exits by itself. Return the exit code."""
     parser = argparse.ArgumentParser(allow_abbrev=False)
     parser.add_argument("--part", required=True)
     parser.add_argument("--faults", required=True)
@@ -57,11 +58,11 @@ async def _obey(command: Sequence[str], start: dict[str, Any], address: Address)
 
 
 class _Target:
-    """The process that plays, and what was done to it.
+    """The child process that runs the agents and receives the injected faults.
 
     Args:
-        command: that starts it.
-        start: its start message.
+        command: the child's command line.
+        start: the child's start message.
     """
 
     def __init__(self, command: Sequence[str], start: dict[str, Any]) -> None:
@@ -72,7 +73,7 @@ class _Target:
         self._over: asyncio.Future[int] = asyncio.get_running_loop().create_future()
 
     async def obey(self, address: Address) -> int:
-        """Do what is said at this address until the process has ended by itself, or SIGTERM ends both."""
+        """Execute orders from this address until the child exits by itself or SIGTERM arrives."""
         asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, self._end)
         reader, writer = await asyncio.open_connection(address.host, address.port, ssl=tls.context(address))
         writer.write(_line(agent=self._start["agents"][0]["part"]["agent"]))
@@ -82,7 +83,7 @@ class _Target:
             await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
             if hearing.done():
                 hearing.result()
-            # Whoever makes the faults has ended: whoever stands still goes on, and nothing more befalls it.
+            # No more faults will be injected, so resume the child if it is paused.
             self._signal(signal.SIGCONT)
             return await self._over
         finally:
@@ -90,7 +91,7 @@ class _Target:
             writer.close()
 
     async def _hear(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        with contextlib.suppress(ConnectionError):  # the same as an end
+        with contextlib.suppress(ConnectionError):  # treat a broken connection like a closed one
             while line := await reader.readline():
                 match json.loads(line):
                     case {"start": list(forget)}:
@@ -119,7 +120,7 @@ class _Target:
             self._process.send_signal(number)
 
     def _end(self) -> None:
-        """SIGTERM: the process ends in order, also one that stands still; if there is none, this one does."""
+        """Handle SIGTERM: resume and terminate the child, or exit directly if there is no child."""
         gone = self._process is None or self._process.returncode is not None
         if gone and not self._over.done():
             self._over.set_result(BY_SIGNAL + signal.SIGTERM)

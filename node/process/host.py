@@ -1,9 +1,8 @@
-"""The agents of one process, one or many: the shell around the drivers.
+"""The host, which provides I/O and timers for the drivers in one process.
 
-Drivers decide; here are the connections that they speak through, the beat at which they look at the clock,
-and what becomes of their telemetry and their results. Who starts a host and listens to what it tells is
-``vicinal.node.process.runner_line`` for a run with a runner, ``vicinal.node.process.standalone`` for one
-without.
+A host owns the broker connections, calls the drivers' timers, and forwards telemetry and results. It is
+started by ``vicinal.node.process.runner_line`` under a runner, and by ``vicinal.node.process.standalone``
+otherwise.
 """
 
 from __future__ import annotations
@@ -36,25 +35,24 @@ from vicinal.node.protocol.imports import PROTOCOL as PROTOCOL
 from vicinal.node.protocol.imports import extend_path, resolve
 from vicinal.node.protocol.part import AgentConfig
 
-# The heartbeat of a process: retransmissions, telemetry and progress are looked after this often. No longer
-# than the shortest retransmission time-out, long against a round, which needs no heartbeat at all.
+# Seconds between two passes over retransmissions, telemetry and progress. This is no longer than the initial
+# retransmission timeout. Rounds are driven by messages and do not wait for it.
 BEAT = 0.05
-# On a busy machine a process wakes up late and looks after things less often, by so many times the delay,
-# at most by so many seconds.
+# After a late wake-up on a busy machine, the interval grows by LATE times the delay, up to LATEST seconds.
 LATE, LATEST = 20.0, 0.2
-# While messages are being lost, time-outs are kept to so many seconds, and to so many an agent of the
-# process: a quarter of the shortest of ``vicinal.node.driver.pacing``.
+# The timer resolution during message loss, in seconds: the minimum, and the amount per hosted agent. Both are
+# well below the timeouts in ``vicinal.node.driver.pacing``.
 RESOLUTION, CROWDED_RESOLUTION = 0.001, 2.5e-5
-# So many connections of a process are made at a time.
+# The maximum number of concurrent connection attempts per process.
 AT_ONCE = 16
-# Most agents in one message to the runner; of more, a part after the other.
+# The maximum number of agents per progress message. Larger hosts report their agents in turns.
 ACCOUNTS = 500
 PROGRESS_EVERY = 0.2
 TELEMETRY_EVERY = 0.25
 TELEMETRY_ROWS = 64
-# How long to stay, once all is over, for the recorder's receipts of what was measured last.
+# Seconds to wait at the end for the recorder to acknowledge the last measurements.
 RECORD_PATIENCE = 5.0
-# How long agents that leave for good wait for a broker to say so to.
+# Seconds that departing agents wait for a broker connection to announce their departure.
 GOODBYE_PATIENCE = 5.0
 
 ProtocolOf = Callable[[AgentConfig, Any], Protocol]
@@ -63,24 +61,31 @@ ProtocolOf = Callable[[AgentConfig, Any], Protocol]
 class Host:
     """The agents of one process, and their connections.
 
-    Args:
-        start: the ``start`` message (see ``vicinal.runner.launch.launch``): ``run``, ``client``,
-            ``protocol``, ``broker`` (an ``Address.place``), ``shared`` (user, password, client_id) or None,
-            ``agents``: each with ``part`` and, unless shared, its own ``access``; optional ``import_path``
-            (folders with modules of the user's), ``stores`` (agent -> directory), ``sync``, ``life``, how
-            often this host was started before, ``patient``, whether the broker may be away at first,
-            ``recorded``, whether a recorder gives receipts, ``unheard``, whether it is still starting,
-            ``cut``, links that are cut, ``lossy``, whether messages are made to get lost, ``crowd``, how many
-            agents in one process would take as much of the machine as the run does, and ``party`` for agents
-            that are to be played as one: ``host``, ``homes``, ``hosts`` (see
-            ``vicinal.node.process.players.HostGroup``) and ``block``, a ``module:function``.
-        tell: sends one message to the runner.
+    The start message (see ``vicinal.runner.launch.launch``) has these required keys:
 
+    - ``run``, ``client``, ``protocol``, and ``broker`` (an ``Address.place``).
+    - ``shared``: user, password and client_id of a shared connection, or None.
+    - ``agents``: each agent's ``part`` (configuration) and, unless shared, its ``access`` (credentials).
+
+    The other keys are optional:
+
+    - ``import_path``: folders with the user's modules.
+    - ``stores``, ``sync``: agent -> store directory, and whether to sync every log entry.
+    - ``life``: the number of earlier starts of this host.
+    - ``patient``: whether the broker may be unreachable at first.
+    - ``recorded``, ``unheard``: whether a recorder acknowledges telemetry, and whether it is still starting.
+    - ``cut``, ``lossy``: the links that are cut, and whether message loss is injected.
+    - ``crowd``: the run's load on the machine, as an equivalent number of agents in one process.
+    - ``party``: ``host``, ``homes``, ``hosts`` and ``block`` (a ``module:function``) of a ``HostGroup``.
+
+    Args:
+        start: the start message.
+        tell: sends one message to the runner.
     Attributes:
-        outlets: agent -> who plays it, and the connection that it speaks through.
-        released: whether every agent of the run has its result. Until then the process stays: an agent that
-            comes back without its memory needs its neighbours, even those that had finished.
-        recorded: whether receipts of what was measured may come.
+        outlets: agent -> its driver and its connection.
+        released: whether every agent of the run has a result. The process stays until then, because an agent
+            that restarts without its state needs even its finished neighbours.
+        recorded: whether telemetry acknowledgements are expected.
     """
 
     def __init__(self, start: dict[str, Any], tell: Callable[[dict[str, Any]], None]) -> None:
@@ -88,7 +93,7 @@ class Host:
         self.released = bool(start.get("released"))
         self.recorded = bool(start.get("recorded"))
         self._failure: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        self._listened = asyncio.Event()  # the recorder has been there, or never will
+        self._listened = asyncio.Event()  # set once the recorder has started or is known to be absent
         if not start.get("unheard"):
             self._listened.set()
         self._start = start
@@ -97,11 +102,11 @@ class Host:
         self._connections: list[tuple[Connection, Dispatcher, list[HostedDriver]]] = []
         self._reported: dict[str, int] = {}  # agent -> the epoch of the result that was reported
         self._leaving = asyncio.Event()
-        self._stirred = asyncio.Event()  # something has come since the last beat
+        self._stirred = asyncio.Event()  # set if a message arrived since the last timer pass
         self.outlets: dict[str, tuple[HostedDriver, Connection]] = {}
         shared = start["shared"]
         parts = [(AgentConfig.from_dict(entry["part"]), entry.get("access")) for entry in start["agents"]]
-        rules = parts[0][0].contract  # once for all agents, of whom there may be thousands
+        rules = parts[0][0].contract  # share one copy among possibly thousands of agents
         parts = [(replace(p, contract=rules) if p.contract == rules else p, own) for p, own in parts]
         self._crowd = max(1 if "party" in start else len(parts), start.get("crowd", 0))
         if shared is not None:
@@ -112,7 +117,7 @@ class Host:
         self.cut(start.get("cut", ()))
         self._players = [player for _, _, players in self._connections for player in players]
         self._everybody = [(player, i) for player in self._players for i in player.agents]
-        del start["agents"][1:]  # as large as the agents themselves, and not needed again
+        del start["agents"][1:]  # free the raw configurations, which take as much memory as the agents
 
     def _connect(self, access: dict[str, Any], parts: list[AgentConfig]) -> None:
         """Prepare one connection for these agents."""
@@ -128,7 +133,7 @@ class Host:
             except AgentError as error:
                 self._fail(error)
             except Exception as error:
-                # A bug, or the user's code: named, and never healed by connecting again.
+                # Reconnecting cannot fix a bug here or in user code, so fail and name the agents.
                 names = ", ".join(player.driver.id for player in players[:5])
                 failed = AgentError(f"agent {names}: {type(error).__name__}: {error}")
                 failed.__cause__ = error
@@ -142,14 +147,14 @@ class Host:
             protocol = _protocol(self._start["protocol"])
             players = [SingleAgent(self._driver(part, protocol, connection)) for part in parts]
         self.outlets.update((i, (player, connection)) for player in players for i in player.agents)
-        if len(players) == 1:  # a connection has one will; only alone behind it can an agent have its own
+        if len(players) == 1:  # a connection has one last will, so drivers that share it get none
             driver = players[0].driver
             connection.will = Will(topics.status(run, driver.id), driver.announcer.will())
         switchboard = Dispatcher(parts[0].voice, [player.driver for player in players])
         self._connections.append((connection, switchboard, players))
 
     def _party(self, together: dict[str, Any], parts: list[AgentConfig], connection: Connection) -> HostGroup:
-        """All agents of this host, played as one."""
+        """Create a group that runs all agents of this host behind one driver."""
         members = {part.agent: part for part in sorted(parts, key=lambda part: part.agent)}
         make = partial(resolve(together["block"]), protocol=_protocol(self._start["protocol"]))
         player = HostGroup(members, together["host"], together["homes"], together["hosts"], make)
@@ -157,7 +162,7 @@ class Host:
         return player
 
     def _driver(self, part: AgentConfig, protocol: ProtocolOf, connection: Connection) -> Agent:
-        """A driver: new, or back from its store."""
+        """Create an agent's driver, restoring it from its store if there is one."""
         directory = self._start.get("stores", {}).get(part.agent)
         store = None
         if directory is not None:
@@ -168,7 +173,7 @@ class Host:
             connection.publish,
             time.monotonic,
             f"{time.time_ns():016x}{secrets.token_hex(8)}",
-            # A later life whose store is lost needs a number that still grows.
+            # If the store is lost, the wall clock supplies an incarnation number that still increases.
             forgotten=time.time_ns() if self._start.get("life", 0) else 0,
             store=store,
             crowd=self._crowd,
@@ -176,10 +181,10 @@ class Host:
         )
 
     async def play(self) -> None:
-        """Connect, play until every agent has left, and say goodbye.
+        """Connect, run until every agent has left, and disconnect.
 
         Raises:
-            AgentError, BrokerError: the first thing that stopped an agent.
+            AgentError, BrokerError: the first error that stopped an agent.
         """
         tasks = [
             asyncio.create_task(self._beat(), name="heartbeat"),
@@ -206,24 +211,24 @@ class Host:
             for connection, _, players in self._connections:
                 for player in players:
                     if player.driver.state is JOINING or not self.recorded:
-                        continue  # it has measured nothing, and may not be who it claims to be
+                        continue  # a joining agent has no telemetry, and may be a duplicate process
                     _publish(player, connection, time.monotonic(), last=True)
                 await connection.close()
 
     async def _until_listened(self) -> None:
-        """An agent may fail before the recorder has started, and what led up to that is worth recording."""
+        """Wait for the recorder to start, so that the telemetry before an early failure is recorded."""
         if not all(own.settled for player in self._players for own in player.telemetry.values()):
-            with contextlib.suppress(TimeoutError):  # the failure is told all the same
+            with contextlib.suppress(TimeoutError):  # report the failure even without a recorder
                 async with asyncio.timeout(RECORD_PATIENCE):
                     await self._listened.wait()
 
     def leave(self, only: Iterable[str] | None = None) -> None:
-        """Let these agents leave the run for good, or all; the process ends when it has none left."""
+        """Make these agents (by default all) leave permanently. The process exits when none remain."""
         names = None if only is None else frozenset(only)
         for player in self._players:
             driver = player.driver
             if (names is None or not names.isdisjoint(player.agents)) and not driver.quitted:
-                self._report(player)  # a result that is there is not lost
+                self._report(player)  # report any result before leaving
                 driver.quit()
                 for i in player.agents:
                     self._tell({"type": "left", "agent": i, **player.counts(i)})
@@ -231,7 +236,7 @@ class Host:
             self._leaving.set()
 
     def _report(self, player: HostedDriver) -> None:
-        """Tell the runner results, once in an epoch: in a later one they are others."""
+        """Send a finished driver's results to the runner, once per epoch."""
         driver = player.driver
         there = driver.state in (LINGERING, GONE) and not driver.quitted
         if there and self._reported.get(driver.id) != driver.epoch:
@@ -240,11 +245,11 @@ class Host:
                 self._tell({"type": "result", **player.describe(i)})
 
     def cut(self, links: Iterable[Sequence[str]]) -> None:
-        """Let nothing in over these links, each two agents, and everything over all others."""
+        """Block incoming messages on these links (pairs of agents), and unblock all other links."""
         severed = {(i, j) for i, j in links}
         for _, switchboard, players in self._connections:
             switchboard.cut({link for player in players for link in player.links(severed)})
-        # Where nothing gets lost on the way they need no heartbeats of each other.
+        # Agents in one process need no heartbeats from each other unless link faults are injected.
         drivers = [player.driver for _, _, players in self._connections for player in players]
         safe = not severed and not self._start.get("lossy")
         mates = frozenset(driver.id for driver in drivers) if safe else frozenset()
@@ -252,12 +257,12 @@ class Host:
             driver.live_with(mates)
 
     def release(self) -> None:
-        """Every agent of the run has its result."""
+        """Allow the process to exit, because every agent of the run has a result."""
         self.released = True
         self._stirred.set()
 
     def take_receipts(self, message: dict[str, Any]) -> None:
-        """The recorder has written, has missed, or will never hear what these agents measured."""
+        """Handle a notice that the recorder has written rows, has (re)connected, or has stopped."""
         self._listened.set()
         self._stirred.set()
         telemetry = {i: own for player in self._players for i, own in player.telemetry.items()}
@@ -277,7 +282,7 @@ class Host:
             self._failure.set_exception(error)
 
     async def _leaving_for_good(self) -> None:
-        """Until every agent has left for good, and has had an opportunity to say so."""
+        """Wait until all agents have left permanently and have had time to announce it."""
         await self._leaving.wait()
         for _ in range(round(GOODBYE_PATIENCE / BEAT)):
             if all(connection.is_open for connection, _, _ in self._connections):
@@ -312,7 +317,7 @@ class Host:
                 self._report(player)
             stirred = free > 0 or self._stirred.is_set()
             self._stirred.clear()
-            # Without a word from anybody only suspicions change.
+            # Without incoming messages, the progress report changes only if a neighbour is suspected.
             news = news or stirred or any(driver.neighbours.liveness.uneasy for driver in drivers)
             if news and now >= next_progress:
                 next_progress = now + PROGRESS_EVERY + late
@@ -324,7 +329,8 @@ class Host:
                 if not self.recorded or now - (ending or now) > RECORD_PATIENCE:
                     return
                 if ending is None:
-                    ending, next_telemetry = now, now  # say that this was all, and wait for the receipt
+                    # end the telemetry streams, then await the acknowledgement
+                    ending, next_telemetry = now, now
                 elif all(own.settled for player in self._players for own in player.telemetry.values()):
                     return
             pause = usual = pace * BEAT + late
@@ -332,7 +338,7 @@ class Host:
                 soon = min((driver.deadline for driver in drivers if driver.eager), default=math.inf)
                 pause = min(pause, max(resolution, soon - time.monotonic()))
             if not stirred and not news and pause == usual:
-                # Hundreds of processes that wait for one another must not wake up for nothing.
+                # Sleep until the next message or deadline, so that hundreds of idle processes do not poll.
                 due = min(next_telemetry, *(driver.deadline for driver in drivers))
                 try:
                     async with asyncio.timeout(due - time.monotonic()):
@@ -352,17 +358,17 @@ def _reconnected(players: list[HostedDriver]) -> None:
 
 
 def _publish(player: HostedDriver, connection: Connection, now: float, *, last: bool) -> None:
-    """Publish what was measured and is due."""
+    """Publish the telemetry batches that are due."""
     for telemetry in player.telemetry.values():
         for batch in telemetry.take(now, last=last):
             connection.publish(telemetry.topic, batch)
 
 
 def _protocol(name: str) -> ProtocolOf:
-    """The function behind ``module:function``.
+    """Import the protocol ``module:function``.
 
     Raises:
-        ValueError: if there is none.
+        ValueError: if it cannot be imported.
     """
     try:
         found: ProtocolOf = resolve(name)

@@ -1,6 +1,6 @@
-"""Who plays in a process: agents with a driver each, or many that are played as one party.
+"""The two ways to host agents: one driver per agent, or one driver for a whole host group.
 
-For the host both are players: a driver that speaks over a connection, and what is to be told of each agent.
+Both give the host the same interface: a driver, and reports for each agent.
 """
 
 from __future__ import annotations
@@ -26,36 +26,36 @@ if TYPE_CHECKING:
 
 
 class HostedDriver(Interface):
-    """One driver, and the agents that it plays.
+    """A driver together with the agents that it runs.
 
     Attributes:
-        driver: speaks for them.
+        driver: the driver that sends and receives for these agents.
     """
 
     driver: Agent
 
     @property
     def agents(self) -> Sequence[AgentId]:
-        """Whom it plays."""
+        """The ids of the agents that this driver runs."""
 
     @property
     def telemetry(self) -> Mapping[AgentId, Telemetry]:
-        """What is measured of those that are recorded."""
+        """The telemetry buffer of each recorded agent."""
 
     def links(self, agents: Set[tuple[AgentId, AgentId]]) -> Set[tuple[AgentId, AgentId]]:
-        """Links between agents as links of the driver."""
+        """Translate links between agents into links between drivers."""
         ...
 
     def progress(self, agent: AgentId) -> dict[str, Any]:
-        """Where an agent stands."""
+        """Return an agent's progress report."""
         ...
 
     def counts(self, agent: AgentId) -> dict[str, Any]:
-        """What it has counted."""
+        """Return an agent's message counters."""
         ...
 
     def describe(self, agent: AgentId) -> dict[str, Any]:
-        """What came of it."""
+        """Return an agent's final report."""
         ...
 
 
@@ -93,20 +93,19 @@ class SingleAgent:
 
 
 class HostGroup:
-    """All agents of a host, whose driver speaks for the host. See ``HostedDriver``.
+    """All agents of a host, run behind a single driver. See ``HostedDriver``.
 
-    What they say to each other is counted as if it had been sent. What was: bytes, copies and what was
-    dropped, counts for the first of them.
+    Messages between members are counted as if they had been sent. The host's actual bytes, retransmissions
+    and dropped messages are attributed to the first member.
 
     Args:
-        members: their parts, ascending.
-        host: its name among the hosts.
-        homes: agent of another host that a member hears or is heard by -> its host.
-        hosts: how many there are.
-        make: see ``vicinal.node.protocol.party``.
-
+        members: the agents' configurations, sorted by id.
+        host: the host's name.
+        homes: neighbouring agent on another host -> that host.
+        hosts: the total number of hosts.
+        make: creates the block; see ``vicinal.node.protocol.party``.
     Attributes:
-        seat: the host's own part, for its driver.
+        seat: the configuration of the host's driver.
     """
 
     driver: Agent
@@ -137,14 +136,14 @@ class HostGroup:
         return tuple(self._members)
 
     def protocol(self, own: AgentConfig, resume: Any) -> Protocol:
-        """What the driver plays, with the hosts that are there."""
+        """Create the protocol that the host's driver runs with the active hosts."""
         observe = partial(self._observe, own.epoch)
-        # Where hosts may be lost on the way, no two that are left are further apart.
+        # hosts - 1 bounds the diameter of the host graph, even after hosts have failed.
         stopping = counters(self._hosts - 1)
         return party(own, self._members, self._homes, self._make, observe, stopping)
 
     def links(self, agents: Set[tuple[AgentId, AgentId]]) -> Set[tuple[AgentId, AgentId]]:
-        """See ``HostedDriver``. A link between two members cannot be cut alone: the party stands still."""
+        """Translate cut links to host links. A cut between two members isolates the whole host."""
         own = {**self._homes, **dict.fromkeys(self._members, self.seat.agent)}
         cut = {(own.get(i, ""), own.get(j, "")) for i, j in agents}
         if (self.seat.agent, self.seat.agent) in cut:

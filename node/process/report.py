@@ -1,4 +1,4 @@
-"""What an agent reports of itself where no runner asks: how far it is and, retained, what came of it."""
+"""The format of progress and result reports that agents publish when there is no runner."""
 
 from __future__ import annotations
 
@@ -14,8 +14,7 @@ if TYPE_CHECKING:
 VERSION = 2
 PROGRESS, RESULT, FAILED = "progress", "result", "failed"
 _STATES = (JOINING, PLAYING, LINGERING, GONE)
-# What whoever judges needs of all that ``vicinal.node.process.account.counts`` says of an agent, with its
-# type.
+# The required fields of ``vicinal.node.process.account.counts``, with their types.
 _COUNTS: Mapping[str, type | tuple[type, ...]] = {
     "incarnation": int,
     "sent": int,
@@ -28,7 +27,7 @@ _COUNTS: Mapping[str, type | tuple[type, ...]] = {
     "rejected": dict,
     "first_round_at": (float, type(None)),
 }
-# Likewise of ``vicinal.node.process.account.describe``.
+# The required fields of a final report (``vicinal.node.process.account.describe``).
 _DESCRIBED: Mapping[str, type | tuple[type, ...]] = {
     "agent": str,
     "result": (dict, type(None)),
@@ -39,7 +38,7 @@ _DESCRIBED: Mapping[str, type | tuple[type, ...]] = {
     "absent": dict,
     **_COUNTS,
 }
-# Likewise of ``vicinal.node.process.account.progress``.
+# The required fields of a progress report (``vicinal.node.process.account.progress``).
 _PROGRESS: Mapping[str, type | tuple[type, ...]] = {
     "state": str,
     "round": int,
@@ -53,26 +52,25 @@ _PROGRESS: Mapping[str, type | tuple[type, ...]] = {
 
 
 def pack(what: str, content: Mapping[str, Any]) -> bytes:
-    """A report as bytes; ``read`` is the inverse.
+    """Encode a report; ``read`` is the inverse.
 
     Args:
         what: ``progress``, ``result`` or ``failed``.
-        content: what ``vicinal.node.process.account.progress`` or ``vicinal.node.process.account.describe``
-        says, or ``{"error": text}``.
+        content: the output of ``account.progress`` or ``account.describe``, or ``{"error": text}``.
     """
     return codec.pack((VERSION, what, dict(content)))
 
 
 def read(payload: bytes, agent: str) -> tuple[str, dict[str, Any]]:
-    """Read a report. What is in the ``result`` of a result is up to its protocol.
+    """Decode and validate a report. The fields of the protocol's own result are not checked.
 
     Args:
-        payload: as published.
-        agent: who published it, as the topic says.
+        payload: the published bytes.
+        agent: the publisher, according to the topic.
     Returns:
-        What it is, and its content.
+        The report's type and its content.
     Raises:
-        Malformed: and nothing else, whatever the bytes are; kind ``report`` if they are not of this form.
+        Malformed: for any invalid payload; with kind ``report`` if it decodes but is not a report.
     """
     match codec.unpack(payload):
         case (int(2), str(what), {**content}) if _finite(content) and _sound(what, content, agent):

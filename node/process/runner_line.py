@@ -1,10 +1,9 @@
-"""The process of a host: its line to the runner, and its event loop.
+"""The main loop of a host process, and its control socket to the runner.
 
-The process learns its agents' parts from one socket, its control socket, whose other end the runner holds,
-and from nowhere else. Over it go lines of JSON: ``start`` in; ``progress``, ``result``, ``left``, ``failed``
-and ``bye`` out; ``leave`` in for agents that are to leave for good, ``cut`` with all links that are cut, and
-``end`` once every agent has its result. When the other end closes, the runner has gone and the process ends.
-On SIGTERM all its agents leave for good.
+The control socket is the only source of the agents' configurations. It carries JSON lines. The runner sends
+``start``, ``leave`` (agents that must leave permanently), ``cut`` (all links that are cut) and ``end`` (every
+agent has a result). The host sends ``progress``, ``result``, ``left``, ``failed`` and ``bye``. The process
+exits when the runner closes the socket. On SIGTERM all its agents leave permanently.
 """
 
 from __future__ import annotations
@@ -27,24 +26,24 @@ if TYPE_CHECKING:
     import socket
     from collections.abc import Callable, Coroutine
 
-# So many bytes may wait for a runner that does not read; beyond that, progress is left out.
+# Progress reports are dropped while more than this many bytes are waiting for the runner.
 TELL_LIMIT = 1 << 20
-# A start message carries every part of a host's agents: 10,000 of them fit.
+# The longest control message, in bytes. A start message for 10,000 agents fits.
 LINE_LIMIT = 64 * 1024 * 1024
 
 
 async def _serve(control: socket.socket) -> int:
-    """Wait for the start message, play, report. Returns the exit code."""
+    """Wait for the start message, run the agents and report to the runner. Return the exit code."""
     reader, writer = await asyncio.open_connection(sock=control, limit=LINE_LIMIT)
 
     def tell(message: dict[str, Any]) -> None:
-        # A runner that stands still must not make its agents grow; progress can be left out.
+        # Drop progress reports if the runner stops reading, so that the buffer stays bounded.
         full = writer.transport.get_write_buffer_size() > TELL_LIMIT and message["type"] == "progress"
         if not writer.is_closing() and not full:
             writer.write(json.dumps(message, default=_encode_numpy).encode() + b"\n")
 
     async def runner_has_gone() -> None:
-        with contextlib.suppress(ConnectionError):  # gone all the same
+        with contextlib.suppress(ConnectionError):  # a broken socket also means that the runner has exited
             while line := await reader.readline():
                 message = json.loads(line)
                 if host is None:
@@ -59,10 +58,10 @@ async def _serve(control: socket.socket) -> int:
                     host.take_receipts(message)
 
     start: dict[str, Any] = {}
-    while start.get("type") != "start":  # what the runner says to all may come before
+    while start.get("type") != "start":  # the runner's broadcasts may precede the start message
         line = await reader.readline()
         if not line:
-            return 1  # the runner has gone before it said anything
+            return 1  # the runner exited before sending the start message
         start = json.loads(line)
     names = [entry["part"]["agent"] for entry in start["agents"]]
     runner_gone = asyncio.create_task(runner_has_gone(), name="runner-gone")
@@ -70,7 +69,7 @@ async def _serve(control: socket.socket) -> int:
     host: Host | None = None
     try:
         host = Host(start, tell)
-        # Whoever ends this process lets its agents say goodbye, so that nobody waits for them.
+        # On SIGTERM the agents announce their departure, so that neighbours do not wait for them.
         asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, host.leave)
         playing = asyncio.create_task(host.play(), name="play")
         await asyncio.wait({playing, runner_gone}, return_when=asyncio.FIRST_COMPLETED)
@@ -81,14 +80,14 @@ async def _serve(control: socket.socket) -> int:
         await writer.drain()
         return 0
     except Exception as error:
-        # The process boundary: whatever stopped an agent is told to the runner, which names it.
+        # This is the process's top level: send every error to the runner, which reports it.
         tell(
             {
                 "type": "failed",
                 "agents": names,
                 "error": str(error) or repr(error),
                 "kind": type(error).__name__,
-                "named": isinstance(error, AgentError),  # these name the agent themselves
+                "named": isinstance(error, AgentError),  # an AgentError's text already names the agent
                 "traceback": traceback.format_exc(),
             }
         )
@@ -111,14 +110,14 @@ def _encode_numpy(value: object) -> Any:
 
 
 def main(control: socket.socket) -> int:
-    """Be a host until its agents have left or the runner has gone. Returns the exit code."""
+    """Run a host until its agents have left or the runner has exited. Return the exit code."""
     return run(_serve(control))
 
 
 def run(serving: Coroutine[Any, Any, int]) -> int:
-    """Run a host's main coroutine under the collector and in the event loop that suit it."""
-    # What was imported before stays for ever; a round's garbage has no cycles. Looking for them less often
-    # saves a tenth of the CPU of a round.
+    """Run a host's main coroutine with a tuned garbage collector and the preferred event loop."""
+    # Imported objects are permanent and rounds create no reference cycles. Collecting less often saves a
+    # tenth of the CPU time per round.
     gc.freeze()
     gc.set_threshold(20_000, 20, 100)
     with asyncio.Runner(loop_factory=loop_factory()) as runner:
@@ -126,7 +125,7 @@ def run(serving: Coroutine[Any, Any, int]) -> int:
 
 
 def loop_factory() -> Callable[[], asyncio.AbstractEventLoop] | None:
-    """uvloop's if it is installed and not declined, else None: asyncio's own."""
+    """Return uvloop's loop factory, or None if uvloop is missing or disabled by VICINAL_LOOP."""
     if os.environ.get("VICINAL_LOOP", "uvloop") != "uvloop":
         return None
     try:

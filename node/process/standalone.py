@@ -1,16 +1,16 @@
-"""``python -m vicinal.node --part FILE``: the agents of one process without a runner, as in a container.
+"""Run a host without a runner, for example in a container: ``python -m vicinal.node --part FILE``.
 
-FILE holds what a runner would say first, a ``start`` message (see ``vicinal.node.process.host.Host``), and is
-all that the process is told. How far each agent is and what came of it is published on
-``<run>/<agent>/report``, where only a judge reads; results are also printed, a line of JSON each. They are
-retained, unless the message says that the judge was there first (``watched``): a cluster of brokers takes
-minutes to keep 10,000 of them. Nobody tells the process when to stop: it leaves when its agents have left, or
-with ``--stay`` waits for SIGTERM, so that a neighbour that was killed and lost its memory still finds
-somebody to start again with. ``--part -`` takes the message from a line of standard input, whose end is then
-the end of the process: whoever started it has died, and its agents are to play elsewhere.
+FILE holds the start message (see ``vicinal.node.process.host.Host``) and is the only configuration. Progress
+and results are published on ``<run>/<agent>/report``, which only the judge may read. Results are also printed
+as JSON lines. They are retained unless the start message sets ``watched`` (the judge is already subscribed),
+because a broker cluster takes minutes to retain 10,000 messages.
 
-Exit codes: 0: every agent has its result; 1: something failed, or SIGTERM came first; 2: FILE or a
-certificate cannot be used, or the broker refuses the user. Errors are one line on standard error.
+The process exits when its agents have finished. With ``--stay`` it waits for SIGTERM instead, so that a
+neighbour that lost its state can still restart the computation. ``--part -`` reads the start message from
+standard input and exits when that closes: the parent has then died, and the agents will run elsewhere.
+
+The exit code is 0 if every agent has a result, 1 after a failure or an early SIGTERM, and 2 if FILE or a
+certificate is invalid or the broker refuses the user. Errors are one line on standard error.
 """
 
 from __future__ import annotations
@@ -38,8 +38,8 @@ from vicinal.node.protocol.errors import AgentError
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-# Publishing is at most once, and a broker may have forgotten: reports are made again this often, of a crowd
-# less often, but well within the patience of a judge.
+# Reports can be lost, so they are repeated every REPEAT seconds. Large hosts stretch this to at most SELDOM
+# seconds, which is well within the judge's stall timeout.
 REPEAT, SELDOM = 3.0, 15.0
 ALIVE_EVERY = 2.0
 _ENDING = (signal.SIGTERM, signal.SIGINT)
@@ -48,11 +48,11 @@ _KEYS = {"run", "client", "protocol", "broker", "shared", "agents"}
 
 
 class BadPart(ValueError):
-    """FILE is not what it should be; the text names it."""
+    """A file given on the command line is invalid. The text names the file."""
 
 
 def main(arguments: Sequence[str]) -> int:
-    """Play the parts of one file. Returns the exit code."""
+    """Run the agents configured in one file, and return the exit code."""
     options = _parser().parse_args(arguments)
     handlers = {number: signal.getsignal(number) for number in _ENDING}
     try:
@@ -69,7 +69,7 @@ def main(arguments: Sequence[str]) -> int:
     except (AgentError, BrokerError) as error:
         return _say(error, 1)
     finally:
-        # uvloop leaves its handlers in place when it is closed, and they do nothing.
+        # Restore the signal handlers, because a closed uvloop leaves inert ones installed.
         for number, handler in handlers.items():
             if signal.getsignal(number) is not handler:
                 signal.signal(number, handler)
@@ -114,7 +114,7 @@ def read(path: Path) -> dict[str, Any]:
     """Read a start message.
 
     Raises:
-        BadPart: naming the file and what is wrong with it.
+        BadPart: naming the file and the problem.
     """
     try:
         start = json.loads(sys.stdin.buffer.readline() if path == _STDIN else path.read_bytes())
@@ -129,14 +129,14 @@ def read(path: Path) -> dict[str, Any]:
 
 
 class Standalone:
-    """One host that nobody watches.
+    """A host that runs without a runner.
 
     Args:
         start: the start message.
-        alive: a file to be touched for as long as the event loop turns, or None.
-        cuts: a file of links, each two agents, over which nothing is to be let in, or None.
-        stay: whether to wait for SIGTERM once the agents have left.
-        quiet: whether to print nothing but errors.
+        alive: a file to touch periodically while the event loop runs, or None.
+        cuts: a file that lists the links (pairs of agents) to block, or None.
+        stay: whether to wait for SIGTERM after the agents have finished.
+        quiet: whether to print only errors.
     """
 
     def __init__(
@@ -148,7 +148,7 @@ class Standalone:
         self._stopped = asyncio.Event()
 
     async def play(self) -> int:
-        """Play until the agents have left, or until SIGTERM. Returns the exit code.
+        """Run until the agents have finished or SIGTERM arrives, and return the exit code.
 
         Raises:
             AgentError, BrokerError: the first thing that stopped an agent.
@@ -176,9 +176,9 @@ class Standalone:
                 if task.done():
                     task.result()
         except BrokerError:
-            raise  # there is nobody to tell
+            raise  # the failure cannot be published without a broker
         except Exception as error:
-            # Whatever it was: whoever judges the run is told, and it is raised again.
+            # Publish any other failure for the judge before re-raising it.
             await self._tell_failure(error)
             raise
         finally:
@@ -191,12 +191,12 @@ class Standalone:
         return 0
 
     def _tell(self, message: dict[str, Any]) -> None:
-        """What a runner would be told."""
+        """Handle a message that the host would send to a runner. Only results are used."""
         if message["type"] != "result":
             return
         agent = message["agent"]
         player, connection = self._host.outlets[agent]
-        # The last row is in: whoever records need not wait for the end of this process.
+        # End the telemetry stream now, so that the recorder need not wait for this process to exit.
         if (telemetry := player.telemetry.get(agent)) is not None:
             for batch in telemetry.take(time.monotonic(), last=True):
                 connection.publish(telemetry.topic, batch)
@@ -207,18 +207,18 @@ class Standalone:
             sys.stdout.flush()
 
     async def _keep_cutting(self, path: Path) -> None:
-        """Cut what a file says, and heal it when the file says so no more."""
+        """Poll a file and block exactly the links that it lists."""
         last: object = []
         while True:
             await asyncio.sleep(ALIVE_EVERY)
-            # Whoever writes it may be half way: then the next look finds it whole.
+            # The file may be partly written. The next poll reads it again.
             with contextlib.suppress(OSError, ValueError):
                 if (links := json.loads(_content(path))) != last:
                     self._host.cut(links)
                     last = links
 
     async def _report(self) -> None:
-        """Report now and then, and at once when there is a result; let the host leave once all are out."""
+        """Publish progress periodically and results immediately. Release the host after the last result."""
         run, said, due = self._start["run"], set[str](), 0.0
         repeat = min(SELDOM, REPEAT * pace_of(len(self._host.outlets)))
         while True:
@@ -235,14 +235,14 @@ class Standalone:
                 elif result is None and again:
                     connection.publish(topic, report.pack(report.PROGRESS, player.progress(agent)))
             if not self._stay and len(said) == len(self._host.outlets):
-                self._host.recorded = False  # a recorder may not publish, so there is no receipt to wait for
+                self._host.recorded = False  # the recorder cannot publish, so no acknowledgement will come
                 self._host.release()
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(due - time.monotonic()):
                     await self._news.wait()
 
     async def _tell_failure(self, error: Exception) -> None:
-        """Publish that this process cannot go on; the connection that its agents had is closed by now."""
+        """Publish a failure report over a new connection, since the agents' connections are closed."""
         first = self._start["agents"][0]
         access, name = self._start["shared"] or first["access"], first["part"]["agent"]
         address = Address.at(self._start["broker"], access["user"], access["password"])
@@ -252,7 +252,7 @@ class Standalone:
         try:
             await transport.open()
         except BrokerError:
-            return  # the same broker may be what failed; standard error still tells
+            return  # the broker is unreachable; the error is still printed on standard error
         text = str(error) or type(error).__name__
         failure = report.pack(report.FAILED, {"error": text[:2000]})
         transport.publish(topics.report(self._start["run"], name), failure, retain=True)
@@ -260,7 +260,7 @@ class Standalone:
 
 
 def _end_with_owner() -> None:
-    # Raw: at the end of the interpreter nobody may hold the lock of a buffer.
+    # Read unbuffered, because a daemon thread must not hold a buffer's lock at interpreter shutdown.
     while os.read(sys.stdin.fileno(), 1024):
         pass
     os._exit(1)
@@ -273,7 +273,7 @@ async def _keep_touching(path: Path) -> None:
 
 
 def _content(path: Path) -> bytes:
-    return path.read_bytes()  # a few bytes in memory
+    return path.read_bytes()  # the file is small and in memory, so blocking is harmless
 
 
 def _touch(path: Path) -> None:
@@ -284,7 +284,7 @@ def _touch(path: Path) -> None:
 
 
 def _count(path: Path) -> int:
-    """How often this process was started before; counts this time."""
+    """Increment the start counter in a file, and return its previous value."""
     try:
         before = int(path.read_text("ascii")) if path.exists() else 0
         path.write_text(str(before + 1), "ascii")

@@ -1,4 +1,4 @@
-"""Where messages come in: decoded and checked once, then handed to every local agent that listens."""
+"""Decode and check each incoming message once, then pass it to every subscribed local agent."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ if TYPE_CHECKING:
 
 
 class Dispatcher:
-    """Dispatches what arrives on one connection, or on several that belong to the same process.
+    """The router from one process's broker connections to its agents.
 
     Args:
-        run: how its messages name the run, ``AgentConfig.voice``; those of any other run are counted and dropped.
-        agents: the agents behind this connection.
+        run: the run identifier, ``AgentConfig.voice``. Messages of other runs are counted and dropped.
+        agents: the agents that use the connection.
     """
 
     def __init__(self, run: str, agents: Iterable[Agent]) -> None:
@@ -30,11 +30,11 @@ class Dispatcher:
         self._topics = (*self._statuses, *self._readers)
 
     def topics(self) -> tuple[str, ...]:
-        """Each topic that some local agent reads, once."""
+        """Return the distinct topics that the local agents subscribe to."""
         return self._topics
 
     def cut(self, links: Collection[tuple[AgentId, AgentId]]) -> None:
-        """Let nothing in over these links, in either direction, and everything over all others."""
+        """Block incoming messages on these links in both directions, and unblock all other links."""
         self._readers, self._statuses = {}, {}
         for agent in self._agents:
             for topic, src in agent.subscriptions().items():
@@ -44,7 +44,7 @@ class Dispatcher:
                 table.setdefault(topic, (src, []))[1].append(agent)
 
     def deliver(self, topic: str, payload: bytes) -> None:
-        """Take in one message from the network. Whatever is wrong with it is counted by kind and dropped.
+        """Dispatch one message from the network. Malformed messages are counted by reason and dropped.
 
         Raises:
             AgentError: if an agent behind this connection cannot go on.
@@ -54,7 +54,7 @@ class Dispatcher:
             if (status := self._statuses.get(topic)) is not None:
                 for agent in status[1]:
                     agent.receive_status(status[0], payload)
-            return  # any other topic: nobody here subscribed to it
+            return  # the payload was a status, or no local agent subscribes to its topic
         src, agents = entry
         try:
             messages, asks = codec.decode_all(payload)

@@ -1,4 +1,4 @@
-"""Ticks of free-running agents: each at its own deadline, one sleeping task for all of a process."""
+"""A single asyncio task that drives the ticks of all asynchronous agents in a process."""
 
 from __future__ import annotations
 
@@ -14,19 +14,19 @@ if TYPE_CHECKING:
 
     from vicinal.node.driver.agent import Agent
 
-# So long may ticks keep the event loop from reading what has arrived, in seconds.
+# The longest time, in seconds, for which ticks may keep the event loop from reading messages.
 SLICE = 0.005
 
 
 async def ticking(agents: Sequence[Agent], clock: Callable[[], float]) -> None:
-    """Let every agent look at the clock at its deadline, for ever; costs nothing between deadlines.
+    """Tick each agent at its deadline, forever, and sleep in between.
 
-    An agent's deadline may come nearer between two ticks, when it joins or starts again; it then ticks up to
-    ``LOOK_EVERY`` late, once.
+    A deadline can move earlier when an agent joins or restarts. That one tick is then up to ``LOOK_EVERY``
+    seconds late.
 
     Args:
-        agents: any number.
-        clock: theirs; seconds, monotonic.
+        agents: the drivers to tick.
+        clock: the drivers' monotonic clock, in seconds.
     """
     due = [(clock(), k) for k in range(len(agents))]
     heapify(due)
@@ -40,7 +40,7 @@ async def ticking(agents: Sequence[Agent], clock: Callable[[], float]) -> None:
         agent = agents[k]
         if now >= agent.deadline:
             agent.tick(now)
-        # One that has left has nothing to do, unless a new epoch brings it back.
+        # Poll finished agents, since a new epoch may restart them.
         heapreplace(due, (now + LOOK_EVERY if agent.state is GONE else max(agent.deadline, now), k))
         if now - began > SLICE:
             await asyncio.sleep(0.0)

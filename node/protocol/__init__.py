@@ -1,6 +1,6 @@
-"""What a protocol is, how two run together, and the sequential reference.
+"""The protocol interface, protocol combinators and the lockstep reference simulation.
 
-What every protocol needs is handed on: ``from vicinal.node.protocol import AgentId, Heard, Say, together``.
+Import the common names from here: ``from vicinal.node.protocol import AgentId, Heard, Say, together``.
 """
 
 from __future__ import annotations

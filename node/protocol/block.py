@@ -1,10 +1,10 @@
-"""Blocks: several agents that are stepped together, with no network between them.
+"""Blocks: groups of agents that are stepped together in one process, without a network between them.
 
-A block is a generator like the protocol of one agent. It yields what its members say and is sent what agents
-outside say to them; what members say to each other stays inside. ``one_by_one`` makes a block of any
-protocols. A mechanism may have a faster program, one for the arrays of all members, which must say and return
-the same, bit for bit. ``vicinal.node.protocol.lockstep`` plays a block that is the whole network, and
-``vicinal.node.protocol.party`` one that is all agents of a host.
+A block is a generator, like a single agent's protocol. It yields its members' messages and receives the
+messages of outside agents; messages between members stay inside. ``one_by_one`` builds a block from any
+protocols. A mechanism may provide a faster, vectorised block, which must give bit-identical messages and
+results. ``vicinal.node.protocol.lockstep`` runs a block that holds the whole network, and
+``vicinal.node.protocol.party`` runs a block that holds the agents of one host.
 """
 
 from __future__ import annotations
@@ -24,13 +24,13 @@ if TYPE_CHECKING:
 
 @dataclass(slots=True)
 class BlockMessages:
-    """What the members of a block say in one round.
+    """The messages that the members of a block send in one round.
 
     Attributes:
-        kind: which protocol they speak.
-        says: member -> what it says. May be made only when it is asked for.
-        private: the members that tell some neighbour something of its own.
-        shared: whether bodies are pairs whose first halves are all the same, and need to travel only once.
+        kind: the message kind, which is the same for all members.
+        says: member -> its message. Entries may be built on demand.
+        private: the members that send a direct message to some neighbour.
+        shared: whether all bodies are pairs with the same first element, which is then transmitted only once.
     """
 
     kind: str
@@ -40,11 +40,11 @@ class BlockMessages:
 
 
 class MemberMessages(Mapping[AgentId, Say]):
-    """What every member says in one round; made when somebody asks, for most are heard by members alone.
+    """A mapping from member to message that builds entries on demand, since few messages leave the block.
 
     Args:
-        members: member -> its number.
-        make: what the member of a number says; not to be called once the round is over.
+        members: member -> its index.
+        make: builds the message of the member with a given index. Valid only during the current round.
     """
 
     def __init__(self, members: Mapping[AgentId, int], make: Callable[[int], Say]) -> None:
@@ -63,15 +63,15 @@ class MemberMessages(Mapping[AgentId, Say]):
         return len(self._members)
 
 
-Outside = Mapping[AgentId, Say]  # what agents outside say of which members hear
-Block = Generator[BlockMessages, Outside, Mapping[AgentId, Any]]  # what it returns: member -> its result
+Outside = Mapping[AgentId, Say]  # messages that members receive from agents outside the block
+Block = Generator[BlockMessages, Outside, Mapping[AgentId, Any]]  # returns member -> result
 
 
 def all_or_none(over: Flags, round_: int) -> bool:
-    """Whether the members stop.
+    """Return whether the members stop in this round.
 
     Raises:
-        Misaligned: if some do and others do not.
+        Misaligned: if only some of them stop.
     """
     if over.any() and not over.all():
         raise Misaligned(f"round {round_}: {int(over.sum())} of {over.size} agents stop")
@@ -84,19 +84,21 @@ def one_by_one(
     *,
     validate: bool = False,
 ) -> Block:
-    """Step protocols in turn, until all return in the same round.
+    """Step the protocols one after another until all of them return in the same round.
 
     Args:
-        protocols: member -> a generator not yet started.
-        hears: member -> the agents it listens to, members or not.
+        protocols: member -> a generator that has not been started.
+        hears: member -> its in-neighbours, inside or outside the block.
+        validate: whether to check messages between members as the network would.
     Raises:
-        Misaligned: if two members' kinds differ in a round, or some return in a round and others do not.
-        Exception: whatever a protocol raises; a note names the agent, the round and the kind.
+        Misaligned: if members send different kinds in a round, or return in different rounds.
+        AgentError: if a validator rejects a message or raises.
+        Exception: any error from a protocol, with a note that names the agent, round and kind.
     """
     members = [(i, tuple(sorted(hears[i]))) for i in sorted(protocols)]
     round_ = 0
-    spoke = dict.fromkeys(protocols, 0)  # in which round each has last been stepped
-    changed = set(protocols)  # who says something else than in the round before
+    spoke = dict.fromkeys(protocols, 0)  # the round in which each member last yielded
+    changed = set(protocols)  # agents whose message differs from the previous round's
     says: dict[AgentId, Say] = {}
     arriving: dict[AgentId, Any] = {}  # each member's broadcast as a receiver would decode it
     for i, _ in members:

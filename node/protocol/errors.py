@@ -1,28 +1,30 @@
-"""What can go wrong with an agent, cut by whose fault it is."""
+"""The errors that stop an agent, classified by cause."""
 
 from __future__ import annotations
 
 
 class AgentError(Exception):
-    """This agent cannot go on; the text names the agent, the round and what was seen and expected."""
+    """An agent cannot continue. The text names the agent, the round and the cause."""
 
 
 class TooFew(AgentError):
-    """Those that are left in this part of the network are too few for what is to be played, or cannot play it
-    without somebody. Not an end: whoever is cut off may come back, and all start again."""
+    """The agent's connected component is too small for the protocol, or lacks an essential agent.
+
+    This is not final: if the missing agents return, the computation restarts.
+    """
 
 
 class Misaligned(AgentError):
-    """A neighbour was in another protocol in the same round: a bug in a protocol, not in the network."""
+    """Neighbours ran different protocols in the same round. This is a protocol bug, not a network fault."""
 
 
 class DuplicateAgent(AgentError):
-    """Another process already plays this agent in this run."""
+    """Another process is already running this agent in the same run."""
 
 
 class ContractMismatch(AgentError):
-    """A neighbour plays by other public rules."""
+    """A neighbour was configured with different public rules."""
 
 
 class Diverged(ArithmeticError):
-    """Messages grow without bound. Cannot happen where best response is a contraction."""
+    """The numbers in the messages grow without bound. Impossible if best response is a contraction."""

@@ -1,9 +1,9 @@
-"""A whole run in free mode: what needs rounds keeps them beside the work, in the same messages.
+"""Run a computation asynchronously, with its round-based phases piggybacked on the same messages.
 
-Two things need rounds: the set-up (who is there, how far, on what do we agree) and the stopping rule. They
-are one sequence of rounds, to the end, for whoever leaves rounds early leaves its neighbours without its last
-one. That sequence is the side of ``together``. Its first report is what the set-up found, its last one that
-all stop; the work waits for the first and ends with the last.
+Two phases need rounds: the set-up (discovering agents and distances, agreeing on parameters) and the stopping
+rule. They form one unbroken sequence of rounds, because an agent that left the sequence early could leave its
+neighbours without its last message. The sequence is the side protocol of ``together``. Its first report is
+the set-up result, which starts the main computation; its last report is the decision to stop.
 """
 
 from __future__ import annotations
@@ -27,33 +27,33 @@ WAITING = "waiting"
 
 @dataclass(frozen=True, slots=True)
 class SetupDecision(Generic[T]):
-    """A verdict: the set-up is over, and this is what it found; the work may begin."""
+    """The signal that set-up has finished and the main computation may begin. Holds the set-up result."""
 
     found: T
 
 
 @dataclass(frozen=True, slots=True)
 class StopDecision:
-    """A verdict: all stop, each while it is in this round of the side, counted from 0."""
+    """The decision that all agents stop in this round of the piggybacked protocol, counted from 0."""
 
     round: int
 
 
 @dataclass(frozen=True, slots=True)
 class AsynchronousPlan(Generic[T]):
-    """What a free run is made of.
+    """The components of an asynchronous run.
 
     Attributes:
-        set_up: makes the protocol of rounds that comes first. All agents leave it in the same round; public
-            bodies only.
-        rule: (what was found, snapshot or None) -> the stopping rule: a side that keeps rounds, with a
-            snapshot at every Say.
-        fold: how the work's reports between two rounds become one; see ``in_rounds``.
-        work: (what was found, snapshot or None) -> the protocol whose result counts, right in free mode.
-        result: (what was found, what the work returned, the round of the side in which all stopped, the
-            agent's ticks of work) -> the result of the run. The round is the same at every agent; it is None
-            if the work ended by itself.
-        pack, unpack: what was found as plain values, and back.
+        set_up: creates the initial round-based protocol. It may only broadcast, and all agents must finish it
+            in the same round.
+        rule: creates the stopping rule from (set-up result, snapshot or None). The rule is a round-based side
+            protocol with a snapshot at every Say.
+        fold: combines the reports that the main protocol makes between two rounds; see ``in_rounds``.
+        work: creates the main protocol from (set-up result, snapshot or None). It must tolerate asynchrony.
+        result: builds the final result from (set-up result, main protocol's return value, stopping round,
+            number of ticks). The stopping round is the same at every agent, or None if the main protocol
+            ended by itself.
+        pack, unpack: convert the set-up result to plain values and back.
     """
 
     set_up: Callable[[], Protocol]
@@ -66,15 +66,16 @@ class AsynchronousPlan(Generic[T]):
 
 
 def free_run(plan: AsynchronousPlan[Any], part: AgentConfig, resume: Any = None) -> Protocol:
-    """Set up, work until all stop, and return the result.
+    """Run the set-up, then the main protocol until all agents stop, and return the result.
 
-    Guarantee: set-up and stopping rule hear exactly what they would hear in rounds mode, so all agents find
-    the same and stop while they are in the same round of the side.
+    The set-up and the stopping rule receive exactly the messages that they would receive in rounds mode. All
+    agents therefore get the same set-up result and stop in the same round of the stopping rule.
 
     Args:
-        plan: of what.
-        part: of the agent; for its neighbours.
-        resume: a snapshot, or None. There is one at every Say once the set-up is over, if the work has one.
+        plan: the protocols to run.
+        part: the agent's configuration, which lists its neighbours.
+        resume: a snapshot, or None. After set-up, a snapshot is offered whenever the main protocol offers
+            one.
     """
     return together(
         partial(_working, plan),
@@ -84,7 +85,7 @@ def free_run(plan: AsynchronousPlan[Any], part: AgentConfig, resume: Any = None)
 
 
 def _keeping_rounds(plan: AsynchronousPlan[Any], resume: tuple[int, Any, Any] | None = None) -> Protocol:
-    """The side: the set-up, then the stopping rule, as one sequence of rounds that never ends."""
+    """Run the set-up and then the stopping rule, as one endless sequence of rounds."""
     if resume is None:
         round_, found, state = 0, None, None
         preparing = plan.set_up()
@@ -108,7 +109,7 @@ def _keeping_rounds(plan: AsynchronousPlan[Any], resume: tuple[int, Any, Any] | 
             said.body,
             kind=said.kind,
             accepts=said.accepts,
-            # Said anew at every round: a life that begins here must hear it, too.
+            # Repeat the decision in every round, so that an agent resumed from this snapshot gets it too.
             report=SetupDecision(found) if said.report is None else StopDecision(round_ - 1),
             snapshot=(round_, packed, said.snapshot),
         )
@@ -117,7 +118,7 @@ def _keeping_rounds(plan: AsynchronousPlan[Any], resume: tuple[int, Any, Any] | 
 
 
 def _working(plan: AsynchronousPlan[Any], resume: tuple[Any, int, Any] | None = None) -> Protocol:
-    """Main: says nothing until the set-up is over, then does the work."""
+    """Send empty messages until the set-up has finished, then run the main protocol."""
     if resume is None:
         verdict = None
         while not isinstance(verdict, SetupDecision):
@@ -142,7 +143,7 @@ def _working(plan: AsynchronousPlan[Any], resume: tuple[Any, int, Any] | None = 
         )
         if isinstance(heard.verdict, StopDecision):
             stopped = heard.verdict.round
-        # One that works may have been heard while this one was waiting, and read nothing.
+        # Validate again: messages that arrived while this agent was still waiting were not checked.
         bodies = {
             j: body
             for j, body in heard.said.items()
@@ -157,5 +158,5 @@ def _working(plan: AsynchronousPlan[Any], resume: tuple[Any, int, Any] | None = 
 
 
 def _or_waiting(accepts: Accepts | None) -> Accepts | None:
-    """A neighbour may still be waiting, and say nothing."""
+    """Extend a validator to accept the empty message of a neighbour that is still in set-up."""
     return None if accepts is None else lambda body, src: body is None or accepts(body, src)

@@ -1,4 +1,4 @@
-"""What a user brings along, named ``module:name``."""
+"""Import user-defined objects that are given as ``module:name``."""
 
 from __future__ import annotations
 
@@ -9,16 +9,16 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-# The protocol of a run, as ``module:function`` taking a Part and a snapshot or None, unless the start message
-# names another one.
+# The default protocol, used unless the start message names another. It is called with an AgentConfig and a
+# snapshot or None.
 PROTOCOL = "vicinal.interface.registry:protocol_of"
 
 
 def extend_path(folders: Iterable[str]) -> None:
-    """Import from these folders, too.
+    """Add folders to ``sys.path``.
 
-    Behind all others, so that a file there never hides an installed package. Only where a list names folders
-    that are on the path already, as that of a test process does, all stand as they do in the list.
+    New folders go last, so that their files never shadow an installed package. If the list includes folders
+    that are already on the path, as a test process's list does, the order of the list is preserved.
     """
     later: str | None = None
     for folder in reversed(tuple(folders)):
@@ -32,10 +32,11 @@ def extend_path(folders: Iterable[str]) -> None:
 
 
 def resolve(name: str) -> Any:
-    """What ``module:name`` means.
+    """Import and return the object ``module:name``.
 
     Raises:
-        ValueError: if there is no such module or nothing of that name in it; says where the module lies.
+        ValueError: if the module cannot be imported or lacks the name. In the second case the error gives the
+            module's path.
     """
     module_name, _, attribute = name.partition(":")
     if not module_name or not attribute:
@@ -43,7 +44,7 @@ def resolve(name: str) -> Any:
     try:
         module = importlib.import_module(module_name)
     except ModuleNotFoundError as error:
-        # The module itself, or one that it imports.
+        # The missing module is either the named module or one of its imports.
         raise ValueError(
             f"{name!r}: {error}; expected a module in the scenario's folder or on the path"
         ) from None

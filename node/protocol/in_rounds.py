@@ -1,7 +1,7 @@
-"""A protocol of rounds inside free-running time: the synchroniser as a protocol.
+"""A synchroniser written as a protocol, which runs a round-based protocol in asynchronous mode.
 
-``vicinal.node.protocol.together`` runs two protocols in the same messages; ``in_rounds`` makes one of them
-keep rounds of its own where the driver keeps none, so that it can stop a free run.
+``together`` combines two protocols in the same messages. ``in_rounds`` gives one of them its own rounds when
+the driver provides none, so that a round-based stopping rule can end an asynchronous run.
 """
 
 from __future__ import annotations
@@ -20,12 +20,12 @@ Snapshot = tuple[int, Any, Any, Any, tuple[str, ...]]
 
 
 def newest(old: Any, new: Any) -> Any:
-    """Fold for windows: the newest report counts."""
+    """Keep the newer of two reports. Used with the window stopping rule."""
     return new
 
 
 def throughout(old: Any, new: Any) -> bool:
-    """Fold for counters: satisfied only if satisfied ever since the round before."""
+    """Report convergence only if both reports do. Used with the counter stopping rule."""
     return bool(old) and bool(new)
 
 
@@ -36,26 +36,26 @@ def in_rounds(
     resume: Snapshot | None = None,
     listeners: Sequence[AgentId] | None = None,
 ) -> Protocol:
-    """Run a protocol of rounds where messages may be lost, repeated and overtaken: in free mode.
+    """Run a round-based protocol in asynchronous mode, where messages may be lost, duplicated or reordered.
 
-    Sections 4.4 and 5.1. Says (k, body of round k, body of round k-1) at every tick and goes on to round
-    k+1 when the newest message of *every* neighbour has come to round k. Then no neighbour is ever more
-    than one round away, so the newest message is all that is needed: nothing is stored, and a neighbour's
-    round k+1 acknowledges mine. A neighbour that listens to this agent and is not heard by it says its round
-    to it privately, on top of what it says to its own listeners.
+    At every tick the agent sends (k, body of round k, body of round k-1). It advances to round k+1 once the
+    newest message of *every* neighbour has reached round k. Neighbours are thus never more than one round
+    apart, so only the newest message is needed, and a neighbour's round k+1 acknowledges round k. On a
+    one-way edge the receiver acknowledges by sending its round number as a direct message.
 
-    Guarantee: the protocol hears exactly what it would hear in rounds mode, at some later time. Reports of
-    the main protocol that arrive between two rounds are folded into one. Public bodies only, and small ones:
-    each travels twice. Its snapshot must not be lost: there is one where the protocol itself has one.
+    The inner protocol eventually receives exactly the messages that it would receive in rounds mode. Reports
+    that the main protocol makes between two rounds are combined by ``fold``. Bodies must be broadcasts, and
+    should be small because each is sent twice. The synchroniser's state must not be lost; it offers a
+    snapshot whenever the inner protocol does.
 
     Args:
-        protocol: factory of the protocol of rounds.
-        neighbours: whom it hears; one that is declared gone is no longer waited for.
-        fold: (folded so far, next report) -> folded; not called for the first report of a round.
+        protocol: factory of the round-based protocol.
+        neighbours: the in-neighbours. A neighbour that is declared gone is no longer awaited.
+        fold: (combined reports, next report) -> combined reports. Not called for a round's first report.
         resume: a snapshot, or None.
-        listeners: who hears it; None: the neighbours.
+        listeners: the out-neighbours; by default the same as ``neighbours``.
     Raises:
-        ValueError: if the protocol says something private.
+        ValueError: if the protocol sends a direct message.
     """
     absent: tuple[AgentId, ...]
     if resume is None:
@@ -91,7 +91,7 @@ def in_rounds(
                 unheard = [j for j in unheard if j not in heard.gone]
             if heard.report is not None:
                 report = heard.report if report is None else fold(report, heard.report)
-            # The newer body of an early message is checked only when its round begins.
+            # A message from one round ahead has not had its newer body validated, so validate it now.
             readable = _accepts(round_, say.accepts)
             bodies = {j: body for j, body in heard.said.items() if body[0] >= round_ and readable(body, j)}
             if not all(j in bodies for j in peers):
@@ -122,6 +122,6 @@ def _accepts(round_: int, inner: Accepts | None) -> Accepts:
             case 1:
                 return inner is None or inner(body[2], src)
             case ahead:
-                return ahead < 0  # old news, not read; more than one round ahead cannot be
+                return ahead < 0  # old messages are ignored; a lead of two rounds is impossible
 
     return accepts

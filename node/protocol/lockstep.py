@@ -1,4 +1,7 @@
-"""The sequential simulation: all agents in turn, no network. Every other run must equal it, bit for bit."""
+"""The lockstep simulation, which steps all agents in turn without a network.
+
+Every other way of running a round-based protocol must give bit-identical results.
+"""
 
 from __future__ import annotations
 
@@ -20,17 +23,18 @@ if TYPE_CHECKING:
 
 __all__ = ["CHECKED", "Heard", "LockstepResult", "Misaligned", "Protocol", "Say", "play", "run"]
 
-# Agents whose first words of a kind are encoded: what all say has one form.
+# Number of agents whose first message of each kind is fully encoded as a check. A sample is enough because
+# all agents send the same format.
 CHECKED = 100
 
 
 @dataclass(frozen=True, slots=True)
 class LockstepResult:
-    """How a sequential simulation ended.
+    """The result of a lockstep simulation.
 
     Attributes:
-        results: agent -> what its protocol returned.
-        rounds: rounds until then, the same for all.
+        results: agent -> its protocol's return value.
+        rounds: the number of rounds, which is the same for all agents.
     """
 
     results: Mapping[AgentId, Any]
@@ -44,17 +48,18 @@ def run(
 ) -> LockstepResult:
     """Step all protocols in rounds until they return.
 
-    What is said is handed over as it is, not encoded: readers must leave it as it is, too. Some 2
-    microseconds an agent and round come on top of what the protocols take.
+    Every message is validated as on a network. Bodies are delivered by reference, without encoding, so
+    receivers must not modify them.
 
     Args:
-        protocols: agent -> a generator not yet started.
-        hears: agent -> the agents it listens to.
-        observe: called with every round (from 0) and what everybody says in it.
+        protocols: agent -> a generator that has not been started.
+        hears: agent -> its in-neighbours.
+        observe: called with each round number (from 0) and the messages of that round.
     Raises:
-        Misaligned: if two agents' kinds differ in a round, or some return in a round and others do not.
-        TypeError, ValueError: for words that no message can carry.
-        Exception: whatever a protocol raises; a note names the agent, the round and the kind.
+        Misaligned: if agents send different kinds in a round, or return in different rounds.
+        AgentError: if ``accepts`` or ``accepts_told`` rejects a message or raises.
+        TypeError, ValueError: if a body cannot be encoded, or holds a number that is not finite.
+        Exception: any error from a protocol, with a note that names the agent, round and kind.
     """
 
     def pass_on(round_: int, spoken: BlockMessages) -> None:
@@ -65,17 +70,17 @@ def run(
 
 
 def play(block: Block, observe: Callable[[int, BlockMessages], None]) -> LockstepResult:
-    """Step a block that is the whole network until it returns.
+    """Step a block that contains all agents of the network until it returns.
 
-    The first words of every kind are encoded to see whether a network could carry them.
+    The first messages of each kind are encoded to check that they could be transmitted.
 
     Args:
-        block: not yet started.
-        observe: called with every round (from 0) and what is said in it.
+        block: a block that has not been started.
+        observe: called with each round number (from 0) and the messages of that round.
     Raises: as ``run``.
     """
     collecting = gc.isenabled()
-    gc.disable()  # a run makes millions of small objects, which end with their round, and hardly any cycle
+    gc.disable()  # a run creates millions of short-lived objects and almost no reference cycles
     rounds, seen = 0, set[str]()
     try:
         spoken = next(block)
@@ -94,7 +99,7 @@ def play(block: Block, observe: Callable[[int, BlockMessages], None]) -> Lockste
 
 
 def _check(round_: int, says: Mapping[AgentId, Say]) -> None:
-    """Encode what some agents say."""
+    """Check that the messages of the first ``CHECKED`` agents can be encoded."""
     for i, say in islice(says.items(), CHECKED):
         try:
             codec.encode(codec.Prefix("", i, 0), 0, round_, say.kind, say.body, dict(say.to))

@@ -1,4 +1,4 @@
-"""Names for array types; shapes are given where they are used."""
+"""Type aliases for NumPy arrays. Shapes are documented where the arrays are used."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""An agent's own part of a scenario: all that it is told, and nothing of anybody else's.
+"""The configuration of one agent, which contains no other agent's private input.
 
-Parts travel from the runner to the process of their agent and nowhere else. They are plain data, so that
-an agent starts without the libraries that read scenario files.
+The runner sends each configuration only to the process that hosts the agent. It is plain data, so agents
+start without the libraries that read scenario files.
 """
 
 from __future__ import annotations
@@ -19,25 +19,26 @@ AgentId = str
 
 @dataclass(frozen=True, slots=True)
 class AgentConfig:
-    """What one agent knows when it starts.
+    """Everything that an agent knows when it starts.
 
     Attributes:
-        agent: its own id.
-        run: id of the run, first level of every topic.
-        hears: ids of the agents it listens to, ascending.
-        heard_by: ids of the agents that listen to it, ascending. Equal to ``hears`` on undirected graphs.
-        utility: its private utility: ``{"family": ..., parameters}``; see ``vicinal.node.utilities.build``.
-        contract: the public rules, the same at every agent: mechanism, its parameters, learning, stopping.
-        record_every: rounds between two rows of telemetry; 0 for none.
-        tick: free-running mode: seconds between two ticks of this agent; None: it keeps rounds.
-        on_down: what to do about a neighbour that is down: ``wait`` for it, or ``continue`` without it.
-        grace: seconds for which a neighbour must seem away to be down.
-        absent: neighbours that this computation is played without, ascending; not in ``hears`` and
-            ``heard_by``. With ``on_down = "wait"`` they have said that they leave for good.
-        epoch: which computation of the run this is. All who play it have the same number, and no agent plays
-            two of one number. Results must not depend on it.
-        seal: what all agents of one launch have in common and no other launch has: what is left at a broker
-            of a run with the same id is not taken for this one's. "" for none.
+        agent: the agent's id.
+        run: the run's id, which is the first level of every topic.
+        hears: the stored form of ``in_neighbours``.
+        heard_by: the stored form of ``out_neighbours``. Equal to ``hears`` on undirected graphs.
+        utility: the stored form of ``private``. A utility function is given as ``{"family": ...,
+            parameters}``; see ``vicinal.node.utilities.build``.
+        contract: the stored form of ``rules``: mechanism, parameters, learning and stopping.
+        record_every: rounds between two telemetry rows; 0 disables telemetry.
+        tick: seconds between two ticks in asynchronous mode; None in rounds mode.
+        on_down: whether to ``wait`` for a neighbour that is down, or ``continue`` without it.
+        grace: seconds for which a neighbour must be suspected before it counts as down.
+        absent: neighbours excluded from this epoch, ascending. They are not in ``hears`` or ``heard_by``.
+            With ``on_down = "wait"``, only neighbours that have left permanently are absent.
+        epoch: the number of the current computation, which grows at each restart. All participants share the
+            number and no agent uses it twice. Results must not depend on it.
+        seal: a unique launch id, or "". It distinguishes this launch's messages from those that the broker
+            has retained from an earlier run with the same id.
     """
 
     agent: AgentId
@@ -76,23 +77,23 @@ class AgentConfig:
 
     @property
     def voice(self) -> str:
-        """How messages name the run: by its id and the seal."""
+        """The run identifier in message headers: the run id combined with the launch id."""
         return f"{self.run}~{self.seal}" if self.seal else self.run
 
     def context(self, exchange: str) -> str:
-        """A name for one exchange of this computation that no other one has, in this run or any other."""
+        """Return a name for a message exchange that is unique across runs and epochs."""
         return f"{self.run}/{self.epoch}/{exchange}"
 
     @property
     def free(self) -> bool:
-        """Whether agents run freely, each on ticks of its own, instead of keeping rounds."""
+        """Whether the agent runs asynchronously on its own timer instead of in rounds."""
         return self.tick is not None
 
     def digest(self) -> str:
-        """Fingerprint of the public rules; neighbours whose digests differ refuse to play each other.
+        """Return a hash of the public rules. Neighbours with different hashes refuse to run together.
 
-        How fast an agent ticks is its own affair, and for how long it bears silence; whether it keeps rounds
-        and whether it goes on without others is not.
+        The hash covers the synchrony mode and ``on_down``. The tick period and the grace period may differ
+        between agents.
         """
         rules = json.dumps(self.contract, sort_keys=True)
         rules += " free" if self.free else ""
@@ -100,12 +101,12 @@ class AgentConfig:
         return hashlib.sha256(rules.encode()).hexdigest()[:16]
 
     def as_dict(self) -> dict[str, Any]:
-        """Plain JSON-able data; ``AgentConfig.from_dict`` is the inverse."""
+        """Return the configuration as JSON data; ``AgentConfig.from_dict`` is the inverse."""
         return asdict(self)
 
     @classmethod
     def from_dict(cls, data: Mapping[str, Any]) -> AgentConfig:
-        """Rebuild a part from ``as_dict``.
+        """Rebuild a configuration from the output of ``as_dict``.
 
         Raises:
             ValueError: naming unknown or missing keys.

@@ -1,9 +1,9 @@
-"""Many agents of one host as one party to a network of hosts.
+"""Host groups: run all agents of a host as a single node in a network of hosts.
 
-What the members say to each other stays in the process. A host says in one message a round what all those say
-whom agents of other hosts hear; each word is checked by whoever hears it. Hosts are neighbours if agents of
-theirs are, and keep rounds as agents do. So a party is a protocol like any other, and its driver sees to
-losses, lives and epochs (``vicinal.node.driver.agent``).
+Messages between members stay in the process. Each round, a host bundles all messages for agents on other
+hosts into one, and each receiver validates its own entries. Two hosts are neighbours if any of their agents
+are. A host group is an ordinary round-based protocol, so the driver (``vicinal.node.driver.agent``) handles
+message loss, restarts and epochs.
 """
 
 from __future__ import annotations
@@ -26,12 +26,12 @@ Observe = Callable[[int, BlockMessages], None]
 
 @dataclass(slots=True)
 class HostGroupResult:
-    """What came of the members.
+    """The results of the agents in a host group.
 
     Attributes:
-        results: member -> what it returned.
-        stranded: member -> why it has no result: too few were left to play with.
-        rounds: member -> how many it has played.
+        results: member -> its protocol's return value.
+        stranded: member -> the reason why its component was too small to give a result.
+        rounds: member -> the number of rounds that it ran.
     """
 
     results: dict[AgentId, Any] = field(default_factory=dict)
@@ -42,12 +42,12 @@ class HostGroupResult:
 def seat(
     host: AgentId, members: Mapping[AgentId, AgentConfig], homes: Mapping[AgentId, AgentId]
 ) -> AgentConfig:
-    """The part of a host that plays its agents as one.
+    """Return the configuration of a host as a node in the network of hosts.
 
     Args:
-        host: its own name.
-        members: their parts.
-        homes: agent of another host that a member hears or is heard by -> its host.
+        host: the host's name.
+        members: the configurations of its agents.
+        homes: neighbouring agent on another host -> that host.
     """
     first = next(iter(members.values()))
 
@@ -72,20 +72,20 @@ def party(
     observe: Observe,
     stopping: Protocol,
 ) -> Generator[Say, Heard, HostGroupResult]:
-    """Play the members until every host's agents have ended; return what came of them.
+    """Run this host's agents until the agents of all hosts have finished, and return their results.
 
     Args:
-        own: of the host, with the hosts that are there (see ``seat``).
+        own: the host's configuration (see ``seat``), restricted to the hosts that are present.
         members, homes: as for ``seat``.
-        make: makes the block of some members; their public rules are the same.
-        observe: called with every round, from 0, and what members say in it.
-        stopping: a side protocol that reports when all main ones have been satisfied at the same time.
+        make: creates a block from members that share the same public rules.
+        observe: called with each round number (from 0) and the members' messages.
+        stopping: a side protocol that detects when all hosts have finished.
     """
     there = {*own.hears, *own.heard_by}
     gone = frozenset(j for j, host in homes.items() if host not in there)
     present = {i: _without(part, gone, own.epoch) for i, part in members.items()}
-    # With everybody there the members belong to one network. Otherwise those that no path inside connects
-    # may be in different ones, and need not end together.
+    # If hosts are missing, members with no path between them inside this host may be in different components
+    # and finish in different rounds, so they are stepped separately.
     groups = list(_connected(present)) if gone else [present]
     ended = HostGroupResult()
     playing = [_Group(group, make(group), observe, ended) for group in groups]
@@ -122,13 +122,13 @@ def party(
 
 
 class _Group:
-    """Members that are stepped together, and who hears them.
+    """A block of local agents, with its links to agents on other hosts.
 
     Attributes:
-        over: whether they have ended.
-        readers: agent of another host -> the members that hear it.
-        spoken: what they say in this round.
-        says: of that, the words of those with a neighbour on another host.
+        over: whether the members have finished.
+        readers: agent on another host -> the members that receive its messages.
+        spoken: the members' messages in this round.
+        says: the messages of those members that have a neighbour on another host.
     """
 
     def __init__(
@@ -149,21 +149,21 @@ class _Group:
         self._go_on(lambda: next(block))
 
     def words(self) -> tuple[Any, ...]:
-        """Of members whom other hosts hear: the kind, (member, word) of each, perhaps what they share."""
+        """Return the broadcasts for other hosts as (kind, (member, body) pairs[, shared element])."""
         bodies = tuple([(i, self.says[i].body) for i in self._heard])
         if self.spoken.shared and bodies:
             return self.spoken.kind, tuple((i, own) for i, (_, own) in bodies), bodies[0][1][0]
         return self.spoken.kind, bodies
 
     def told(self) -> Iterator[tuple[AgentId, AgentId, Any]]:
-        """(member, agent of another host, what it alone is told)."""
+        """Yield (sender, receiver, body) for each direct message to an agent on another host."""
         for i, say in self.says.items():
             for j, word in say.to.items():
                 if j not in self._members:
                     yield i, j, word
 
     def step(self, outside: Mapping[AgentId, tuple[str, Say]]) -> None:
-        """Let the members hear a round.
+        """Deliver one round of messages to the members.
 
         Raises:
             Misaligned: if agents of other hosts are in another protocol.
@@ -200,8 +200,8 @@ def _accepts(
     body: Any,
     host: AgentId,
 ) -> bool:
-    """Whether a host says one sound word of each of its agents that somebody here hears."""
-    # No patterns of classes: they are slow, and this is done in every round.
+    """Return whether a host's bundle holds one valid message from each agent that a member expects."""
+    # This runs in every round, so it avoids ``match`` class patterns, which are slow.
     if type(body) is not tuple or len(body) != 2 or type(body[0]) is not tuple:
         return False
     said: dict[AgentId, Any] = {}
@@ -229,7 +229,7 @@ def _accepts(
 
 
 def _readable(group: _Group, src: AgentId, word: Any) -> bool:
-    passed = None  # readers often have one check for all
+    passed = None  # receivers often share one validator, which then runs only once
     for reader in group.readers[src]:
         accepts = group.says[reader].accepts
         if accepts is not None and accepts != passed and not accepts(word, src):
@@ -241,7 +241,7 @@ def _readable(group: _Group, src: AgentId, word: Any) -> bool:
 def _accepts_told(
     playing: Sequence[_Group], homes: Mapping[AgentId, AgentId], told: Any, host: AgentId
 ) -> bool:
-    """Whether what a host's agents tell single members can be read by these."""
+    """Return whether every direct message in a host's bundle passes its receiver's validator."""
     if type(told) is not tuple:
         return False
     for entry in told:
@@ -259,7 +259,7 @@ def _accepts_told(
 
 
 def _without(part: AgentConfig, gone: frozenset[AgentId], epoch: int) -> AgentConfig:
-    """What a member is told of a computation without these agents."""
+    """Return a member's configuration for an epoch that excludes the agents in ``gone``."""
     if gone.isdisjoint(part.hears) and gone.isdisjoint(part.heard_by):
         return part if part.epoch == epoch else replace(part, epoch=epoch)
     return replace(
@@ -272,7 +272,7 @@ def _without(part: AgentConfig, gone: frozenset[AgentId], epoch: int) -> AgentCo
 
 
 def _connected(members: Mapping[AgentId, AgentConfig]) -> Iterator[dict[AgentId, AgentConfig]]:
-    """The members in groups that paths inside the host connect."""
+    """Yield the connected components of the graph restricted to this host's agents."""
     left = dict(members)
     while left:
         start = next(iter(left))

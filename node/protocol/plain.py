@@ -1,4 +1,4 @@
-"""Dataclasses as plain data, like ``dataclasses.asdict``, for results with very many numbers."""
+"""A faster ``dataclasses.asdict`` for results that hold many numbers."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ _LEAVES = frozenset((type(None), bool, int, float, str, bytes))
 
 
 def plain(value: Any) -> Any:
-    """What ``dataclasses.asdict`` would make of a value; what cannot be changed is not copied."""
+    """Convert dataclasses to dicts recursively, without copying immutable values."""
     kind = type(value)
     if kind in _LEAVES:
         return value

@@ -1,7 +1,7 @@
-"""What a protocol is: a generator that yields what it says and is sent what its neighbours said.
+"""The protocol interface: a generator that yields an agent's message and receives its neighbours' messages.
 
-No I/O, no clock, no global randomness. The same object is stepped by hand in a test, run under a seeded
-virtual network and driven over a broker. ``vicinal.node.driver.agent`` is the only driver.
+A protocol uses no I/O, clock or global randomness. The same generator can therefore be stepped by hand in a
+test, run on a seeded virtual network, or run over a broker by ``vicinal.node.driver.agent``.
 """
 
 from __future__ import annotations
@@ -12,28 +12,29 @@ from typing import Any
 
 from vicinal.node.protocol.part import AgentId
 
-Accepts = Callable[[Any, AgentId], bool]  # (body, who said it)
+Accepts = Callable[[Any, AgentId], bool]  # a validator: (body, sender) -> whether the body is valid
 
 
 @dataclass(slots=True)
 class Say:
-    """What an agent says in one round. Values are plain and immutable; the driver encodes them at once.
+    """An agent's outgoing message for one round. Values must be plain and immutable.
 
     Attributes:
-        body: what every listener reads: None, bool, int, float, str, bytes, tuples of these, float64 arrays.
-        to: neighbour -> what only that neighbour reads.
-        kind: which protocol speaks; equal at all agents in a round.
-        accepts: whether a neighbour's body of this round is well formed (types and shapes; finiteness is
-            checked for all), given the body and the neighbour. Bodies that are not are counted and dropped
-            before they reach the protocol. None accepts anything.
-        accepts_told: the same for what a neighbour said to this agent alone.
-        report: for the side protocol; never leaves the agent.
-        record: measurements of the round just heard, for whoever records the run; name -> number.
-        snapshot: ``protocol(resume=snapshot)`` yields this very Say first.
-        survives: free mode: whether the protocol goes on when a neighbour is gone, and wants to be told in
-            ``Heard.gone``. If not, all start again without it.
-        steady: for how many further rounds it says just this, as long as it hears what it has heard. Whoever
-            steps many protocols may leave these rounds out, and say how many in ``Heard.skipped``.
+        body: the broadcast to all out-neighbours: None, bool, int, float, str, bytes, float64 arrays, or
+            tuples of these. The driver encodes it immediately.
+        to: neighbour -> a direct message that only this neighbour receives.
+        kind: the name of the protocol or phase. All agents must use the same kind in a round.
+        accepts: a validator for the bodies received in this round, called with (body, sender). It checks
+            types and shapes; finiteness is always checked. On a network, rejected bodies are counted and
+            dropped before they reach the protocol. In lockstep they stop the run. None accepts every body.
+        accepts_told: a validator for the direct messages received in this round.
+        report: a local value for the other protocol in ``together``. It is never transmitted.
+        record: name -> number; measurements of the previous round for the recorder.
+        snapshot: a state such that ``protocol(resume=snapshot)`` yields this Say first.
+        survives: in asynchronous mode, whether the protocol can continue when a neighbour is gone. If so, the
+            neighbour is listed in ``Heard.gone``. Otherwise all agents restart without it.
+        steady: the number of further rounds in which this message stays the same if the incoming messages do.
+            A simulator may skip these rounds and report their number in ``Heard.skipped``.
     """
 
     body: Any = None
@@ -50,15 +51,15 @@ class Say:
 
 @dataclass(slots=True)
 class Heard:
-    """What the neighbours said. Keys ascend, so a sum over them has one order and one value.
+    """The messages that an agent received in one round. Senders are sorted, so sums are reproducible.
 
     Attributes:
-        said: neighbour -> body.
-        told: neighbour -> what it said to me alone; absent if nothing.
-        gone: neighbours declared gone since my last yield; only where the Say ``survives`` that.
-        report: side only: the newest report of the main protocol.
-        verdict: main only: the report of the side protocol; None means go on.
-        skipped: rounds left out before this one, see ``Say.steady``.
+        said: the stored form of ``messages``: neighbour -> body.
+        told: the stored form of ``direct``. Neighbours that sent no direct message are omitted.
+        gone: neighbours declared gone since the last yield. Used only if ``Say.survives`` is set.
+        report: for a side protocol, the main protocol's newest report.
+        verdict: for a main protocol, the side protocol's report; the stored form of ``decision``.
+        skipped: the number of rounds skipped before this one; see ``Say.steady``.
     """
 
     said: Mapping[AgentId, Any]
@@ -84,23 +85,24 @@ class Heard:
         return self.verdict
 
 
-Protocol = Generator[Say, Heard, Any]  # what it returns is the agent's result
+Protocol = Generator[Say, Heard, Any]  # the return value is the agent's result
 Factory = Callable[[Any], Protocol]  # called with a snapshot, or None for a fresh start
 
 
 def together(main: Factory, side: Factory, resume: tuple[Any, Any, Any] | None = None) -> Protocol:
-    """Run two protocols in the same messages: public and private parts become pairs.
+    """Piggyback a side protocol on a main protocol. Broadcasts and direct messages become pairs.
 
-    In every round the side hears its half first, with main's newest report; then main hears its half, with
-    the side's newest report as verdict. A verdict once given stays. Returns what main returns and closes
-    the side, which keeps talking in the last round, in which others still need it.
+    In each round the side protocol is stepped first, with the main protocol's newest report. The main
+    protocol follows, with the side protocol's newest report as its decision; a decision is never withdrawn.
+    The side protocol also sends in the last round, because neighbours still need its message. When the main
+    protocol returns, the side protocol is closed and the value is returned.
 
     Args:
-        main: factory of the protocol whose result counts.
-        side: factory of the protocol that rides along; it never returns.
+        main: factory of the protocol that produces the result.
+        side: factory of the piggybacked protocol, which must never return.
         resume: a snapshot of this combinator, or None.
     Raises:
-        RuntimeError: if the side returned.
+        RuntimeError: if the side protocol returns.
     """
     main_state, side_state, report = resume if resume is not None else (None, None, None)
     m, s = main(main_state), side(side_state)
@@ -116,7 +118,7 @@ def together(main: Factory, side: Factory, resume: tuple[Any, Any, Any] | None =
                 verdict = yours.report
             both = mine.snapshot is not None and yours.snapshot is not None
             now = (mine.accepts, yours.accepts, mine.accepts_told, yours.accepts_told)
-            if now != checks:  # most protocols check all their rounds alike
+            if now != checks:  # most protocols use the same validators in every round
                 checks = now
                 accepts = paired(mine.accepts, yours.accepts)
                 accepts_told = paired(or_none(mine.accepts_told), or_none(yours.accepts_told))
@@ -133,7 +135,7 @@ def together(main: Factory, side: Factory, resume: tuple[Any, Any, Any] | None =
                 snapshot=(mine.snapshot, yours.snapshot, report) if both else None,
                 survives=mine.survives and yours.survives,
             )
-            # Two passes over few neighbours: cheaper than a generic split, and the order stays ascending.
+            # Split the pairs in two passes. This is faster than a generic split and keeps senders sorted.
             told = heard.told
             half = Heard(
                 {j: body[1] for j, body in heard.said.items()},
@@ -165,12 +167,12 @@ def together(main: Factory, side: Factory, resume: tuple[Any, Any, Any] | None =
 
 
 def or_none(accepts: Accepts | None) -> Accepts | None:
-    """In a pair of private parts either may be missing."""
+    """Extend a validator to accept None, since either half of a paired direct message may be missing."""
     return None if accepts is None else lambda told, src: told is None or accepts(told, src)
 
 
 def paired(first: Accepts | None, second: Accepts | None) -> Accepts:
-    """Accepts pairs whose halves these accept: the words of two protocols that run together."""
+    """Return a validator for pairs that checks each element with its own validator."""
 
     def accepts(body: Any, src: AgentId) -> bool:
         return (

@@ -1,4 +1,4 @@
-"""Where the others are: distances and next hops, as the message spaces of chapter 4 need them."""
+"""An agent's routing table: the distances and next hops that the goods mechanisms need."""
 
 from __future__ import annotations
 
@@ -16,14 +16,14 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Routes:
-    """One agent's view of a strongly connected graph (spec of chapter 4, "Common model").
+    """One agent's routing table for a strongly connected graph.
 
     Attributes:
-        me: this agent's id.
-        agents: all ids, ascending; N of them. Arrays over agents are in this order.
-        distance: r -> d(i, r), hops from me to r along "listens to" edges; 0 for me.
-        hop: r -> n(i, r), the neighbour with d(n(i,r), r) = d(i,r) - 1, smallest id first; for r = me the
-            neighbour that is nearest to hearing me.
+        me: this agent's id, written i below.
+        agents: all N ids, ascending. Arrays indexed by agent use this order.
+        distance: r -> d(i, r), the number of hops from i to r along "listens to" edges; d(i, i) = 0.
+        hop: r -> n(i, r), the neighbour with the smallest id for which d(n(i,r), r) = d(i,r) - 1. For r = i,
+            the neighbour with the shortest path back to i.
         echo: g_i = d(n(i,i), i), at least 1; exactly 1 on undirected graphs.
         diameter: the largest distance between any two agents.
     """
@@ -37,14 +37,14 @@ class Routes:
     _exponents: Vector = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
-        # Asked for again and again while parameters are chosen.
+        # Cache the exponents, because parameter selection reads them many times.
         hops = [max(1, self.distance[r] - 1) for r in self.agents if r != self.me]
         exponents = np.array(hops, dtype=np.float64)
         exponents.flags.writeable = False
         object.__setattr__(self, "_exponents", exponents)
 
     def pack(self) -> tuple[Any, ...]:
-        """As plain values; ``unpack`` is the inverse."""
+        """Return the table as plain values; ``unpack`` is the inverse."""
         distances = tuple(self.distance[r] for r in self.agents)
         hops = tuple(self.hop[r] for r in self.agents)
         return (self.me, self.agents, distances, hops, self.echo, self.diameter)
@@ -63,7 +63,7 @@ class Routes:
         )
 
     def exponents(self) -> Vector:
-        """e(i, r) = max(1, d(i,r) - 1) for every other agent r, shape (N-1,), in the order of ``agents``.
+        """Return e(i, r) = max(1, d(i,r) - 1) for the N-1 other agents r, in the order of ``agents``.
 
         A neighbour's proxy of itself carries one factor xi, hence 1 and not 0 at distance one.
         """

@@ -1,7 +1,7 @@
-"""Lists of different lengths in one array, one list an agent: what it hears, or bids.
+"""Ragged arrays with one list per agent, such as the agent's received messages or bids.
 
-Every operation has the bits of the same one on Python's floats, so that a program for many agents can equal
-their generators. NumPy's own sums, powers and logarithms do not: their last bit depends on the processor.
+Every operation is bit-identical to the same operation on Python floats, so vectorised code can match the
+per-agent protocols. NumPy's own sums, powers and logarithms cannot: their last bit depends on the CPU.
 """
 
 from __future__ import annotations
@@ -20,15 +20,15 @@ if TYPE_CHECKING:
 
 
 def each(function: Callable[[float], float], values: Vector) -> Vector:
-    """A function of ``math`` of every value."""
+    """Apply a scalar function, such as ``math.log``, to every element."""
     return np.fromiter(map(function, values.tolist()), np.float64, len(values))
 
 
 class Segments:
-    """n lists with m items in all. Methods take arrays of shape (m,) and return one of shape (n,).
+    """A partition of m items into n lists. Reductions map an array of shape (m,) to shape (n,).
 
     Args:
-        owner: of every item the number of its list, ascending.
+        owner: the list index of each item, ascending.
         count: n; lists may be empty.
     """
 
@@ -38,37 +38,37 @@ class Segments:
 
     @cached_property
     def slices(self) -> list[slice]:
-        """Where the items of each list are."""
+        """The slice of the item array that belongs to each list."""
         ends = np.cumsum(self.sizes).tolist()
         return list(map(slice, [0, *ends], ends))
 
     def where(self, kept: Flags) -> Segments:
-        """The same lists with some of their items."""
+        """Return the same lists restricted to the items selected by ``kept``."""
         return Segments(self.owner[kept], self.count)
 
     def only(self, kept: Flags) -> tuple[Segments, Flags]:
-        """Some of the lists, numbered anew, and which items are theirs."""
+        """Return the selected lists, renumbered, and a mask of their items."""
         items = kept[self.owner]
         return Segments((np.cumsum(kept) - 1)[self.owner[items]], int(kept.sum())), items
 
     def sum(self, values: Vector, by: Callable[[list[float]], float] = math.fsum) -> Vector:
-        """The sum of each list, rounded once unless another function is to take it."""
+        """Return the sum of each list. The default, ``math.fsum``, rounds only once."""
         return np.fromiter(map(by, map(values.tolist().__getitem__, self.slices)), np.float64, self.count)
 
     def added(self, values: Vector, start: Vector) -> Vector:
-        """``start`` with the items added one after the other."""
+        """Add each list's items to its entry of ``start``, in order."""
         return self._folded(np.add, values, start)
 
     def min(self, values: Vector, start: Vector | float = math.inf) -> Vector:
-        """The least of ``start`` and the items."""
+        """Return the minimum of ``start`` and the items, for each list."""
         return self._folded(np.minimum, values, start)
 
     def max(self, values: Vector, start: Vector | float = -math.inf) -> Vector:
-        """The largest of ``start`` and the items."""
+        """Return the maximum of ``start`` and the items, for each list."""
         return self._folded(np.maximum, values, start)
 
     def any(self, flags: Flags) -> Flags:
-        """Whether some item holds."""
+        """Return, for each list, whether any of its flags is set."""
         return np.bincount(self.owner[flags], minlength=self.count) > 0
 
     def _folded(self, operation: np.ufunc, values: Vector, start: Vector | float) -> Vector:
@@ -78,16 +78,15 @@ class Segments:
 
 
 class Edges(Segments):
-    """Whom the members of a block hear: a list a member, ids ascending as in ``Heard``.
+    """The incoming edges of a group of agents: one list per member, sorted by sender as in ``Heard``.
 
     Args:
-        hears: member -> whom it listens to, in the order that all arrays have.
-
+        hears: member -> its in-neighbours. All arrays use this order of members.
     Attributes:
-        members: member -> its number.
-        outside: the agents that are heard and are no members; they are numbered after these.
-        pairs: of every edge, who hears and who is heard.
-        speaker: of every edge, the number of the agent that is heard.
+        members: member -> its index.
+        outside: the senders that are not members. Their indices follow those of the members.
+        pairs: (receiver, sender) for each edge.
+        speaker: the sender's index for each edge.
     """
 
     def __init__(self, hears: Mapping[AgentId, Sequence[AgentId]]) -> None:
@@ -99,5 +98,5 @@ class Edges(Segments):
         super().__init__(np.array([number[i] for i, _ in self.pairs], dtype=np.intp), len(hears))
 
     def heard(self, own: Vector, outside: Sequence[float]) -> Vector:
-        """What comes along every edge if members and agents outside say a number each."""
+        """Return the value received on each edge, given one broadcast value per member and outside agent."""
         return np.append(own, outside)[self.speaker]

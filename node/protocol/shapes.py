@@ -1,12 +1,13 @@
-"""What a neighbour's word must look like, declared once.
+"""Composable validators for message bodies.
 
 >>> quote = row(ID, real(0.0))
 >>> many(quote)((("a01", 2.5), ("a02", 0.0))), quote(("a01", 2))
 (True, False)
 
-A shape answers for any value and never raises, so what has passed one may be compared, hashed and indexed.
-Types are exact: True is no integer and 2 no float. A shape is also an ``accepts``, to which all senders are
-alike. msgspec would take 2 for a float, and protocols read the word itself, not a converted copy.
+A shape never raises, and a value that passes can safely be compared, hashed and indexed. Types must match
+exactly: True is not an integer and 2 is not a float. A shape can be used directly as ``accepts``, and ignores
+the sender. msgspec is unsuitable here: it accepts 2 as a float, while protocols read the original body and
+not a converted copy.
 """
 
 from __future__ import annotations
@@ -20,44 +21,44 @@ if TYPE_CHECKING:
 
 
 class Shape(Protocol):
-    """Whether a value has it."""
+    """A validator that returns whether a value has the expected structure."""
 
     def __call__(self, value: Any, src: str = "", /) -> bool: ...
 
 
 def exactly(kind: type) -> Shape:
-    """Any value of this type."""
+    """Return a validator for values of exactly this type."""
     return lambda value, src="": type(value) is kind
 
 
 def real(low: float = -sys.float_info.max, high: float = sys.float_info.max) -> Shape:
-    """A float; both ends are included, here and below."""
+    """Return a validator for floats from ``low`` to ``high``, inclusive."""
     return lambda value, src="": type(value) is float and low <= value <= high
 
 
 def integer(low: int, high: int) -> Shape:
-    """An int."""
+    """Return a validator for integers from ``low`` to ``high``, inclusive."""
     return lambda value, src="": type(value) is int and low <= value <= high
 
 
 def text(shortest: int, longest: int) -> Shape:
-    """A str of so many characters."""
+    """Return a validator for strings of ``shortest`` to ``longest`` characters, inclusive."""
     return lambda value, src="": type(value) is str and shortest <= len(value) <= longest
 
 
 def optional(shape: Callable[[Any], bool]) -> Shape:
-    """That, or None."""
+    """Return a validator that accepts None as well as ``shape``."""
     return lambda value, src="": value is None or shape(value)
 
 
 def row(*shapes: Callable[[Any], bool]) -> Shape:
-    """A tuple with one piece for each of these."""
+    """Return a validator for tuples with one element per given shape."""
     count, numbered = len(shapes), tuple(enumerate(shapes))
 
     def fits(value: Any, src: str = "") -> bool:
         if type(value) is not tuple or len(value) != count:
             return False
-        for k, shape in numbered:  # noqa: SIM110  # a generator is slower, and every message comes by here
+        for k, shape in numbered:  # noqa: SIM110  # all() is slower, and this runs for every message
             if not shape(value[k]):
                 return False
         return True
@@ -66,12 +67,12 @@ def row(*shapes: Callable[[Any], bool]) -> Shape:
 
 
 def many(shape: Callable[[Any], bool], least: int = 0, most: int = sys.maxsize) -> Shape:
-    """A tuple of so many pieces, all of one shape."""
+    """Return a validator for tuples of ``least`` to ``most`` elements that all have the same shape."""
 
     def fits(value: Any, src: str = "") -> bool:
         if type(value) is not tuple or not least <= len(value) <= most:
             return False
-        for piece in value:  # noqa: SIM110  # as in ``row``
+        for piece in value:  # noqa: SIM110  # all() is slower, and this runs for every message
             if not shape(piece):
                 return False
         return True
@@ -79,9 +80,9 @@ def many(shape: Callable[[Any], bool], least: int = 0, most: int = sys.maxsize) 
     return fits
 
 
-@lru_cache(maxsize=64)  # all agents of a process share it
+@lru_cache(maxsize=64)  # agents in one process share the validator
 def reals(count: int) -> Shape:
-    """A tuple of so many floats."""
+    """Return a validator for tuples of exactly ``count`` floats."""
     return many(REAL, count, count)
 
 
