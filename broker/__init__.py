@@ -1,4 +1,4 @@
-if __name__ == "broker":  # the name that it had before there was `vicinal`
+if __name__ == "broker":  # imported under its old name, without the `vicinal.` prefix
     from vicinal._compat.unprefixed import stand_in
 
     stand_in(__name__)

@@ -1,11 +1,11 @@
-"""A pytest plugin for tests of protocols, there as soon as the package is installed.
+"""A pytest plugin for testing protocols. Installing vicinal registers it.
 
 Fixtures:
-    virtual_network: makes a ``vicinal.runner.testing.Network``: seeded, with faults, in virtual time.
-    embedded_broker: an async context manager around a real broker on a free port.
+    virtual_network: creates a seeded ``vicinal.runner.testing.Network`` in virtual time.
+    embedded_broker: creates an async context manager for a real broker on a free port.
     process_network: runs a protocol with one process per agent over a real broker.
 
-Everything is imported on first use: a project that has the package installed for other reasons pays nothing.
+Imports are deferred, so the plugin does not slow down projects that never use the fixtures.
 """
 
 from __future__ import annotations
@@ -25,19 +25,20 @@ if TYPE_CHECKING:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_configure(config: pytest.Config) -> None:
-    """Where no file configures pytest, keep pytest-asyncio from opening every run with a page about an option
-    for fixtures that are coroutines. Its filters are restored after this phase."""
+    """Hide pytest-asyncio's warning about an unset loop scope in projects without a pytest configuration.
+
+    pytest restores the warning filters after this hook.
+    """
     if config.inipath is None:
         warnings.filterwarnings("ignore", 'The configuration option "asyncio_default_fixture_loop_scope"')
 
 
 @pytest.fixture
 def virtual_network() -> Callable[..., Network]:
-    """``virtual_network(edges, protocol, seed=0, faults=None, *, directed, contract, private, synchrony,
-    tick, on_down, grace, ...)``.
+    """Return the factory ``virtual_network(edges, protocol, seed=0, faults=None, ...)``.
 
-    Returns a ``vicinal.runner.testing.Network``, which takes what else is given; nothing of it outlives the
-    test.
+    The factory creates a ``vicinal.runner.testing.Network``, which needs no cleanup. It takes the keyword
+    arguments of that class and of ``vicinal.runner.testing.parts_of``.
     """
 
     def make(
@@ -76,7 +77,10 @@ def virtual_network() -> Callable[..., Network]:
 
 @pytest.fixture
 def embedded_broker() -> Callable[..., EmbeddedBroker]:
-    """``async with embedded_broker(grants, server="nats") as broker:`` with ``broker.address``."""
+    """Return a broker factory, used as ``async with embedded_broker(grants, server="nats") as broker``.
+
+    Clients connect to ``broker.address``.
+    """
 
     def make(grants: Sequence[Grant], server: Server = "nats") -> EmbeddedBroker:
         from vicinal.broker.embedded import EmbeddedBroker
@@ -88,10 +92,11 @@ def embedded_broker() -> Callable[..., EmbeddedBroker]:
 
 @pytest.fixture
 def process_network() -> Callable[..., Awaitable[dict[Any, dict[str, Any]]]]:
-    """``await process_network(edges, "module:function", contract=..., private=..., hosts=None,
-    synchrony="rounds", tick=...)``.
+    """Return the coroutine function ``process_network(edges, protocol, rules=..., private=..., ...)``.
 
-    Returns agent -> its account, its protocol's result under ``"result"``. All processes have ended then.
+    It takes the keyword arguments of ``parts_of`` and ``run_in_processes`` in ``vicinal.runner.testing``.
+    After all processes have exited, it returns node -> final report, with the protocol's return value under
+    ``"result"``.
     """
 
     async def play(

@@ -1,7 +1,7 @@
-"""Networks for tests of protocols: virtual, with faults and a clock to travel by; or of real processes.
+"""Networks for testing protocols, either in virtual time with faults or over real processes.
 
-The fixtures of ``vicinal.runner.pytest_plugin`` hand these out. A protocol under test is a function of a Part
-and a snapshot (or None) that returns a generator; see docs/protocol.md.
+The fixtures in ``vicinal.runner.pytest_plugin`` create these networks. A protocol is a generator function
+that takes an AgentConfig and, optionally, a snapshot; see docs/protocol.md.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ if TYPE_CHECKING:
     from vicinal.topologies.faults import AnyEvent
 
 RUN = "test"
-# Seconds between two ticks of an agent that runs freely, unless a test says otherwise.
+# Default seconds between two ticks in asynchronous mode.
 TICK = 0.05
 Edge = tuple[str, str]
 ProtocolOf = Callable[..., Any]
@@ -79,19 +79,21 @@ def parts_of(
     grace: float = GRACE,
     rules: Mapping[str, Any] | None = None,
 ) -> dict[AgentId, AgentConfig]:
-    """Everybody's part, for a graph.
+    """Return the configuration of every agent in a graph, by agent id.
 
     Args:
-        edges: pairs of agents; (i, j) means that i listens to j and, unless ``directed``, j to i.
-        directed: whether edges have one direction.
-        contract: the public rules, ``part.contract`` of every agent.
-        private: agent -> its ``part.utility``.
-        synchrony: ``rounds`` or ``free``.
-        tick: free mode: seconds between two ticks of an agent.
-        on_down: what to do about a neighbour that is down: ``wait`` or ``continue`` without it.
-        grace: seconds for which it must seem away to be down.
+        edges: a networkx graph, a dict of neighbours or a list of edges. Nodes are converted to agent ids as
+            in ``vicinal.run``. A directed edge (i, j) means that i receives messages from j.
+        directed: whether a list or dict describes directed edges. A networkx graph keeps its own type.
+        contract: another name for ``rules``.
+        private: node or agent id -> the agent's private input.
+        synchrony: ``rounds``, or ``free`` for asynchronous mode.
+        tick: seconds between two ticks in asynchronous mode.
+        on_down: whether to ``wait`` for a neighbour that is down, or ``continue`` without it.
+        grace: seconds for which a neighbour must be suspected before it counts as down.
+        rules: the public rules, which every agent receives.
     Raises:
-        ValueError: for a synchrony, or something to do, that there is not.
+        ValueError: if the graph, ``synchrony`` or ``on_down`` is invalid.
     """
     if on_down not in ("wait", "continue"):
         raise ValueError(f"on_down {on_down!r}: expected 'wait' or 'continue'")
@@ -111,12 +113,13 @@ def parts_of(
 
 @dataclass(frozen=True, slots=True)
 class Delivery:
-    """One message that an agent took in.
+    """One message delivered to an agent.
 
     Attributes:
         time: virtual seconds.
-        src, dst: sender and reader.
-        round, kind: of the protocol; round -1 and kind ``status`` for a status, or what was wrong with it.
+        src, dst: sender and receiver.
+        round, kind: from the message header. A status has round -1 and kind ``status``. A malformed payload
+            has round -1 and the kind of the decoding error.
     """
 
     time: float
@@ -129,9 +132,9 @@ class Delivery:
 _topic = lru_cache(maxsize=4096)(topics.Topic.parse)
 
 
-@lru_cache(maxsize=128)  # one payload reaches every listener
+@lru_cache(maxsize=128)  # a broadcast delivers the same payload to several agents
 def _heads(payload: bytes) -> tuple[tuple[int, str], ...]:
-    """Round and kind of the messages in it, or -1 and what is wrong with it."""
+    """Return (round, kind) for each message in a payload, or (-1, error kind) if it is malformed."""
     try:
         return tuple((message.round, message.kind) for message in codec.decode_all(payload)[0])
     except codec.Malformed as error:
@@ -140,11 +143,11 @@ def _heads(payload: bytes) -> tuple[tuple[int, str], ...]:
 
 @dataclass(slots=True)
 class Trace:
-    """All that happened in a virtual network, in order.
+    """The event history of a virtual network, in order of time.
 
     Attributes:
-        deliveries: messages that agents took in, duplicates and all.
-        faults: (time, what) of every fault that struck.
+        deliveries: the messages delivered to agents, including duplicates.
+        faults: (time, description) of every injected fault.
     """
 
     deliveries: list[Delivery] = field(default_factory=list)
@@ -152,21 +155,21 @@ class Trace:
     _newest: dict[AgentId, int] = field(default_factory=dict)
 
     def delivered(self, now: float, dst: AgentId, topic: str, payload: bytes) -> None:
-        """See ``vicinal.runner.virtual.simulated_agent.Watcher``."""
+        """Record the delivery of a payload."""
         where = _topic(topic)
         for round_, kind in ((-1, "status"),) if where.channel == topics.STATUS else _heads(payload):
             self.deliveries.append(Delivery(now, where.src, dst, round_, kind))
 
     def stepped(self, now: float, agent: Agent) -> None:
-        """See ``vicinal.runner.virtual.simulated_agent.Watcher``."""
+        """Record the agent's current round."""
         self._newest[agent.id] = agent.round
 
     def happened(self, now: float, what: str) -> None:
-        """See ``vicinal.runner.virtual.simulated_agent.Watcher``."""
+        """Record the start or end of a fault."""
         self.faults.append((now, what))
 
     def assert_only_along(self, parts: Mapping[AgentId, AgentConfig]) -> None:
-        """No message crossed a pair of agents that are not neighbours.
+        """Assert that messages were delivered only between neighbours.
 
         Raises:
             AssertionError: naming the message.
@@ -189,21 +192,23 @@ class Trace:
 
 
 class Network:
-    """Agents over a seeded virtual network.
+    """Agents that run a protocol over a seeded virtual network.
 
     Args:
-        parts: as ``parts_of`` makes them.
-        protocol: called with a part and a snapshot or None, makes an agent's protocol.
-        seed: of delays and faults.
-        faults: a ``Faults`` table, or its content as a dict; None: every message arrives once, somewhat late.
-        durable: whether agents have a store that survives their crashes.
-        fate: how each delivery fares, in place of what ``faults`` say of messages: a
-        ``vicinal.broker.virtual.Fate``. store: called with an agent's id, makes its store; None: one in
-        memory, if ``durable``. snapshot_every: rounds between two snapshots.
-
+        parts: the agents' configurations, from ``parts_of``.
+        protocol: creates an agent's generator from its configuration and, optionally, a snapshot.
+        seed: the seed for delays and faults.
+        faults: a ``Faults`` table or the equivalent dict. By default each message arrives once, after a short
+            random delay.
+        durable: whether agents have a store that survives crashes.
+        fate: a delivery model (``vicinal.broker.virtual.Fate``) that replaces the link faults in ``faults``.
+        store: creates the store for an agent id. By default stores are kept in memory.
+        snapshot_every: rounds between two snapshots.
+        ids: graph node -> agent id. By default the nodes are the ids.
     Attributes:
-        trace: what has happened so far.
-        world: the simulation underneath, for what is not offered here.
+        ids: graph node -> agent id. Results are keyed by node; ``agents``, ``parts`` and ``trace`` use ids.
+        trace: the deliveries and faults so far.
+        world: the underlying simulation, for lower-level control.
     """
 
     def __init__(
@@ -245,23 +250,23 @@ class Network:
 
     @property
     def agents(self) -> dict[AgentId, Agent]:
-        """The drivers of the agents that are alive."""
+        """The drivers of the running agents, by agent id."""
         return self.world.agents
 
     @property
     def rejected(self) -> Counter[str]:
-        """What the agents that are alive have dropped, by kind."""
+        """The number of messages that the running agents have dropped, by reason."""
         return sum((agent.rejected for agent in self.agents.values()), Counter())
 
     def advance(self, seconds: float) -> None:
-        """Travel in time."""
+        """Advance virtual time by ``seconds``."""
         until = self.now + seconds
         reached = [False]
         self.world.network.call_later(seconds, lambda: reached.__setitem__(0, True))
         self.world.run(until + 1.0, lambda: reached[0])
 
     def run_until(self, condition: Callable[[], bool], limit: float = 1000.0) -> None:
-        """Let time pass until the condition holds.
+        """Advance virtual time until the condition holds.
 
         Raises:
             vicinal.broker.virtual.Stalled: if it does not within ``limit`` virtual seconds from now.
@@ -269,33 +274,37 @@ class Network:
         self.world.run(self.now + limit, condition)
 
     def run(self, limit: float = 10_000.0) -> dict[Any, Any]:
-        """Until every agent has left; what their protocols returned.
+        """Run until every agent has finished, and return the protocols' results by node.
 
         Raises:
-            vicinal.broker.virtual.Stalled: if that takes longer than ``limit`` virtual seconds from now.
+            vicinal.broker.virtual.Stalled: if an agent keeps rejecting a message that it needs, or the run
+                takes more than ``limit`` further virtual seconds.
+            AgentError: if a protocol or a validator raises.
         """
         self.world.run(self.now + limit)
         return {self._nodes[name]: agent.result for name, agent in self.agents.items()}
 
     def call_later(self, seconds: float, action: Callable[[], None]) -> None:
-        """Do something when so many seconds have passed."""
+        """Schedule an action to run after ``seconds`` of virtual time."""
         self.world.network.call_later(seconds, action)
 
     def kill(self, agent: Hashable, down: float = 1.0, *, forget: bool = False) -> None:
-        """Kill an agent now; it comes back after ``down`` seconds, never if that is infinite, with its store
-        or without."""
+        """Kill an agent now and restart it after ``down`` seconds, or never if ``down`` is infinite.
+
+        With ``forget``, the agent also loses its store.
+        """
         self.world.kill(self._find_id(agent), down, forget=forget)
 
     def leave(self, agent: Hashable) -> None:
-        """Let an agent leave for good."""
+        """Make an agent leave the run permanently."""
         self.world.leave(self._find_id(agent))
 
     def client(self, name: str, on_message: OnMessage = lambda topic, payload: None) -> VirtualClient:
-        """A client that is none of the agents: to listen, or to disturb. Permissions do not bind it."""
+        """Connect an extra client that can observe or inject messages. Topic permissions do not apply."""
         return self.world.network.connect(name, on_message)
 
     def pause(self, agent: Hashable, seconds: float) -> None:
-        """Let an agent stand still."""
+        """Pause an agent for ``seconds`` of virtual time."""
         self.world.pause(self._find_id(agent), seconds)
 
     def _find_id(self, agent: Hashable) -> AgentId:
@@ -307,7 +316,7 @@ class Network:
         return str(agent)
 
     def lockstep(self) -> lockstep.LockstepResult:
-        """The sequential simulation of the same agents: what a run must equal, bit for bit."""
+        """Run the same agents in lockstep, and return the reference results by node."""
         ended = lockstep.run(
             {name: self.protocol(part, None) for name, part in self.parts.items()},
             {name: part.hears for name, part in self.parts.items()},
@@ -315,10 +324,10 @@ class Network:
         return replace(ended, results={self._nodes[name]: result for name, result in ended.results.items()})
 
     def assert_equals_lockstep(self) -> None:
-        """Every agent has returned what it returns in the sequential simulation, in the same round.
+        """Assert that every agent returned the same result in the same round as in lockstep.
 
         Raises:
-            AssertionError: naming the first agent that has not.
+            AssertionError: naming the first agent that differs.
         """
         expected = self.lockstep()
         for name in self.parts:
@@ -346,14 +355,15 @@ async def run_in_processes(
     """Run a protocol with one operating-system process per agent over an embedded broker.
 
     Args:
-        parts: as ``parts_of`` makes them; at least three agents on a connected graph.
-        protocol: ``module:function``, importable in a new process; its result must be a dataclass.
-        hosts: processes that carry the agents between them; None: one each.
-        overrides: ``dotted.key=value`` for the sections broker and recovery.
+        parts: configurations from ``parts_of``; at least three agents on a connected graph.
+        protocol: a function at the top level of an importable module, or its name as ``module:function``.
+        hosts: the number of processes to spread the agents over; by default one per agent.
+        overrides: ``dotted.key=value`` settings for the sections ``broker`` and ``recovery``.
     Returns:
-        agent -> its account; ``["result"]`` is what its protocol returned, as a dict.
+        Agent id -> its final report. ``["result"]`` is the protocol's return value as JSON data: dataclasses
+            become dicts, and tuples and arrays become lists.
     Raises:
-        RunFailed: naming the agent and the cause. Every process has ended then, too.
+        RunFailed: naming the agent and the cause. All processes have exited by then.
     """
     from vicinal.runner.launch.launch import Settings, run_processes
     from vicinal.topologies import load_scenario
@@ -363,7 +373,7 @@ async def run_in_processes(
     folders = sys.path if root is None or str(root) in sys.path else [*sys.path, str(root)]
     edges = [[i, j] for i, part in parts.items() for j in part.hears]
     topology = f"{{nodes={list(parts)}, edges={edges}, directed=true}}"
-    # The scenario lends its sections broker and recovery; what is played comes from the parts.
+    # The scenario supplies only broker and recovery settings; the agents are configured by ``parts``.
     loaded = load_scenario("ring-12", [f"topology={topology}", "record.every=0", *overrides])
     with tempfile.TemporaryDirectory() as directory:
         settings = Settings(

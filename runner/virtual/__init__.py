@@ -1,1 +1,1 @@
-"""Runs in one process: in virtual time over a simulated network, or in lockstep without one."""
+"""Single-process execution: in virtual time over a simulated network, or in lockstep."""

@@ -1,4 +1,4 @@
-"""From the ``[faults]`` of a scenario to the fate of every delivery in the virtual network."""
+"""Translate a scenario's ``[faults]`` table into a delivery model for the virtual network."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ if TYPE_CHECKING:
 
 
 def fate_of(faults: Faults, events: Iterable[AnyEvent], *, free: bool = False) -> FaultyLinks:
-    """The virtual network's part of the faults: everything that happens to messages on links.
+    """Return the delivery model that applies a scenario's link faults.
 
     Args:
-        faults: probabilities and slow agents.
-        events: of ``vicinal.topologies.faults.schedule``; the cuts and partitions among them.
-        free: whether agents run freely; a slow one then ticks slowly (``slowed``), and its messages do not
-            take longer than others'.
+        faults: the fault probabilities and the slow agents.
+        events: the output of ``vicinal.topologies.faults.schedule``. Only cuts and partitions are used.
+        free: whether agents run asynchronously. A slow agent then ticks less often (see ``slowed``) and its
+            messages get no extra delay.
     """
     rates = Rates().changed(
         loss=faults.loss, duplicate=faults.duplicate, reorder=faults.reorder, delay=faults.delay
@@ -47,7 +47,7 @@ def fate_of(faults: Faults, events: Iterable[AnyEvent], *, free: bool = False) -
 
 
 def slowed(parts: Mapping[AgentId, AgentConfig], faults: Faults) -> dict[AgentId, AgentConfig]:
-    """The parts of a run in which slow agents that run freely tick so many times more slowly."""
+    """Return the configurations with each slow agent's tick period multiplied by its slowdown factor."""
     return {
         name: replace(part, tick=part.tick * faults.slow[name])
         if part.tick is not None and name in faults.slow

@@ -1,9 +1,8 @@
-"""A run in one process and without a network: all agents in turn, round by round.
+"""Run and record a scenario in lockstep: one process, no network, all agents stepped in turn.
 
-The same generators as everywhere else, in the loop that is the reference for every other way of running
-them (``vicinal.node.protocol.lockstep``): allocations, prices, taxes, rounds and the number of messages are
-the same bits. What there is not: delays, copies, faults, encoded messages and therefore bytes. It is some ten
-times faster than the virtual network, and the way to run many thousands of agents.
+This uses the reference loop in ``vicinal.node.protocol.lockstep``, so allocations, prices, taxes, rounds and
+message counts are identical to those of a networked run. There are no delays, retransmissions, faults or byte
+counts. Lockstep is about ten times faster than the virtual network and suits many thousands of agents.
 """
 
 from __future__ import annotations
@@ -30,9 +29,10 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.block import BlockMessages
     from vicinal.runner.virtual.world import ProtocolOf
 
-# Seconds between two accounts of progress; of many agents, as many times longer as the account itself takes.
+# Progress is reported every REPORT_EVERY seconds, or after REPORT_SHARE times the duration of the last report
+# if that is longer.
 REPORT_EVERY, REPORT_SHARE = 0.5, 20.0
-# Rounds between two visits of the disk.
+# Rounds between two writes of telemetry to disk.
 FLUSH_EVERY = 256
 
 
@@ -42,15 +42,15 @@ def in_turn(
     observe: Callable[[int, Mapping[str, Say]], None],
     passed: type[Exception],
 ) -> lockstep.LockstepResult:
-    """Play in lockstep, errors told as those of a run.
+    """Run a protocol in lockstep, converting its errors to RunFailed.
 
     Args:
-        parts: agent -> its part.
-        protocol: what every agent plays.
-        observe: called with every round and what is said in it.
-        passed: what comes through as it is.
+        parts: agent -> its configuration.
+        protocol: the protocol that every agent runs.
+        observe: called with each round number and the messages of that round.
+        passed: an exception type to propagate unchanged.
     Raises:
-        RunFailed: naming the agent that cannot go on.
+        RunFailed: naming the agent that failed.
     """
     return _play(parts, protocol, lambda round_, spoken: observe(round_, spoken.says), passed)
 
@@ -68,7 +68,7 @@ def _play(
     except AgentError as error:
         raise RunFailed(str(error)) from error
     except Exception as error:
-        # The protocol is the user's code: whatever it raises ends the run, named.
+        # Protocols are user code and may raise anything. Report the error with its agent and round.
         where = "; ".join(getattr(error, "__notes__", []))
         raise RunFailed(f"{where}: {type(error).__name__}: {error}") from error
 
@@ -81,25 +81,26 @@ def run_stepped(
     protocol: ProtocolOf = protocol_of,
     stopped: Callable[[], bool] = lambda: False,
 ) -> tuple[dict[str, dict[str, Any]], float]:
-    """Let the agents of a scenario play in lockstep.
+    """Run the agents of a scenario in lockstep.
 
     Args:
-        parts: agent -> its part.
-        directory: where the record goes; None records nothing.
-        watch: called with (agent, progress) now and then.
-        protocol: what every agent plays.
-        stopped: asked in every round whether to give up.
+        parts: agent -> its configuration.
+        directory: where to write the record; None disables recording.
+        watch: called periodically with (agent, progress).
+        protocol: the protocol that every agent runs.
+        stopped: polled in every round; True interrupts the run.
     Returns:
-        What every agent reports of itself, and the seconds it took.
+        Each agent's final report, and the elapsed seconds.
     Raises:
-        RunFailed: naming the agent that cannot go on.
-        Interrupted: if ``stopped()``.
+        RunFailed: naming the agent that failed.
+        Interrupted: if ``stopped()`` returned True.
     """
     began = time.monotonic()
     scribe = _LockstepRecorder(parts, directory)
     report_at, first = began, next(iter(parts))
-    facts: dict[str, float] = {}  # all that one agent has measured: constants are said once
-    private: Counter[str] = Counter()  # rounds in which an agent told its neighbours different things
+    # the first agent's measurements, accumulated because constants are recorded only once
+    facts: dict[str, float] = {}
+    private: Counter[str] = Counter()  # agent -> number of rounds with direct messages
 
     def observe(round_: int, spoken: BlockMessages) -> None:
         nonlocal report_at
@@ -126,7 +127,7 @@ def run_stepped(
 
 
 class _LockstepRecorder:
-    """Records the agents that are to be recorded, under the rules of ``vicinal.node.driver.telemetry``."""
+    """A recorder for lockstep runs that selects rows as ``vicinal.node.driver.telemetry`` does."""
 
     def __init__(self, parts: Mapping[str, AgentConfig], directory: Path | None) -> None:
         self._telemetry: dict[str, Telemetry] = {}
@@ -139,7 +140,7 @@ class _LockstepRecorder:
             }
 
     def take(self, round_: int, says: Mapping[str, Say]) -> None:
-        """What was measured in the round before comes with what is said in this one."""
+        """Record the previous round's measurements, which are attached to this round's messages."""
         for name, telemetry in self._telemetry.items():
             if (record := says[name].record) is not None:
                 telemetry.add(max(round_ - 1, 0), record)
@@ -147,7 +148,7 @@ class _LockstepRecorder:
             self._write(last=False)
 
     def close(self) -> None:
-        """What is left, also of a run that has failed."""
+        """Write the remaining rows, even if the run failed."""
         if self._telemetry:
             self._write(last=True)
             self._writer.flush()
@@ -160,7 +161,7 @@ class _LockstepRecorder:
 
 
 def _account(part: AgentConfig, ended: lockstep.LockstepResult, private: int) -> dict[str, Any]:
-    """As ``vicinal.node.process.account.describe``."""
+    """Return an agent's final report in the format of ``vicinal.node.process.account.describe``."""
     return {
         "agent": part.agent,
         "result": plain(ended.results[part.agent]),

@@ -1,25 +1,24 @@
-"""A machine that all agents of a simulated world share, with each other and with somebody else's work."""
+"""A simulated CPU that the agents share with each other and with background load."""
 
 from __future__ import annotations
 
 import random
 
-# How often somebody else's work comes between two turns.
+# Probability that background load delays an agent's turn on the CPU.
 DISTURBED = 0.0005
 
 
 class Machine:
-    """One core: whoever has something to do waits for its turn, in order of asking.
+    """A single simulated core that serves agents in first-come, first-served order.
 
-    So what agents say without need is paid for by all, and timers run out while answers wait to be read.
+    Unnecessary messages therefore slow down all agents, and timers can expire while replies wait to be read.
 
     Args:
-        seed: of how long everything takes.
-        work: seconds that an agent's turn takes on average.
-        stall: seconds for which somebody else's work has the core at most.
-
+        seed: the seed for all durations.
+        work: the mean duration of an agent's turn, in seconds.
+        stall: the longest time for which background load holds the core, in seconds.
     Attributes:
-        mean: seconds that a turn takes with others' work.
+        mean: the mean duration of a turn including background load, in seconds.
     """
 
     def __init__(self, seed: int, work: float, stall: float) -> None:
@@ -29,7 +28,7 @@ class Machine:
         self.mean = work + 0.5 * DISTURBED * stall
 
     def turn(self, now: float) -> float:
-        """Seconds until what is asked for now is done."""
+        """Queue one turn on the CPU and return the seconds until it completes."""
         rng = self._rng
         took = rng.expovariate(1.0 / self._work)
         if rng.random() < DISTURBED:

@@ -1,4 +1,4 @@
-"""One life of one agent in a simulated world: its driver, its connection, and what befalls it."""
+"""A simulated agent process: its driver, its connection and its timers."""
 
 from __future__ import annotations
 
@@ -22,32 +22,32 @@ if TYPE_CHECKING:
     from vicinal.runner.virtual.world import World
 
 
-# What a timer of an event loop resolves, in seconds.
+# The resolution of an event loop's timers, in seconds.
 RESOLUTION = 0.001
 
 
 class Watcher(Protocol):
-    """Who is told what happens in a world, at once and in order."""
+    """An observer that is notified of every simulation event, synchronously and in order."""
 
     def delivered(self, now: float, dst: AgentId, topic: str, payload: bytes) -> None:
-        """An agent is about to take in a message."""
+        """Observe a message just before an agent handles it."""
 
     def stepped(self, now: float, agent: Agent) -> None:
-        """An agent has taken in a message, or has looked at the clock and had something to do."""
+        """Observe an agent after it has handled a message or an expired timer."""
 
     def happened(self, now: float, what: str) -> None:
-        """A fault has struck, or has ended."""
+        """Observe the start or end of a fault."""
 
 
 class Incarnation:
-    """One life of one agent: a process, were this not a simulation.
+    """The simulated process of one agent, from its start until it is killed.
 
     Attributes:
         agent: the driver.
-        client: its connection; None while there is no broker.
+        client: the broker connection; None while the broker is down.
         alive: False once killed.
-        missed: what has reached it while it stands still; None if it does not.
-        paused_until: when it goes on.
+        missed: the messages queued during a pause; None if the agent is not paused.
+        paused_until: the time at which the pause ends.
     """
 
     def __init__(self, world: World, name: AgentId, number: int, store: Store | None) -> None:
@@ -56,7 +56,7 @@ class Incarnation:
         self.missed: list[tuple[str, bytes]] | None = None
         self._world, self._joined = world, False
         self._wakes_at = math.inf
-        self._waits = False  # for its turn to look at the clock
+        self._waits = False  # whether a timer check is queued for the shared CPU
         part = world.parts[name]
         self.agent = world.make_agent(
             part,
@@ -74,24 +74,24 @@ class Incarnation:
         self._will = Will(topics.status(part.run, part.agent), self.agent.announcer.will())
 
     def publish(self, topic: str, payload: bytes, *, retain: bool = False) -> None:
-        """Hand a message to the broker, if there is one and this life still lasts."""
+        """Publish a message if this process is alive and connected."""
         if self.client is not None and self.alive:
             self.client.publish(topic, payload, retain=retain)
 
     def ask(self, names: Sequence[str]) -> None:
-        """Have the broker tell again what it retains on these topics."""
+        """Subscribe again, so that the broker resends the retained messages of these topics."""
         if self.client is not None and self.alive:
             self.client.subscribe(names)
 
     def connect(self, after: float) -> None:
-        """Open a connection and subscribe; say hello ``after`` some seconds."""
+        """Connect and subscribe, then announce the agent ``after`` seconds later."""
         network = self._world.network
         self.client = network.connect(self.agent.id, self.deliver, self._will)
         self.client.subscribe(self._switchboard.topics())
         network.call_later(after, self.hello)
 
     def hello(self) -> None:
-        """Tell the neighbours: for the first time, or after the connection was lost."""
+        """Announce the agent to its neighbours, at start-up or after a reconnection."""
         if not self.alive or self.client is None:
             return
         if self.missed is not None:
@@ -105,7 +105,7 @@ class Incarnation:
             self.agent.hello()
 
     def deliver(self, topic: str, payload: bytes) -> None:
-        """A message has come: take it in when it is this agent's turn."""
+        """Handle an incoming message once the agent gets the CPU."""
         if self._world.machine is None:
             self._take(topic, payload)
         else:
@@ -117,9 +117,9 @@ class Incarnation:
         network.call_later(machine.turn(network.now), action)
 
     def _take(self, topic: str, payload: bytes) -> None:
-        """Take in a message, now or when it goes on."""
+        """Pass a message to the driver, or queue it if the agent is paused."""
         if not self.alive:
-            return  # killed while the message waited
+            return  # the agent was killed while the message was queued
         if self.missed is not None:
             self.missed.append((topic, payload))
             return
@@ -136,8 +136,10 @@ class Incarnation:
         self.wake()
 
     def wake(self) -> None:
-        """See to it that the agent looks at the clock at its very deadline, if it cannot wait for a beat: for
-        ticks of its own, or because messages get lost."""
+        """Set a timer for the agent's exact deadline if the periodic timer is too coarse.
+
+        Asynchronous ticks and retransmissions after message loss need this precision.
+        """
         agent = self.agent
         if (agent.state is GONE and not agent.still_calling) or not (
             agent.free or (self._world.prompt and agent.eager)
@@ -150,16 +152,16 @@ class Incarnation:
 
     def _woken(self, at: float) -> None:
         if at != self._wakes_at:
-            return  # an earlier look has taken its place
+            return  # an earlier timer has replaced this one
         self._wakes_at = math.inf
         if self.alive and self.missed is None:
             self.tick(self._world.network.now)
             if self.agent.free:
-                self._exit_when_gone()  # no beat comes after
+                self._exit_when_gone()  # asynchronous agents have no periodic timer to do this later
             self.wake()
 
     def tick(self, now: float) -> None:
-        """Let the agent look at the clock, when it is its turn."""
+        """Run the agent's expired timers once it gets the CPU."""
         if self._world.machine is None:
             self._look(now)
         elif not self._waits and now >= self.agent.deadline:

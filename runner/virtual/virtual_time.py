@@ -1,4 +1,4 @@
-"""A run in one process and in virtual time: the same agents over the virtual network."""
+"""Run and record a scenario in one process, over the virtual network and in virtual time."""
 
 from __future__ import annotations
 
@@ -31,13 +31,13 @@ if TYPE_CHECKING:
     from vicinal.runner.virtual.world import ProtocolOf
     from vicinal.topologies.faults import AnyEvent, Faults
 
-# Virtual seconds between two looks at what was measured.
+# Virtual seconds between two collections of telemetry.
 TELEMETRY_EVERY = 1.0
-# Real seconds from one look at all agents to the next at the latest; and events from one look at the clock to
-# the next, of which each takes some 50 microseconds.
+# The longest real time between two progress updates, in seconds, and the number of simulation events between
+# two reads of the real clock. One event takes about 50 microseconds.
 WATCH_EVERY, EVENTS = 0.5, 256
-# Free-running agents tick for ever, so a run in which somebody is away for good would never come to an end:
-# after so many virtual seconds on top of what the faults may take it is given up.
+# Asynchronous agents tick forever while a neighbour is missing. The run fails after this many virtual
+# seconds, in addition to the duration of the scheduled faults.
 STALL_TIMEOUT = 60.0
 
 
@@ -57,28 +57,29 @@ def run_virtual(
     roll: MembershipLog | None = None,
     happens: Callable[[AnyEvent], None] = lambda event: None,
 ) -> tuple[dict[str, dict[str, Any]], float]:
-    """Let the agents of a scenario play over a seeded virtual network.
+    """Run the agents of a scenario over a seeded virtual network.
 
     Args:
-        parts: agent -> its part.
-        seed: of all delays, and of faults without a seed of their own.
-        directory: where the record goes; None records nothing.
-        watch: called with (agent, progress) now and then.
-        fate: how deliveries fare; default: as ``faults`` say, else once each, after a random delay.
-        limit: virtual seconds after which the run has failed.
-        faults: what is to go wrong; None: nothing.
-        durable: whether agents that crash remember; those with amnesia never do.
-        protocol: what every agent plays.
-        stopped: asked many times a second whether to give up.
-        warn: called with what the user should know and the run survives.
-        roll: is told who was not there all the time.
-        happens: called with every fault when it is made to happen.
+        parts: agent -> its configuration.
+        seed: the seed for all delays, and for faults that have no seed of their own.
+        directory: where to write the record; None disables recording.
+        watch: called periodically with (agent, progress).
+        fate: the delivery model. The default follows ``faults``; without faults, each message arrives once
+            after a random delay.
+        limit: virtual seconds after which the run fails.
+        faults: the faults to inject, or None.
+        durable: whether agents keep their stores in a crash. An ``amnesia`` fault always erases the store.
+        protocol: the protocol that every agent runs.
+        stopped: polled many times per second; True interrupts the run.
+        warn: called with each non-fatal warning.
+        roll: filled in with the agents that left, died or joined late.
+        happens: called with each fault when it is injected.
     Returns:
-        What every agent reports of itself, counters over all its lives, and the virtual seconds it took. An
-        agent that is gone has a report if it had a result.
+        Each agent's final report, with counters summed over its incarnations, and the elapsed virtual
+            seconds. An agent that left or died has a report only if it had a result.
     Raises:
-        RunFailed: naming the agent that cannot go on, or who waits for whom.
-        Interrupted: if ``stopped()``.
+        RunFailed: naming the agent that failed or stalled.
+        Interrupted: if ``stopped()`` returned True.
     """
     run = next(iter(parts.values())).run
     edges = [(i, j) for i, part in parts.items() for j in part.hears]
@@ -107,7 +108,7 @@ def run_virtual(
     network = world.network
     record = _Record(directory, run, parts, warn)
 
-    all_there = [0.0]  # when nobody was last thought away
+    all_there = [0.0]  # the last time at which no agent suspected a neighbour
     patience = STALL_TIMEOUT + standstill(events)
 
     watched_at, asked = time.monotonic(), count(1)
@@ -120,7 +121,10 @@ def run_virtual(
         watched_at = time.monotonic()
 
     def over() -> bool:
-        """Whether all have left. Many agents take minutes for a virtual second, and somebody waits for it."""
+        """Return whether all agents have finished, checking for interrupts and reporting progress.
+
+        These checks use real time, because one virtual second of a large run can take minutes.
+        """
         if next(asked) % EVENTS == 0:
             if stopped():
                 raise Interrupted("stopped")
@@ -144,7 +148,7 @@ def run_virtual(
     except (AgentError, Stalled) as error:
         raise RunFailed(str(error)) from error
     finally:
-        # Whatever ended it, what was measured until then is not lost.
+        # Save the telemetry even if the run failed or was interrupted.
         record.take(world.agents, network.now, last=True)
         record.close()
     for name, agent in world.agents.items():
@@ -157,13 +161,13 @@ def run_virtual(
 
 
 class _Record:
-    """Takes in what agents measured, straight from them: the recorder is no part of the simulated network.
+    """A recorder that reads telemetry directly from the agents, bypassing the simulated network.
 
     Args:
-        directory: where to; None records nothing.
+        directory: where to write the record; None disables recording.
         run: the run's id.
-        agents: whose measurements.
-        warn: called with a text if the record cannot be written; the run goes on without.
+        agents: the agents to record.
+        warn: called if the record cannot be written. The run then continues unrecorded.
     """
 
     def __init__(
@@ -173,7 +177,7 @@ class _Record:
         self._ledger, self._warn = AcknowledgedRows(agents), warn
 
     def take(self, agents: Mapping[str, Agent], now: float, *, last: bool = False) -> None:
-        """Take in what is new."""
+        """Collect and acknowledge the agents' new telemetry."""
         try:
             for name, agent in agents.items():
                 if self._writer is None:
@@ -191,7 +195,7 @@ class _Record:
             self._lost(error)
 
     def close(self) -> None:
-        """Write what is left."""
+        """Write the remaining rows."""
         try:
             if self._writer is not None:
                 self._writer.flush()

@@ -1,7 +1,7 @@
-"""Agents over a virtual network, and all that can happen to them: crash, amnesia, pause, a broker that dies.
+"""Simulate agents on a virtual network, with crashes, state loss, pauses and broker failures.
 
-The world is host, supervisor and fate in one, in virtual time. It starts agents, kills them, starts them
-again with what their stores hold, and takes no part in what they say.
+``World`` acts as host, supervisor and fault injector. It starts and kills agents and restarts them from their
+stores, but takes no part in the protocol.
 """
 
 from __future__ import annotations
@@ -27,43 +27,41 @@ if TYPE_CHECKING:
     from vicinal.runner.virtual.simulated_agent import Watcher
     from vicinal.topologies.faults import AnyEvent
 
-    ProtocolOf = Callable[..., Any]  # (part, snapshot or None) -> protocol
+    ProtocolOf = Callable[..., Any]  # (config, snapshot or None) -> protocol
 
-# Virtual seconds between two looks at the clock of every agent.
+# Virtual seconds between two periodic checks of the agents' timers.
 BEAT = 0.05
-# An agent says hello so many virtual seconds after the start at the latest: nobody starts at once.
+# The agents' first announcements are spread over this many virtual seconds.
 STAGGER = 0.05
 
 
 class World:
-    """All agents of a run.
+    """A simulation of all agents in a run.
 
     Args:
-        parts: agent -> its part.
-        protocol: called with a part and a snapshot or None, makes an agent's protocol.
-        seed: of all delays.
-        fate: how deliveries fare; default: once each, after a random delay.
-        store: called with an agent's id, makes a new store for it, also after one was lost; None: agents
-            remember nothing.
-        loses_memory: whether these stores may give back less than was put in.
+        parts: agent -> its configuration.
+        protocol: creates an agent's generator from its configuration and a snapshot or None.
+        seed: the seed for all delays.
+        fate: the delivery model. By default each message arrives once, after a random delay.
+        store: creates a store for an agent id, at the start and after a store is lost. None disables stores.
+        loses_memory: whether these stores may lose data.
         snapshot_every: rounds between two snapshots.
-        watcher: is told what happens.
-        exit_when_gone: whether an agent's process ends as soon as the agent has left, which is harsher than
-            ``vicinal run``: there it stays until all have their results, and answers who missed a goodbye.
-        prompt: whether agents that ask for it look at the clock at their very deadline, as over a broker,
-            and not at the next beat; truer, and dearer.
-        may_forget: asked with an agent's id before it is killed and loses any of its memory; whether it may.
-            None: always.
-        killed: called with the driver of an agent that has been killed.
-        make_agent: the driver; anything else than ``Agent`` is for tests of tests.
-        happens: called with every fault when it strikes.
-        machine: that all agents share; None: each has one of its own, and takes no time.
-
+        watcher: an observer of all events.
+        exit_when_gone: whether a process exits as soon as its agent has finished. This is harsher than
+            ``vicinal run``, where it stays until all results are in and answers neighbours that missed its
+            final status.
+        prompt: whether retransmission timers fire at their exact deadline, as over a broker, instead of at
+            the next periodic check. This is more realistic but slower.
+        may_forget: called with an agent id before a kill that loses state; False skips the kill.
+        killed: called with the driver of each killed agent.
+        make_agent: the driver class. Tests of the simulator substitute faulty drivers.
+        happens: called with each fault when it is injected.
+        machine: a CPU shared by all agents. With None, computation takes no time.
     Attributes:
-        network: the virtual network; its ``now`` is the time.
-        lives: agent -> its present life; none while it is dead.
-        lost: agents that are dead for good, or have left for good.
-        roll: who these are, and who was started late, with the times.
+        network: the virtual network; ``network.now`` is the current time.
+        lives: agent -> its current incarnation. Dead agents are omitted.
+        lost: the agents that have died or left permanently.
+        roll: the times at which agents died, left or joined late.
         stores: agent -> its store.
     """
 
@@ -102,10 +100,10 @@ class World:
         self.roll = MembershipLog()
         self._to_join: set[AgentId] = set()
 
-    # -- a run -----------------------------------------------------------------------------------------
+    # Running the simulation
 
     def start(self, events: Iterable[AnyEvent] = ()) -> None:
-        """Let all agents go, and fate with them; those that are to join later do then."""
+        """Start all agents except those that join later, and schedule the faults."""
         events = list(events)
         self._to_join = {name for event in events if isinstance(event, Join) for name in event.agents}
         for k, name in enumerate(self._numbers):
@@ -116,15 +114,15 @@ class World:
             self.network.call_later(BEAT, self._beat)
 
     def strike(self, events: Iterable[AnyEvent]) -> None:
-        """Let events happen, their times counted from now."""
+        """Schedule fault events, with their times counted from now."""
         for event in events:
             self.network.call_later(event.at, partial(self._strike, event))
 
     def run(self, limit: float, until: Callable[[], bool] | None = None) -> None:
-        """Until every agent has left, or ``until()`` holds.
+        """Run until every agent has finished or, if given, until ``until()`` holds.
 
         Raises:
-            Stalled: if that takes longer than ``limit`` virtual seconds; names who waits for whom.
+            Stalled: if virtual time passes ``limit``, or an agent keeps rejecting a message that it needs.
         """
         try:
             self.network.run(self.all_gone if until is None else until, limit)
@@ -136,19 +134,19 @@ class World:
             raise Stalled("; ".join([str(error), self.waiting(), *rejected[:1]])) from None
 
     def all_gone(self) -> bool:
-        """Whether every agent has left, but for those that are lost."""
-        # Asked after every event, so it must not look at every agent every time.
+        """Return whether every agent has finished, except those that died or left permanently."""
+        # This runs after every event, so it avoids scanning all agents each time.
         while self._unfinished:
             name = next(iter(self._unfinished))
             if not self._has_left(name):
                 return False
             self._unfinished.discard(name)
-        # A new epoch may have brought some back that had left before.
+        # A new epoch may have restarted agents that had already finished.
         self._unfinished = {name for name in self._numbers if not self._has_left(name)}
         return not self._unfinished and self.contradiction() is None
 
     def contradiction(self) -> str | None:
-        """What does not fit together in whom the agents count present; None if it does."""
+        """Describe two neighbours that disagree on membership or epoch, or return None if all agree."""
         agents = self.agents
         for name, agent in agents.items():
             for j in agent.peers:
@@ -162,7 +160,7 @@ class World:
         return name in self.lost if life is None else life.agent.state is GONE
 
     def waiting(self) -> str:
-        """Who waits for whom, in words; the first one that does."""
+        """Describe the first blocked agent and the neighbours that it waits for."""
         for name in self._numbers:
             life = self.lives.get(name)
             if life is None:
@@ -175,13 +173,13 @@ class World:
 
     @property
     def agents(self) -> dict[AgentId, Agent]:
-        """Those that are alive, ascending."""
+        """The drivers of the running agents, sorted by id."""
         return {name: self.lives[name].agent for name in self._numbers if name in self.lives}
 
-    # -- what can happen -------------------------------------------------------------------------------
+    # Fault injection
 
     def kill(self, name: AgentId, down: float, *, forget: bool = False) -> None:
-        """Kill an agent, if it lives and has not left; it comes back after ``down`` seconds, if ever."""
+        """Kill an unfinished agent, and restart it after ``down`` seconds unless ``down`` is infinite."""
         life = self.lives.get(name)
         if life is None:
             if down == math.inf:
@@ -209,8 +207,7 @@ class World:
             self.stores.pop(name, None)
 
     def leave(self, name: AgentId) -> None:
-        """Let an agent leave for good; its process ends. One that is dead or has no broker leaves when it can
-        say so."""
+        """Make an agent leave permanently. A dead or disconnected agent leaves once it has reconnected."""
         life = self.lives.get(name)
         if life is None or life.client is None:
             if name not in self.lost and name not in self._to_join:
@@ -227,13 +224,13 @@ class World:
             self._killed(life.agent)
 
     def _lose(self, name: AgentId, where: dict[str, float]) -> None:
-        """This agent is gone for good, unless it was before, or is still to join."""
+        """Mark an agent as permanently lost, unless it is already lost or has not joined yet."""
         if name not in self.lost and name not in self._to_join:
             self.lost.add(name)
             where[name] = self.network.now
 
     def join(self, name: AgentId) -> None:
-        """Let an agent start that was to join later."""
+        """Start an agent that was scheduled to join late."""
         if name not in self._to_join:
             return
         self._tell(f"join {name}")
@@ -242,7 +239,7 @@ class World:
         self._begin(name, 0.0)
 
     def pause(self, name: AgentId, lasts: float) -> None:
-        """Let an agent stand still; what reaches it meanwhile waits."""
+        """Pause an agent and queue its incoming messages."""
         life = self.lives.get(name)
         if life is None:
             return
@@ -253,7 +250,7 @@ class World:
         self.network.call_later(lasts, partial(self._go_on, life))
 
     def kill_broker(self, down: float, *, forget: bool = False) -> None:
-        """Break every connection; no will is published. All connect again after ``down`` seconds."""
+        """Close all connections without publishing last wills. Agents reconnect after ``down`` seconds."""
         self._tell(f"broker-kill {down} {forget}")
         for name in self._numbers:
             if (life := self.lives.get(name)) is not None and life.client is not None:
@@ -285,7 +282,7 @@ class World:
             case BrokerKill():
                 self.kill_broker(event.down, forget=event.forget)
             case Cut() | Partition():
-                self._tell(f"{event.kind} {event.lasts}")  # the fate's business
+                self._tell(f"{event.kind} {event.lasts}")  # the delivery model applies these faults
 
     def _begin(self, name: AgentId, hello_after: float) -> None:
         if name in self.lost:
@@ -300,7 +297,7 @@ class World:
 
     def _go_on(self, life: Incarnation) -> None:
         if not life.alive or self.network.now < life.paused_until or life.missed is None:
-            return  # dead meanwhile, or told to stand still for longer
+            return  # the agent was killed, or its pause was extended
         self._tell(f"goes on {life.agent.id}")
         missed, life.missed = life.missed, None
         for topic, payload in missed:
@@ -309,7 +306,7 @@ class World:
 
     def _connect_all(self) -> None:
         if self.network.now < self._broker_back:
-            return  # killed again
+            return  # the broker was killed again in the meantime
         self._tell("broker back")
         for k, name in enumerate(self._numbers):
             life = self.lives.get(name)
