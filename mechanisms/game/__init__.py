@@ -1,1 +1,1 @@
-"""What families that play a repeated game share: the contract, the rounds of play, the outcome."""
+"""The best-response loop and result types shared by mechanisms that play a repeated game."""

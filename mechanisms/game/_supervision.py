@@ -68,7 +68,8 @@ def supervise(
             if peak > PROGRESS * previous:
                 break
             peak, previous = 0.0, peak
-    # The stopping rule is no longer needed. Its silent stand-in also keeps this last round out of snapshots.
+    # Replace the stopping rule with a protocol that sends no data. It takes no snapshots, so this last round
+    # is never saved.
     played = yield from together(lambda _: play(rounds + 1, state), lambda _: maximum((), 2))
     reason = f'best responses made no progress in {window} rounds; try mechanism.solver = "auto"'
     return replace(played, satisfied=False, stalled=reason)

@@ -1,8 +1,8 @@
-"""Repeated play of many agents as one program, their messages and numbers in arrays.
+"""Vectorised repeated play for a group of agents, called members.
 
-It says, measures and returns what ``repeated_play`` beside counters does for each of them, bit for bit. What
-a mechanism adds is a ``ContractBatch``: the contracts of all members at once. Only best responses to what was said
-last (Cournot) can be played so.
+Messages, records and results are bit-identical to running ``repeated_play`` with stop counters for each
+member. A mechanism supplies a ``ContractBatch``. Only Cournot dynamics (best response to the last round) are
+supported.
 """
 
 from __future__ import annotations
@@ -37,68 +37,68 @@ Counted = tuple[int, int]
 
 
 class ContractBatch(Interface[View]):
-    """The contracts of n members; each method is that of ``Contract`` for all of them.
+    """The contracts of n members. Each method is the vectorised form of a ``Contract`` method.
 
-    ``said`` holds all their messages in one array, in whatever shape the mechanism has for it.
+    The argument ``said`` holds all members' messages in one array, whose shape the mechanism chooses.
     """
 
     def opening(self) -> Matrix:
-        """The first messages."""
+        """Return the members' initial messages."""
         ...
 
     def of(self, said: Matrix, k: int) -> Matrix:
-        """The message of member k."""
+        """Return the message of member k."""
         ...
 
     def accepts(self, k: int) -> Accepts:
-        """Which bodies member k can read."""
+        """Return the validator for messages that member k receives."""
         ...
 
     def view(self, said: Matrix, outside: Mapping[AgentId, Matrix]) -> View:
-        """What all members read out of the messages of the others."""
+        """Decode the neighbours' messages for every member."""
         ...
 
     def best_response(self, view: View) -> Matrix:
-        """All best responses."""
+        """Return every member's best response."""
         ...
 
     def residual(self, reply: Matrix, said: Matrix, view: View) -> Vector:
-        """How far from its best response each member is, shape (n,)."""
+        """Return each member's distance from its best response, shape (n,)."""
         ...
 
     def size(self, said: Matrix) -> Vector:
-        """The size of each message, shape (n,)."""
+        """Return the norm of each message, shape (n,)."""
         ...
 
     def outcomes(self, said: Matrix, view: View) -> tuple[Matrix, Matrix, Vector]:
-        """Allocations and prices, shapes (n, K), and taxes, shape (n,)."""
+        """Return allocations and prices, shapes (n, K), and taxes, shape (n,)."""
         ...
 
 
 class StopCounters(Interface):
-    """The counters of all members; see ``vicinal.node.consensus.counter_arrays``."""
+    """The stop counters of all members; see ``vicinal.node.consensus.counter_arrays``."""
 
     def word(self, k: int) -> Counted:
-        """What member k says."""
+        """Return the counter message that member k sends."""
         ...
 
     def hear(self, quiet: NDArray[np.bool_], said: Mapping[AgentId, Counted], round_: int) -> bool:
-        """Go on by a round; whether all stop at its end."""
+        """Advance one round and return whether all agents stop at its end."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class BlockSetup:
-    """What the members have found out before play.
+    """The settings of vectorised play, known once the members have finished their set-up.
 
     Attributes:
-        members: ascending.
-        kind: which protocols they speak.
-        rest: when they are at rest.
-        facts: to be recorded with the first message.
-        measured: those of whom allocation, price and tax are recorded, and not the residual alone.
-        max_rounds: rounds of play after which all leave, or None.
-        index: member -> its number.
+        members: agent ids in ascending order.
+        kind: the message kind.
+        rest: the convergence test.
+        facts: values to record with the first message.
+        measured: the members that record allocation, price and tax. The others record only the residual.
+        max_rounds: the limit on rounds of play, or None.
+        index: member -> its position in ``members``.
     """
 
     members: tuple[AgentId, ...]
@@ -116,7 +116,7 @@ class BlockSetup:
 def play_together(
     setting: BlockSetup, crowd: ContractBatch[Any], counters: StopCounters
 ) -> Generator[BlockMessages, Outside, dict[AgentId, PlayResult]]:
-    """Play until the counters say that all have been at rest at the same time.
+    """Play best responses until the stop counters show that all agents converged in the same round.
 
     Raises:
         Diverged: if messages grow without bound; a note names an agent.
@@ -156,14 +156,14 @@ def play_together(
 
 
 class _Measurements(Generic[View]):
-    """What the members have got in a round; worked out when somebody asks."""
+    """The members' outcomes in one round, computed on first use."""
 
     def __init__(self, crowd: ContractBatch[View], said: Matrix, view: View, residual: Vector) -> None:
         self.residual = residual
         self._crowd, self._said, self._view = crowd, said, view
 
     def outcome(self, k: int) -> Outcome:
-        """Of member k."""
+        """Return the outcome of member k."""
         allocation, price, tax = self._all
         return Outcome(allocation[k], price[k], float(tax[k]))
 
@@ -180,7 +180,7 @@ def _say(
     measured: _Measurements[Any] | None,
     k: int,
 ) -> Say:
-    """What member k says in a round."""
+    """Build the message and record of member k for this round."""
     if measured is None:
         record = setting.facts
     elif setting.members[k] in setting.measured:
@@ -192,6 +192,9 @@ def _say(
 
 
 def bytes_of(part: AgentConfig, others: int) -> int:
-    """How long a message that tells of so many agents is at most, by twice what was seen."""
+    """Estimate the largest size in bytes of a message with data on ``others`` agents.
+
+    The constants are twice the measured sizes.
+    """
     numbers = len(part.rules.get("capacities", ())) or int(part.rules.get("features", 1))
     return 600 + others * (len(part.agent) + 16 + 16 * numbers)

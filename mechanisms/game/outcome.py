@@ -1,5 +1,4 @@
-"""What an agent knows at the end of an allocation run, whatever the mechanism, and what was promised to
-it."""
+"""The result type of the goods mechanisms, and the scale that its accuracy refers to."""
 
 from __future__ import annotations
 
@@ -14,24 +13,24 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class AllocationResult:
-    """An agent's share and how sure it is.
+    """One agent's allocation, price and tax, with convergence diagnostics.
 
     Attributes:
         allocation: x_i, K numbers.
         price: p_i, K numbers.
         tax: t_i.
-        agents: N, as the agents counted it.
-        diameter: D, likewise: of the graph, or of the spanning tree where the mechanism plays on one.
-        parameters: of the contract, as agreed: the same bits at every agent.
-        bound: the factor by which a round of play brings the messages nearer to the Nash message at least.
-        norm: the norm in which it does.
-        guaranteed: whether ``bound`` is proved; if not, nothing is promised about the allocation.
-        play_rounds: rounds of play, in free mode ticks; what went before comes on top.
-        residual: of the own last message.
-        satisfied: whether it was within the threshold when all stopped.
-        stopped: free mode: the round of the stopping rule, counted with the set-up, in which all stopped.
-        message: its last message, row by row; with everybody's, whoever judges recomputes the rest.
-        stalled: why all agents gave up, or None.
+        agents: the number of agents N, as the agents counted it.
+        diameter: the diameter D of the graph, or of the spanning tree if the mechanism uses one.
+        parameters: the agreed contract parameters, bit-identical at every agent.
+        bound: an upper bound on the factor by which one round shrinks the distance to the Nash message.
+        norm: the norm in which ``bound`` holds.
+        guaranteed: whether ``bound`` is proved. If not, the allocation has no guaranteed accuracy.
+        play_rounds: rounds of play (ticks in asynchronous mode), excluding the set-up.
+        residual: the distance of the agent's last message from its best response.
+        satisfied: whether the residual was within the threshold when the agents stopped.
+        stopped: in asynchronous mode, the stopping rule's round (set-up included) in which all stopped.
+        message: the agent's last message by rows. The outcome can be recomputed from all last messages.
+        stalled: why the agents gave up, or None.
     """
 
     allocation: tuple[float, ...]
@@ -52,21 +51,21 @@ class AllocationResult:
 
 
 def rows_of(message: Matrix | None) -> tuple[tuple[float, ...], ...]:
-    """A message as plain values."""
+    """Convert a message array to nested tuples."""
     return () if message is None else tuple(map(tuple, message.tolist()))
 
 
 def goods_of(rules: Mapping[str, Any]) -> int:
-    """K of private goods, P of a public good, from the public rules."""
+    """Return the number of private goods K, or of features P of a public good."""
     return len(rules["capacities"]) if "capacities" in rules else int(rules["features"])
 
 
 def scale_of(rules: Mapping[str, Any], agents: int) -> float:
-    """The size of allocation that ``stopping.tolerance`` is relative to.
+    """Return the amount that ``stopping.tolerance`` is relative to.
 
-    Unless it is given: for private goods max |c| / N, for some agent gets at least that much, so an error
-    relative to it is at most that of the largest share; for a public good, of whose optimum nothing is
-    known beforehand, 1.
+    The default for private goods is max |c| / N. Some agent gets at least that much, so the tolerance also
+    holds relative to the largest share. The default for a public good is 1, because its optimum is unknown in
+    advance.
     """
     given = rules["stopping"].get("scale")
     if given is not None:

@@ -1,4 +1,4 @@
-"""Repeated play of a contract: best response round after round, until all have agreed to stop."""
+"""Repeated play of a contract: one best response per round until the agents agree to stop."""
 
 from __future__ import annotations
 
@@ -21,27 +21,27 @@ if TYPE_CHECKING:
     from vicinal.interface.learning import Learning
 
 Snapshot = tuple[Matrix, float, bool, int, Any]
-# From the round of play, from 1, and the view of what is believed in, to what is said next.
+# Maps the round of play (from 1) and the agent's view of its neighbours to its next message.
 Answer = Callable[[int, Any], Matrix]
-# From an agent's side of the contract to how it answers.
+# Creates an agent's ``Answer`` from its contract.
 Answering = Callable[["Contract[Any]"], Answer]
 
-# A message cannot be computed more exactly than this, relative to its largest number: where a threshold asks
-# for less, best responses circle among neighbouring doubles for ever.
+# The rounding error of a message, relative to its largest entry. Residuals below it count as converged,
+# because best responses could otherwise cycle between adjacent floats for ever.
 ROUNDING = 16 * float(np.finfo(np.float64).eps)
 
-# Messages of this size are those of play that diverges; sums of their squares still fit into a double.
+# Play counts as diverged at this message size. Sums of squares still fit into a float64 there.
 DIVERGED = 1e100
 
 
 @dataclass(frozen=True, slots=True)
 class ConvergenceTest:
-    """When an agent counts as at rest. Both numbers are the same at every agent.
+    """The limits within which an agent counts as converged. They are the same at every agent.
 
     Attributes:
-        threshold: the largest |beta_i(m) - m_i|, in the contract's norm; > 0.
-        reach: how far from the equilibrium the messages may then be, in the same norm; >= threshold. It
-            concerns dynamics that remember: see ``repeated_play``.
+        threshold: the limit on the residual |beta_i(m) - m_i| in the contract's norm; > 0.
+        reach: the resulting bound on the distance from the equilibrium; >= threshold. Only dynamics with
+            memory use it; see ``repeated_play``.
     """
 
     threshold: float
@@ -50,7 +50,7 @@ class ConvergenceTest:
 
 @dataclass(frozen=True, slots=True)
 class LocalGame:
-    """This agent's side of the contract, when it is at rest, and the facts to record."""
+    """One agent's contract, its convergence test, and the values to record when play begins."""
 
     contract: Contract[Any]
     rest: ConvergenceTest
@@ -59,16 +59,16 @@ class LocalGame:
 
 @dataclass(frozen=True, slots=True)
 class PlayResult:
-    """How play ended for one agent.
+    """The result of repeated play for one agent.
 
     Attributes:
-        outcome: allocation, price and tax at the final profile of messages.
-        message: the own last one, part of that profile.
-        rounds: rounds of play.
-        residual: |beta_i(m) - m_i| at the last messages for which it was computed, in the contract's norm.
-        satisfied: whether play ended because every agent was at rest in one and the same round; with
-            ``max_rounds``, whether this agent was in the last.
-        stalled: why all agents gave up, or None.
+        outcome: allocation, price and tax at the final message profile.
+        message: the agent's message in that profile.
+        rounds: the number of rounds of play.
+        residual: the last computed |beta_i(m) - m_i|, in the contract's norm.
+        satisfied: whether play ended because all agents converged in the same round. If it ended at
+            ``max_rounds``, whether this agent had converged.
+        stalled: why the agents gave up, or None.
     """
 
     outcome: Outcome
@@ -90,30 +90,30 @@ def repeated_play(
     measure: bool = True,
     answer: Answer | None = None,
 ) -> Generator[Say, Heard, PlayResult]:
-    """Play the contract until a side protocol gives the verdict to stop.
+    """Play the contract until the stopping rule that runs alongside decides to stop.
 
-    Reports whether this agent is at rest. If its belief is what was just said (Cournot), that means
-    |beta_i(m) - m_i| <= threshold for the profile m just said. If that holds for all agents in one round
-    and beta contracts by L, then m is within reach = threshold / (1 - L) of the equilibrium in the norm, and
-    so is every later profile. (Summary contracts have a smaller reach, by another argument.)
+    Each round reports whether this agent has converged. Under Cournot dynamics that means |beta_i(m) - m_i|
+    <= threshold, where beta is the best response and m the latest profile. If this holds for all agents in
+    one round and beta contracts by L, then m and every later profile are within reach = threshold / (1 - L)
+    of the equilibrium. (A separate argument gives summary contracts a smaller reach.)
 
-    A dynamic that remembers may leave the place again, driven by what it has not forgotten. Here the reply
-    is not beta_i(m), so that is computed as well, and at rest means |beta_i(m) - m_i| <= threshold / 2 and
-    that what is remembered of the own messages is within reach / 2 of the newest one. If that holds for
-    all agents in one round, then m is within reach / 2 of the equilibrium, all that anybody remembers is
-    within reach, and so is every later belief, being an average of these, and every later profile.
+    Under dynamics with memory, old messages can pull an agent away from the equilibrium again. The reply is
+    then not beta_i(m), so both are computed. The agent has converged if |beta_i(m) - m_i| <= threshold / 2
+    and its remembered messages are within reach / 2 of its newest. If this holds for all agents in one round,
+    m is within reach / 2 of the equilibrium and all remembered messages are within reach. Later beliefs are
+    averages of these, so they and all later profiles stay within reach.
 
     Args:
-        contract: this agent's side of the contract.
-        learning: what to respond to; its memory is restored from ``resume``.
-        rest: when to be at rest; a number is a threshold without a reach.
-        max_rounds: rounds of play after which to leave without being satisfied, the same at every agent.
-        record: facts to record with the first message.
+        contract: this agent's contract.
+        learning: the learning dynamics. Their memory is restored from ``resume``.
+        rest: the convergence test, or just its threshold.
+        max_rounds: the limit on rounds of play, the same at every agent.
+        record: values to record with the first message.
         resume: a snapshot, or None.
-        measure: whether to record allocation, price and tax of every round and not the residual alone.
-        answer: what to say next, from the round of play (from 1) and the view; None: the best response. An
-            agent that answers otherwise (``vicinal.interface.strategies``) is at rest when its own answers
-            are.
+        measure: whether to record allocation, price and tax as well as the residual.
+        answer: computes the next message in place of the best response (``vicinal.interface.strategies``).
+            Such an agent has converged when its answers stop changing.
+
     Raises:
         ValueError: if the threshold is not positive.
         Diverged: if the messages grow without bound.
@@ -148,13 +148,13 @@ def repeated_play(
             reply = respond(rounds, view)
             residual = largest = contract.residual(reply, message, view)
         else:
-            # What is remembered of the own messages is the dynamics' business, not the contract's.
+            # The contract gets only the beliefs about neighbours, not those about this agent.
             reply = respond(rounds, contract.view({j: beliefs[j] for j in heard.messages}))
             residual = contract.residual(respond(rounds, view), message, view)
             largest = 2.0 * residual
         if not largest < DIVERGED:
             raise Diverged(f"the residual has grown to {largest:g}")
-        # The size is asked for only where it matters: here, and at rest.
+        # To save time, the norm of the reply is computed only when a test needs it.
         quiet = largest <= rest.threshold or largest <= ROUNDING * contract.size(reply)
         if quiet and beliefs is not profile:
             spread = 2.0 * contract.spread(learning.spread)
@@ -170,7 +170,7 @@ def _best(contract: Contract[Any]) -> Answer:
 
 
 def measurements(outcome: Outcome, residual: float) -> dict[str, float]:
-    """What an agent records each round: what it gets, at what price and tax, and how far it is from rest."""
+    """Return the values that an agent records each round: allocation, price, tax and residual."""
     rows = {"residual": residual, "tax": outcome.tax}
     if outcome.price.size == 1:
         rows["allocation"], rows["price"] = float(outcome.allocation[0]), float(outcome.price[0])
@@ -181,10 +181,10 @@ def measurements(outcome: Outcome, residual: float) -> dict[str, float]:
 
 
 def threshold(tolerance: float, scale: float, bound: float, amplification: float) -> float:
-    """The residual that promises an allocation within ``tolerance`` times ``scale`` of the optimum.
+    """Return the residual that guarantees an allocation within ``tolerance * scale`` of the optimum.
 
-    If max |beta(m) - m| <= r over all agents at once and beta contracts by ``bound``, then
-    |m - m~| <= r / (1 - bound) (maximum norm), there and ever after; the allocation is off by at most
-    ``amplification`` times that.
+    If max |beta(m) - m| <= r over all agents and beta contracts by ``bound``, then m and all later profiles
+    are within r / (1 - bound) of the equilibrium in the maximum norm. The allocation error is at most
+    ``amplification`` times that distance.
     """
     return tolerance * scale * (1.0 - bound) / amplification
