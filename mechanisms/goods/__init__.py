@@ -1,4 +1,4 @@
-"""Private and public goods with full tables: every agent hears what every other would have."""
+"""Mechanisms for private and public goods in which each message holds a full table of all agents' demands."""
 
 FAMILIES = {
     "private-goods": "mechanism:PrivateGoodsMechanism",

@@ -99,7 +99,7 @@ def derive(maxima: Numbers, rules: Mapping[str, Any], agents: int) -> Scales:
     flattest = 1.0 / np.where(response > 0.0, response, np.inf)
     wanted = slope / np.where(steepest > 0.0, steepest, np.inf)
     share = np.abs(rules.get("capacities", 0.0)) / agents
-    if rules.get("at_most"):  # a generous limit says nothing about the size of the shares
+    if rules.get("at_most"):  # a generous limit does not indicate the size of the shares
         satiation = slope * response * (not linear)
         share = np.minimum(share, _first_positive(np.minimum(bound, satiation), bound, satiation, share))
     # Where agents can trade, a capacity such as 0.1 + 0.2 - 0.3 is far below their shares.
@@ -126,7 +126,7 @@ def may_search(rules: Mapping[str, Any]) -> bool:
 
 
 def foresee(rules: Mapping[str, Any], own: Collection[Mapping[str, Any]]) -> Scales:
-    """Return the scales on which agents with these utilities agree. For judges, which know all utilities."""
+    """Compute centrally the scales on which agents with these utilities will agree."""
     maxima = np.max([contribute(build(spec)) for spec in own], axis=0)
     return derive(tuple(maxima.tolist()), rules, len(own))
 

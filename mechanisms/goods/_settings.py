@@ -1,4 +1,4 @@
-"""Which solver and curvature bound a scenario means, and whether its problem can be solved with them."""
+"""Selection of a scenario's solver and curvature bound, and validation of the problem against them."""
 
 from __future__ import annotations
 
@@ -14,8 +14,8 @@ if TYPE_CHECKING:
     from vicinal.interface.game import PrivateInput
     from vicinal.topologies.model import Scenario
 
-# An eta up to this value declares that curvatures are near 1 in the scenario's units, which is what the
-# constants of the thesis assume. A larger one says nothing useful about the scale.
+# An eta up to this value declares that curvatures are near 1 in the scenario's units, as the constants of the
+# thesis assume. A larger eta does not indicate the scale.
 INFORMATIVE_ETA = 1000.0
 
 

@@ -1,4 +1,4 @@
-"""The whole life of an agent in an allocation run: survey, agree on parameters, play, stop together."""
+"""The agent's protocol for goods with full tables: discover the network, agree on parameters, play, stop."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 
 Snapshot = tuple[Any, ...]
 
-# Play without a guarantee: the factor a round that the threshold supposes in place of the bound.
+# The contraction factor assumed for the stopping threshold when no bound below 1 is proved.
 SUPPOSED = 0.99
 # The price search needs no contraction and chooses its own parameters.
 _NO_CERTIFICATE = ContractionCertificate(0.0, 0.0, 1.0, 0.0, seats.NORM, guaranteed=False)
@@ -39,7 +39,7 @@ _NO_CERTIFICATE = ContractionCertificate(0.0, 0.0, 1.0, 0.0, seats.NORM, guarant
 
 @dataclass(frozen=True, slots=True)
 class GoodsSetup:
-    """What all agents find out and agree on before play. ``maxima`` are empty unless scales are derived."""
+    """The routes and agreed parameters from the set-up. ``maxima`` is empty unless scales are derived."""
 
     routes: Routes
     certificate: ContractionCertificate
@@ -49,21 +49,21 @@ class GoodsSetup:
         return derive(self.maxima, rules, len(self.routes.agents)) if self.maxima else None
 
     def _seat(self, part: AgentConfig, utility: Utility) -> seats.Seat | None:
-        """Return this agent's seat in the price search, or None if the agents play best responses."""
+        """Return this agent's data for the price search, or None if the agents play best responses."""
         scales = self._scales(part.rules)
         return seats.at_table(part, utility, self.routes, scales) if scales and scales.search else None
 
     def pack(self) -> tuple[Any, ...]:
-        """As plain values; ``unpack`` is the inverse."""
+        """Convert to plain values for a snapshot."""
         return (self.routes.pack(), astuple(self.certificate), *self.maxima)
 
     @classmethod
     def unpack(cls, values: tuple[Any, ...]) -> GoodsSetup:
-        """Inverse of ``pack``."""
+        """Restore an instance from the output of ``pack``."""
         return cls(Routes.unpack(values[0]), ContractionCertificate(*values[1]), tuple(values[2:]))
 
     def result(self, played: PlayResult, stopped: int | None = None) -> AllocationResult:
-        """What an agent knows at the end."""
+        """Combine the set-up and the result of play into the agent's final result."""
         return AllocationResult(
             allocation=tuple(played.outcome.allocation.tolist()),
             price=tuple(played.outcome.price.tolist()),
@@ -86,16 +86,17 @@ class GoodsSetup:
 def allocate(
     part: AgentConfig, resume: Snapshot | None = None, answering: Answering | None = None
 ) -> Generator[Say, Heard, AllocationResult]:
-    """Find this agent's allocation, its price and its tax, of private goods or of a public good.
+    """Find this agent's allocation, price and tax, for private goods or a public good.
 
-    Everything that concerns others is learnt from messages: who there is, how far, the parameters.
+    The agent learns the other agents' ids, their distances and the parameters from messages alone.
 
     Args:
-        part: what this agent knows.
+        part: the agent's configuration.
         resume: a snapshot taken during play, or None.
-        answering: how the agent answers under its contract; None: by best responses, as the rule says.
+        answering: a deviating strategy, or None to play best responses.
+
     Raises:
-        ValueError, NoGuarantee: as ``prepare``.
+        ValueError, NoGuarantee: see ``prepare``.
     """
     rules = part.rules
     utility = utility_of(part)
@@ -123,7 +124,8 @@ def allocate(
         table.pack(),
         inner,
     )
-    # Not `yield from`: a snapshot counts only if the outermost generator yields it, its own variables in it.
+    # No `yield from` here: a snapshot is valid only if the outermost generator yields it and it includes that
+    # generator's state.
     say = next(play)
     while True:
         heard = yield say
@@ -134,10 +136,10 @@ def allocate(
 
 
 def utility_of(part: AgentConfig) -> Utility:
-    """This agent's utility, of as many goods as there are.
+    """Build this agent's utility from its configuration.
 
     Raises:
-        ValueError: if it is of another number, or of an unknown family.
+        ValueError: if the family is unknown or the number of goods differs from the public rules.
     """
     utility = utilities.build(part.private)
     if utility.goods != goods_of(part.rules):
@@ -148,12 +150,11 @@ def utility_of(part: AgentConfig) -> Utility:
 
 
 def prepare(part: AgentConfig, utility: Utility) -> Generator[Say, Heard, GoodsSetup]:
-    """Survey the network and agree on the parameters; all agents leave in the same round.
+    """Discover the network and agree on the parameters. All agents return in the same round.
 
     Raises:
-        ValueError: if the part names an unknown mechanism or stopping rule.
-        NoGuarantee: if the parameters do not make the dynamics a contraction, and the rules do not say
-            ``unguaranteed``.
+        ValueError: if the rules name an unknown mechanism or stopping rule.
+        NoGuarantee: if best response is not a contraction and the rules do not set ``unguaranteed``.
     """
     rules = part.rules
     condition_of(rules["mechanism"])
@@ -173,16 +174,16 @@ def prepare(part: AgentConfig, utility: Utility) -> Generator[Say, Heard, GoodsS
 
 
 def game_of(part: AgentConfig, utility: Utility, table: GoodsSetup) -> LocalGame:
-    """What this agent plays, once all have agreed."""
+    """Build this agent's contract and convergence test from the agreed parameters."""
     rules, routes, certificate = part.rules, table.routes, table.certificate
     stopping, n = rules["stopping"], len(routes.agents)
     contract = _contract(rules, routes, part, utility, certificate)
     if scales := table._scales(rules):
         rules, contract.penalty = scales.complete(rules), scales.penalty
-    # How far from the equilibrium messages may be for the allocation to be as accurate as it should.
+    # This factor converts an error in the messages into a bound on the allocation error.
     amplification = condition_of(rules["mechanism"]).amplification(n, certificate.weight_sum)
     factor = certificate.bound if certificate.guaranteed else SUPPOSED
-    # In the block norm a row of K numbers counts with its Euclidean length; agents look at single numbers.
+    # Agents test single entries, but the block norm uses the Euclidean length of K entries: hence sqrt(K).
     lengths = 1.0 if certificate.norm == MAXIMUM_NORM else math.sqrt(utility.goods)
     accuracy = (stopping["tolerance"], scale_of(rules, n))
     rest = ConvergenceTest(
@@ -211,7 +212,7 @@ def _contract(
     utility: Utility,
     certificate: ContractionCertificate,
 ) -> PrivateGoods | PublicGoods:
-    """This agent's side of the contract that the rules name."""
+    """Create this agent's contract for private or public goods, as the rules specify."""
     parameters = (certificate.xi, certificate.delta)
     if rules["mechanism"] == "private-goods":
         return PrivateGoods(routes, part.in_neighbours, utility, rules["capacities"], *parameters)

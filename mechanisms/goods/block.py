@@ -1,7 +1,7 @@
-"""Many agents with private goods or a public one as one program: their messages are one array.
+"""The vectorised form of ``allocate``, which keeps the messages of many agents in one array.
 
-It says and returns what ``allocate`` does for each of them, bit for bit. Who is there, and on what parameters
-they play, is found out by the agents' own protocols, one by one.
+Messages and results are bit-identical to those of ``allocate``. Discovery and the agreement on parameters
+still run as one protocol per agent.
 """
 
 from __future__ import annotations
@@ -31,23 +31,24 @@ if TYPE_CHECKING:
 
 
 def fits(part: AgentConfig) -> bool:
-    """Whether agents by these public rules can be played as arrays."""
+    """Return whether the vectorised implementation supports these rules."""
     return part.rules["learning"] == "cournot" and not part.rules.get("detect_stall")
 
 
 def longest(part: AgentConfig, agents: int) -> int:
-    """See ``vicinal.interface.registry.longest``: a message tells of everybody."""
+    """Return an upper bound on the bytes of a message, which has one row per agent."""
     return bytes_of(part, agents) + agents * reply_bytes(part)
 
 
 def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
-    """Play agents as ``allocate`` would.
+    """Run a group of agents with the same results as ``allocate``.
 
     Args:
-        parts: member -> what it knows; the public rules are some that ``fits``.
+        parts: member -> its configuration, which must satisfy ``fits``.
+
     Raises:
         Misaligned: if members stop in different rounds.
-        Diverged, ValueError, NoGuarantee: as ``allocate``.
+        Diverged, ValueError, NoGuarantee: see ``allocate``.
     """
     members = tuple(sorted(parts))
     utilities = {i: utility_of(parts[i]) for i in members}
@@ -88,7 +89,7 @@ class _Tables:
         contracts: Sequence[Proxies],
         utilities: Mapping[AgentId, Utility],
     ) -> None:
-        # All but what is stacked here is the same at every agent.
+        # One contract serves all members. Only the arrays stacked below differ between agents.
         self._rules = copy.copy(contracts[0])
         self._rules.utility = cast("Utility", UtilityBatch(utilities))
         rows, goods = contracts[0].shape
@@ -105,19 +106,19 @@ class _Tables:
         self._me = np.array([own.agents.index(own.me) for own in routes])
 
     def opening(self) -> Matrix:
-        """Nothing is demanded."""
+        """Return the initial messages, which are all zero."""
         return np.zeros(self._shape)
 
     def of(self, said: Matrix, k: int) -> Matrix:
-        """The message of member k."""
+        """Return the message of member k."""
         return np.asarray(said[k])
 
     def accepts(self, k: int) -> Accepts:
-        """All messages have one shape."""
+        """Return the message validator, which is the same for all members."""
         return self._rules.accepts
 
     def view(self, said: Matrix, outside: Mapping[AgentId, Matrix]) -> ProxyView:
-        """``Proxies.view``: shapes (n, K), targets (n, N, K)."""
+        """Compute ``Proxies.view`` for all members. Targets have shape (n, N, K), the other fields (n, K)."""
         messages = said.reshape(-1, self._shape[2])
         if self._outside:
             messages = np.concatenate([messages, *(outside[j] for j in self._outside)])
@@ -129,7 +130,7 @@ class _Tables:
         )
 
     def best_response(self, view: ProxyView) -> Matrix:
-        """See ``Proxies.repeating``."""
+        """Return every member's best response; see ``Proxies.repeating``."""
         demand = self._rules.demand(view)
         reply = np.empty(self._shape)
         reply[:, 0] = demand
@@ -138,15 +139,15 @@ class _Tables:
         return reply
 
     def residual(self, reply: Matrix, said: Matrix, view: ProxyView) -> Vector:
-        """See ``Proxies.residual``."""
+        """Return max |reply - message| for each member."""
         return self.size(reply - said)
 
     def size(self, said: Matrix) -> Vector:
-        """max |message|."""
+        """Return max |message| for each member."""
         return np.asarray(np.abs(said).max(axis=(1, 2)))
 
     def outcomes(self, said: Matrix, view: ProxyView) -> tuple[Matrix, Matrix, Vector]:
-        """See ``Proxies.outcome``."""
+        """Return all members' allocations, prices and taxes; see ``Proxies.outcome``."""
         rules, demand = self._rules, said[:, 0]
         allocation, price = rules.allocation(demand, view), rules.price(view)
         off = said[:, 1:] - view.targets

@@ -1,4 +1,4 @@
-"""Floors and ceilings of shares, as a scenario gives them."""
+"""Reading and validation of a scenario's floors and ceilings on shares."""
 
 from __future__ import annotations
 
@@ -20,11 +20,10 @@ KEYS = ("floor", "ceiling")
 
 
 def bounded(environment: PrivateGoodsSection, own: Mapping[str, PrivateInput]) -> dict[str, PrivateInput]:
-    """Everybody's utility, with a floor and a ceiling of its shares where it has one.
+    """Return each agent's utility description with its floor and ceiling added.
 
     Raises:
-        Invalid: naming key and agent, for bounds that nobody can keep to, and goods that depend on each
-        other.
+        Invalid: if the bounds are infeasible or a utility is not separable. The message names key and agent.
     """
     found = {i: dict(utility) for i, utility in own.items()}
     if not environment.bounded:
@@ -65,7 +64,7 @@ def bounded(environment: PrivateGoodsSection, own: Mapping[str, PrivateInput]) -
 
 
 def without(own: Mapping[str, PrivateInput]) -> dict[str, PrivateInput]:
-    """The utilities alone."""
+    """Return the utility descriptions without floors and ceilings."""
     return {i: {key: v for key, v in utility.items() if key not in KEYS} for i, utility in own.items()}
 
 

@@ -1,4 +1,4 @@
-"""Lies in games over goods: what one pays while all others keep their last messages."""
+"""Payoffs of unilateral deviations in the goods mechanisms, for ``vicinal deviate``."""
 
 from __future__ import annotations
 
@@ -17,17 +17,17 @@ __all__ = ["GoodsDeviations"]
 
 
 class GoodsDeviations(DeviationModel):
-    """A liar answers the others' messages in another way than by its best response.
+    """Deviations in which an agent sends messages other than its best responses.
 
     Args:
-        life: what it plays, as ``module:function`` of (part, resume, strategy).
+        life: the deviator's protocol as ``module:function``, called with (config, resume, strategy).
     """
 
     def __init__(self, life: str) -> None:
-        self.protocol = life  # type: ignore[misc]  # of this mechanism
+        self.protocol = life  # type: ignore[misc]  # set per instance
 
     def unilateral_payoffs(self, game: Game, results: Results, agents: Sequence[str]) -> Mapping[str, Payoff]:
-        """Every agent against the messages with which the others ended."""
+        """Return each agent's payoff as a function of its strategy, with the others' final messages fixed."""
         from vicinal.mechanisms.goods._scales import search_reason
         from vicinal.mechanisms.goods.checking._searched import rebuild_seats, responding_contracts
         from vicinal.mechanisms.goods.checking.contracts_again import rebuild

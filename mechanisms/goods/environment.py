@@ -30,7 +30,7 @@ _PRIVATE = {
 
 
 class PrivateGoodsEnvironment(Environment):
-    """Capacities that are shared out."""
+    """Divisible goods with fixed capacities that are allocated among the agents."""
 
     kind = "private-goods"
     section: ClassVar[type[Section]] = sections.PrivateGoodsSection
@@ -42,7 +42,7 @@ class PrivateGoodsEnvironment(Environment):
     why_indivisible = later("vicinal.mechanisms.goods._partitions:why_indivisible")
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
-        """Everybody's utility."""
+        """Return each agent's utility description, including its bounds."""
         environment = spec.environment.model_copy(update={"eta": _settings.eta_of(spec)})
         own = draw_utilities(spec.utilities, environment, tuple(graph), spec.seed, folder)
         if getattr(environment, "bounded", False):
@@ -59,14 +59,14 @@ class PrivateGoodsEnvironment(Environment):
         }
 
     def optimum(self, game: Game) -> Amounts:
-        """The planner's; raises UtilityError if there is none."""
+        """Return the allocation that maximises welfare, or raise UtilityError if there is none."""
         from vicinal.mechanisms.goods.judge import environment_of
 
         best = environment_of(game.rules, game.private).optimum()
         return {i: x.tolist() for i, x in best.allocation.items()}
 
     def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
-        """v_i(x_i)."""
+        """Return the agent's utility v_i(x_i) for these amounts."""
         import numpy as np
 
         from vicinal.node.utilities import build
@@ -74,13 +74,13 @@ class PrivateGoodsEnvironment(Environment):
         return build(own).value(np.asarray(amounts, float))
 
     def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
-        """The utility, and its parameters."""
+        """Return the utility's formula and parameters for display."""
         given = {key: value for key, value in own.items() if key != "family"}
         return _PRIVATE[own["family"]].format(own.get("class")), own.get("parameters", given)
 
 
 class PublicGoodsEnvironment(PrivateGoodsEnvironment):
-    """One good that all have alike, with several features."""
+    """A public good with one or more features, whose level is the same for all agents."""
 
     kind = "public-goods"
     section = sections.PublicGoodsSection

@@ -1,4 +1,6 @@
-"""Allocation in free mode: best responses to the newest messages, and a stop that keeps the same promise."""
+"""Allocation in asynchronous mode: best responses to the newest messages, with the same accuracy
+guarantee.
+"""
 
 from __future__ import annotations
 
@@ -23,31 +25,32 @@ Snapshot = tuple[Matrix, Matrix, float, bool, int]
 
 
 def allocate_freely(part: AgentConfig, resume: Any = None) -> Protocol:
-    """Find this agent's allocation, its price and its tax, with no barrier between the agents.
+    """Find this agent's allocation, price and tax without a barrier between the agents.
 
-    As ``vicinal.mechanisms.goods.agent``, but for how time is kept: survey and agreement keep rounds while
-    play waits; then play runs freely and the counters keep rounds.
+    Discovery and the agreement on parameters run in rounds, as in ``vicinal.mechanisms.goods.agent``. Play
+    then runs asynchronously, and only the stop counters keep rounds.
 
     Args:
-        part: what this agent knows.
+        part: the agent's configuration.
         resume: a snapshot taken during play, or None.
+
     Returns:
-        (as a generator) ``AllocationResult``; its ``play_rounds`` are this agent's ticks of play.
+        A protocol that returns an ``AllocationResult``, whose ``play_rounds`` counts this agent's ticks.
+
     Raises:
-        ValueError: if the part names an unknown mechanism or stopping rule, or a learning dynamics that is
-            not Cournot's.
-        NoGuarantee: as ``vicinal.mechanisms.goods.agent.prepare``.
+        ValueError: for an unknown mechanism or stopping rule, or dynamics other than Cournot.
+        NoGuarantee: see ``vicinal.mechanisms.goods.agent.prepare``.
     """
     rules = part.rules
     if rules["learning"] != "cournot":
-        # Beliefs that are averages over ticks would depend on who ticks how fast.
+        # Beliefs averaged over ticks would depend on the agents' tick rates.
         raise ValueError(f"learning dynamics {rules['learning']!r}: free mode supports only 'cournot'")
     utility = utility_of(part)
 
     limit = rules["stopping"].get("max_rounds")
     plan = AsynchronousPlan(
         set_up=partial(prepare, part, utility),
-        # One more than the diameter: see ``free_play``.
+        # The proof in ``free_play`` needs counters for D + 1 hops.
         rule=lambda table, state: counters(table.routes.diameter + 1, state),
         fold=throughout,
         work=lambda table, state: free_play(
@@ -63,40 +66,41 @@ def allocate_freely(part: AgentConfig, resume: Any = None) -> Protocol:
 def free_play(
     game: LocalGame, neighbours: int, max_ticks: int | None = None, resume: Snapshot | None = None
 ) -> Generator[Say, Heard, PlayResult]:
-    """Respond to the newest message of every neighbour, until the counters beside it give the verdict.
+    """Respond to each neighbour's newest message until the stopping rule decides to stop.
 
-    Reports whether this agent is at rest. There is no round in which all residuals could be compared, so each
-    agent drops an *anchor*: it is at rest while its best responses stay within half the threshold of one and
-    the same message, the anchor; one that does not becomes the new anchor, and is not at rest. Until every
-    neighbour has been heard it says its opening and is not at rest.
+    Each tick reports whether this agent has converged. There is no common round in which to compare
+    residuals, so the agent keeps a reference message, the *anchor*. It counts as converged while its best
+    responses stay within half the threshold of the anchor. A response further away becomes the new anchor,
+    and that tick is not converged. Until it has a message from every neighbour, the agent sends its initial
+    message and is not converged.
 
-    Guarantee, if best response contracts by L < 1 in the contract's norm, under ``in_rounds(counters(D + 1),
-    fold=throughout)`` in the same messages: when all stop, every message is within threshold / (1 - L) of the
-    equilibrium, as after ``repeated_play``. The argument:
+    Guarantee: let best response contract by L < 1, and let ``in_rounds(counters(D + 1), fold=throughout)``
+    travel in the same messages. When the agents stop, every message is within threshold / (1 - L) of the
+    equilibrium, as after ``repeated_play``. Proof:
 
-    1. Call the side's round in which a message is said its tag. An agent that says tag k has heard tags >=
-       k-1 of all neighbours, none > k+1, and its message is the best response to the messages that bore
-       them; to the first one that it says with tag k, none > k.
-    2. A count of D + 2 after round k means that all agents were at rest throughout rounds k-D-1 and k-D:
-       counts grow by one a round and hop, so it means that agents d hops away were in round k-d, for d up to
-       D + 1, and nobody is more than D away. Call these rounds t and t+1. Since a new anchor is not at
-       rest, agent i has one anchor a_i in both, and all that it says in them is within threshold / 2 of it.
-    3. So the first message of i with tag t+1 is the best response to messages with tags t and t+1, each
-       within threshold / 2 of its anchor, and is itself within threshold / 2 of a_i. Hence the profile of all
-       anchors has |beta(a) - a| <= L threshold / 2 + threshold / 2, and its distance from the equilibrium is
-       at most (1 + L) threshold / (2 (1 - L)).
-    4. Messages with tags t and t+1 are then within (1 + L) threshold / (2 (1 - L)) + threshold / 2 =
-       threshold / (1 - L) of it. All with later tags are best responses to such ones or to one another, and
-       nearer still: this holds whether or not somebody is driven from its anchor before all stop.
+    1. Tag each message with the stopping rule's round in which it is sent. A message with tag k is the best
+       response to messages with tags from k-1 to k+1. An agent's first one responds to tags k-1 and k only.
+    2. Counts grow by one per round and hop. A count of D + 2 after round k means that the agents within d
+       hops were converged in round k-d, for d up to D + 1. No agent is more than D hops away, so all were
+       converged throughout rounds t = k-D-1 and t+1. Agent i therefore kept one anchor a_i in both rounds,
+       and all its messages in them are within threshold / 2 of a_i.
+    3. The first message of i with tag t+1 responds to messages with tags t and t+1, each within
+       threshold / 2 of its anchor, and is itself within threshold / 2 of a_i. Hence the profile of anchors
+       has |beta(a) - a| <= (1 + L) threshold / 2, and is within (1 + L) threshold / (2 (1 - L)) of the
+       equilibrium.
+    4. Messages with tags t and t+1 are at most threshold / 2 further away, which gives threshold / (1 - L).
+       Later messages respond to these or to one another, so they are closer still, even if an agent changes
+       its anchor before the stop.
 
-    Liveness: messages converge, so from some time on every best response is within threshold / 4 of the
-    equilibrium, and an anchor dropped after that is never lost.
+    Liveness: messages converge, so eventually every best response is within threshold / 4 of the equilibrium.
+    An anchor set after that is never replaced.
 
     Args:
-        game: the contract, the threshold, and facts to record with the first message.
-        neighbours: how many the agent listens to.
-        max_ticks: ticks, once all neighbours have been heard, after which to leave without a verdict.
+        game: the contract, the threshold, and values to record with the first message.
+        neighbours: the number of in-neighbours.
+        max_ticks: the limit on ticks, counted once every neighbour has sent a message.
         resume: a snapshot, or None.
+
     Raises:
         Diverged: if the messages grow without bound.
     """

@@ -1,4 +1,4 @@
-"""How a run that shares private goods or decides on a public one ended, against the planner's optimum."""
+"""Comparison of a finished run over private or public goods with the planner's optimum."""
 
 from __future__ import annotations
 
@@ -27,31 +27,30 @@ if TYPE_CHECKING:
 
 
 def judge(run: FinishedRun) -> dict[str, Any]:
-    """Compare what the agents report with the central optimum: of each part of the network by itself.
+    """Compare the agents' results with the central optimum, separately for each connected component.
 
     Returns:
-        allocation, prices: agent -> K numbers; optimal_allocation, optimal_prices: the central optimum's.
-            Private goods have the same prices for all, a public good a price for each agent.
+        allocation, prices, optimal_allocation, optimal_prices: agent -> K numbers. Private goods have common
+            prices; a public good has a personal price for each agent.
         multiplier: lambda*, the common price of each private good; empty for a public good.
         taxes: agent -> money.
         allocation_error: max |x - x*| over agents and goods, relative to max |x*|.
         price_error: max |p - p*| over agents and goods, relative to max |p*|.
-        tax_sum: sum of all taxes, exactly rounded; tax_scale: sum of |tax|.
-        imbalance: |sum of taxes| relative to what changes hands: the sum of |tax|, or of |price x share| if
-            that is more. Words that differ from neighbour to neighbour may leave the allocation as it is, and
-            somebody pays what nobody gets.
+        tax_sum, tax_scale: the correctly rounded sums of the taxes and of their absolute values.
+        imbalance: |sum of taxes| relative to the larger of sum |tax| and sum |price x share|. An agent that
+            sends different messages to different neighbours can unbalance taxes without changing shares.
         welfare, optimal_welfare: sum of v_i(x_i) at the outcome and at the optimum.
-        parameters: of the contract, as agreed.
-        contraction_bound: the factor a round in ``norm``; guaranteed: whether it is proved.
-        observed_rate: the factor measured; None without a record.
-        tolerance: the promised bound on ``allocation_error``; what was asked for, if nothing is guaranteed.
-        floors: of whose shares there is one; beyond_bounds: by how much a share passes a floor or ceiling at
-        most,
-            relative to the largest. Only with floors or ceilings.
-        price_search: why the agents used it; optimality_error: the largest relative violation of the
-            optimality conditions. Only after a price search.
+        parameters: the agreed contract parameters.
+        contraction_bound, norm, guaranteed: the factor per round, its norm, and whether it is proved.
+        observed_rate: the measured factor per round, or None without a record.
+        tolerance: the limit on ``allocation_error``, which is only a target unless ``guaranteed``.
+        floors, beyond_bounds: the agents' floors, and the largest violation of a bound relative to the
+            largest share. Present only with floors or ceilings.
+        price_search, optimality_error: why the price search was used, and the largest relative violation of
+            the optimality conditions. Present only after a price search.
+
     Raises:
-        UtilityError: if there is no optimum to hold them against.
+        UtilityError: if the optimum cannot be computed.
     """
     results = run.results
     held = [
@@ -64,7 +63,7 @@ def judge(run: FinishedRun) -> dict[str, Any]:
     allocation = {i: list(r["allocation"]) for i, r in results.items()}
     prices = {i: list(r["price"]) for i, r in results.items()}
     optimal = {i: x for h in held for i, x in h.allocation.items()}
-    # Exactly rounded and over ascending ids: the same sum whoever adds it up.
+    # fsum is correctly rounded, so every machine gets the same totals.
     total, size = math.fsum(taxes.values()), math.fsum(map(abs, taxes.values()))
     paid = math.fsum(abs(p * x) for i, own in prices.items() for p, x in zip(own, allocation[i], strict=True))
     rate, searched = None, _of_search(held)
@@ -126,7 +125,7 @@ def _of_bounds(
 
 
 def laws(found: Result) -> Iterator[Check]:
-    """The allocation is as accurate as was promised, and taxes add up to zero as accurately."""
+    """Yield the checks of a run, chiefly that allocation error and tax imbalance are within the tolerance."""
     group, tolerance = "outcome against the central optimum", found.tolerance
     word = "tolerance" if found.guaranteed else "no guarantee, requested"
     off, text = found.allocation_error, f"relative to the largest; {word} {tolerance:.1e}"
@@ -156,7 +155,7 @@ def laws(found: Result) -> Iterator[Check]:
 
 
 def _shares(found: Result) -> Iterator[Check]:
-    """Whether shares of private goods are negative that nobody has asked to be, and within their bounds."""
+    """Report negative shares of agents without a floor, and check the floors and ceilings."""
     group = "outcome against the central optimum"
     if not found.multiplier:
         return
@@ -173,7 +172,7 @@ def _shares(found: Result) -> Iterator[Check]:
 
 
 def inside(own: Mapping[str, Mapping[str, Any]], allocation: Mapping[str, Vector]) -> list[int]:
-    """Of each good, how many shares are strictly between their bounds."""
+    """Count, for each good, the shares that are strictly between their bounds."""
     held = dict(_bounded(own))
     near = 1e-12 * np.abs(list(allocation.values())).max(axis=0)  # rounding in the planner's price
     free = [
@@ -184,7 +183,7 @@ def inside(own: Mapping[str, Mapping[str, Any]], allocation: Mapping[str, Vector
 
 
 def undetermined(game: Game) -> str | None:
-    """Why nothing proves that play ends where shares are bounded; None if it does."""
+    """Return why convergence with floors or ceilings is not proved for this game, or None if it is."""
     free = inside(game.private, environment_of(game.rules, game.private).optimum().allocation)
     if min(free):
         return None
@@ -227,7 +226,7 @@ def _highest(found: Result) -> float:
 
 
 def _imbalance(found: Result) -> float:
-    """Runs of earlier versions do not say it."""
+    """Return the relative tax imbalance, recomputing it for runs of older versions that did not store it."""
     if "imbalance" in found.numbers:
         return float(found.numbers["imbalance"])
     pairs = [zip(prices, found.allocation[i], strict=True) for i, prices in found.prices.items()]
@@ -237,7 +236,7 @@ def _imbalance(found: Result) -> float:
 
 @dataclass(frozen=True, slots=True)
 class _GoodsComparison:
-    """One part of the network, held against the optimum of all that took part in it."""
+    """The errors of one connected component relative to the optimum for its agents."""
 
     allocation: dict[str, list[float]]
     prices: dict[str, list[float]]
@@ -267,7 +266,7 @@ def _hold(
     optimal_welfare, violation = optimum.welfare, 0.0
     if isinstance(environment, SearchedGoods) and not part.unheard:
         violation = environment.violation(results)
-    if part.unheard:  # of those whose result is known, on both sides
+    if part.unheard:  # compare welfare only over the agents that reported a result
         environment = environment_of(rules, {i: game.private[i] for i in part.reported})
         optimal_welfare = environment.welfare({i: optimum.allocation[i] for i in part.reported})
     scales = foresee(rules, [game.private[i] for i in part.agents])

@@ -1,4 +1,4 @@
-"""Private and public goods, and the mechanism with full tables, as environments and families."""
+"""The mechanism classes for private and public goods with full tables."""
 
 from __future__ import annotations
 
@@ -22,16 +22,16 @@ if TYPE_CHECKING:
     from vicinal.topologies.model import Scenario
 
 
-# ``vicinal.mechanisms.game.play.ROUNDING``, without its imports.
+# The smallest tolerance. It repeats ``vicinal.mechanisms.game.play.ROUNDING`` to avoid importing that module.
 FINEST = 16 * sys.float_info.epsilon
 
 
 def shared_rules(spec: Scenario) -> Rules:
-    """The public rules that all games over goods have: what there is, how agents learn, when they stop.
+    """Return the public rules common to all goods mechanisms: the goods, learning dynamics and stopping rule.
 
-    What is shared are the ``capacities`` of private goods, or the ``features`` of public ones. ``max_rounds``
-    is there only if set, ``bounded`` only if shares have a floor or ceiling; ``learning`` is a name or, if it
-    has a window, a table. With ``solver`` the agents derive their scales from the problem.
+    Private goods have ``capacities`` and public goods have ``features``. ``max_rounds`` is present only if
+    set, and ``bounded`` only if shares have a floor or ceiling. ``learning`` is a name, or a table if the
+    dynamics have a window. If ``solver`` is present, the agents derive their scales from the problem.
     """
     environment, learning, stopping = spec.environment, spec.learning, spec.stopping
     public = isinstance(environment, sections.PublicGoodsSection)
@@ -53,7 +53,7 @@ def shared_rules(spec: Scenario) -> Rules:
 
 
 class GoodsMechanism(Mechanism):
-    """What all mechanisms over goods have in common, with tables or on a tree."""
+    """Base class of the goods mechanisms, with full tables or on a spanning tree."""
 
     outcome = OutcomeSpec(payment=Column("tax", "taxes"), extra=(Column("price", "prices"),))
     agreed = ("parameters", "bound", "norm", "guaranteed", "play_rounds")
@@ -62,10 +62,10 @@ class GoodsMechanism(Mechanism):
     protocols: ClassVar[Mapping[str, str]] = {
         "rounds": "",
         "free": "",
-    }  # ``mechanisms.registry`` has them by name
+    }  # ``vicinal.interface.registry`` looks these protocols up by mechanism name
 
     def check(self, spec: Scenario) -> None:
-        """Learning, stopping and scale."""
+        """Raise Invalid if the solver, learning dynamics or stopping settings are inconsistent."""
         _settings.check_solver(spec)
         problem = None
         if spec.synchrony.mode == "free" and spec.learning.dynamics != "cournot":
@@ -104,7 +104,7 @@ class GoodsMechanism(Mechanism):
     verify = later("vicinal.mechanisms.goods.checking.checks:_lines")
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
-        """Shares, prices, taxes, and how far agents are from rest."""
+        """Yield the quantities to plot: shares, prices, taxes and residuals."""
         private = bool(found.multiplier)
         yield _allocation(private, found.allocation, found.optimal_allocation)
         yield Quantity(
@@ -122,8 +122,7 @@ class GoodsMechanism(Mechanism):
         yield Quantity("residual", "residuals", "Residuals", "units of demand", log=True)
 
     def target(self, game: Game) -> Quantity | None:
-        """The optimum, unless it is that of a class of the user's and there is none: the run itself says
-        so."""
+        """Return the optimal allocation, or None if a custom utility fails. The run reports that error."""
         from vicinal.node.utilities import UtilityError
 
         private = "features" not in game.rules
@@ -150,7 +149,7 @@ def _allocation(private: bool, values: Amounts, targets: Amounts) -> Quantity:
 
 
 class PrivateGoodsMechanism(GoodsMechanism):
-    """Every agent hears what every other would have."""
+    """The mechanism for private goods in which every message relays the demands of all agents."""
 
     name = "private-goods"
     environments = ("private-goods",)
@@ -159,7 +158,7 @@ class PrivateGoodsMechanism(GoodsMechanism):
     says = "its sender's demand, and damped copies of all other demands that have reached it"
 
     def rules(self, spec: Scenario) -> Rules:
-        """``xi`` and ``delta`` are there only if given, ``unguaranteed`` only if true."""
+        """Return the public rules. They contain ``xi``, ``delta`` and ``unguaranteed`` only if set."""
         mechanism = spec.mechanism
         explicit = {"xi": mechanism.xi, "delta": mechanism.delta}
         return {
@@ -173,14 +172,14 @@ class PrivateGoodsMechanism(GoodsMechanism):
     forecast = later("vicinal.mechanisms.goods.precheck:forecast")
 
     def workloads(self) -> Mapping[str, Workload]:
-        """As ``mechanisms.goods.simulated``."""
+        """Return the random workloads for ``vicinal simulate``."""
         from vicinal.mechanisms.goods import simulated
 
         return simulated.workloads(self.name)
 
 
 class PublicGoodsMechanism(PrivateGoodsMechanism):
-    """The same about a public good."""
+    """The mechanism for a public good in which every message relays the demands of all agents."""
 
     name = "public-goods"
     environments = ("public-goods",)

@@ -1,8 +1,8 @@
-"""The economic environment of a run and its centralised optimum: the yardstick, never used by agents.
+"""The central optimum of a goods problem. It is the reference for checks; agents never use it.
 
-Quadratic utilities have a closed form. For others the conditions of the optimum are once more of the kind
-"gradient of a strictly concave function with known curvature bounds = constant", the function being that of
-all agents together, and are solved to rounding by the methods that invert a single agent's gradient.
+Quadratic utilities have a closed form. For other utilities the optimality conditions set the gradient of a
+strictly concave aggregate function, with known curvature bounds, to a constant. The methods that invert a
+single agent's gradient solve this equation to rounding accuracy.
 """
 
 from __future__ import annotations
@@ -28,15 +28,14 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Optimum:
-    """What a planner who knows every utility would choose.
+    """The allocation that maximises welfare, with its prices.
 
     Attributes:
-        allocation: agent -> x_i*, shape (K,); of public goods the same for all.
-        prices: agent -> grad v_i(x_i*), shape (K,): of private goods the multiplier for all; of public goods
-            mu_i*, what a further unit is worth to each; these sum to zero.
+        allocation: agent -> x_i*, shape (K,). For a public good it is the same for all agents.
+        prices: agent -> grad v_i(x_i*), shape (K,). For private goods this is the multiplier. For a public
+            good it is the personal marginal value mu_i*, and these sum to zero.
         welfare: sum of v_i(x_i*), in money.
-        multiplier: lambda*, shape (K,): the price of each private good at which all demand meets the
-            capacity; shape (0,) for public goods, which have none.
+        multiplier: the market-clearing prices lambda*, shape (K,). Empty for a public good.
     """
 
     allocation: Mapping[AgentId, Vector]
@@ -46,13 +45,13 @@ class Optimum:
 
 
 class GoodsProblem(abc.ABC):
-    """Agents with utilities of the same K goods or features.
+    """A welfare maximisation problem over K goods or features.
 
     Args:
         goods: K >= 1.
         utilities: agent -> its valuation.
     Raises:
-        ValueError: for a utility of other goods.
+        ValueError: for a utility with a different number of goods.
     """
 
     def __init__(self, goods: int, utilities: Mapping[AgentId, Utility]) -> None:
@@ -64,14 +63,14 @@ class GoodsProblem(abc.ABC):
 
     @abc.abstractmethod
     def optimum(self) -> Optimum:
-        """What maximises the sum of all utilities.
+        """Return the allocation that maximises the sum of all utilities.
 
         Raises:
-            UtilityError: naming the agent, if a utility does not do what it promises.
+            UtilityError: naming the agent, if a utility violates its interface.
         """
 
     def welfare(self, allocation: Mapping[AgentId, Vector]) -> float:
-        """Sum of v_i(x_i), exactly rounded over agents.
+        """Return the correctly rounded sum of v_i(x_i).
 
         Raises:
             UtilityError: naming the agent whose utility has no finite value there.
@@ -81,7 +80,7 @@ class GoodsProblem(abc.ABC):
         )
 
     def _all(self, ask: Ask) -> list[Vector]:
-        """One vector of each agent, ascending; an error of a utility gets its agent's name."""
+        """Call ``ask`` for each agent in order of ids, adding the agent's id to any UtilityError."""
         answers = []
         for agent, utility in self.utilities.items():
             try:
@@ -93,11 +92,13 @@ class GoodsProblem(abc.ABC):
     def _solve(
         self, total: Callable[[Vector], Vector], wanted: Vector, slopes: tuple[Vector, Vector], start: Vector
     ) -> Vector:
-        """Solve total(z) = wanted, for the gradient of a concave function with -Hess within ``slopes``."""
+        """Solve total(z) = wanted, where total is a concave function's gradient with curvature in
+        ``slopes``.
+        """
         ridge = np.zeros(self.goods)
-        # The sum of N numbers is exact to a unit in the last place of their sum of magnitudes at best.
+        # A sum is at best accurate to one unit in the last place of the magnitude of its terms.
         accuracy = EPS * (np.abs(wanted) + np.abs(total(start)))
-        # What each agent contributes may be off by what is promised of it.
+        # Each agent's term may be wrong by the tolerance of its gradient inversion.
         noise = TOLERANCE * (1.0 + float(np.abs(start).max())) * float(slopes[1].max())
         if all(utility.separable for utility in self.utilities.values()):
             return invert_separable(total, wanted, ridge, slopes, start, accuracy, noise)
@@ -114,7 +115,7 @@ class PrivateGoodsProblem(GoodsProblem):
         capacities: c, shape (K,), finite.
         utilities: agent -> its valuation of K goods.
     Raises:
-        ValueError: for a capacity that is not finite or a utility of other goods.
+        ValueError: for a capacity that is not finite or a utility with a different number of goods.
     """
 
     def __init__(self, capacities: Sequence[float], utilities: Mapping[AgentId, Utility]) -> None:
@@ -127,7 +128,7 @@ class PrivateGoodsProblem(GoodsProblem):
         """Solve grad v_i(x_i) = lambda for all i, sum x_i = c.
 
         Raises:
-            UtilityError: naming the agent, if a utility does not do what it promises.
+            UtilityError: naming the agent, if a utility violates its interface.
         """
         held = any(isinstance(utility, BoundedUtility) for utility in self.utilities.values())
         multiplier = self._cleared() if held else self._multiplier()
@@ -138,7 +139,7 @@ class PrivateGoodsProblem(GoodsProblem):
         )
 
     def _cleared(self) -> Vector:
-        """The prices at which demands between floors and ceilings add up to c: good by good, by halving."""
+        """Find by bisection, for each good, the price at which the bounded demands add up to the capacity."""
 
         def wanted(price: Vector) -> Vector:
             return _exact_sum(self._all(lambda agent, utility: utility.demand(price)))
@@ -165,7 +166,7 @@ class PrivateGoodsProblem(GoodsProblem):
             weights = [-0.5 / u.theta for u in diagonals]
             intercepts = [a * u.sigma for a, u in zip(weights, diagonals, strict=True)]
             return (_exact_sum(intercepts) - self.capacities) / _exact_sum(weights)
-        if forms is not None:  # the same with matrices
+        if forms is not None:  # as above, with the matrices a_i = (-Hess v_i)^-1
             inverses = [np.asarray(np.linalg.inv(h)) for h, _ in forms]
             intercepts = [a @ sigma for a, (_, sigma) in zip(inverses, forms, strict=True)]
             return _linear(_exact_sum(inverses), _exact_sum(intercepts) - self.capacities)
@@ -198,7 +199,7 @@ class PublicGoodsProblem(GoodsProblem):
         """Solve sum of grad v_i(x) = 0.
 
         Raises:
-            UtilityError: naming the agent, if a utility does not do what it promises.
+            UtilityError: naming the agent, if a utility violates its interface.
         """
         x = self._features()
         allocation = dict.fromkeys(self.utilities, x)
@@ -229,7 +230,10 @@ class PublicGoodsProblem(GoodsProblem):
 def _quadratics(
     utilities: Iterable[Utility],
 ) -> tuple[list[Quadratic] | None, list[tuple[Matrix, Vector]] | None]:
-    """The utilities if all are separable quadratics; (-Hess v, grad v(0)) of each if all are quadratics."""
+    """Return the utilities as separable quadratics and as pairs (-Hess v, grad v(0)).
+
+    Each list is None unless every utility has that form.
+    """
     diagonals, forms = [], []
     for utility in utilities:
         if isinstance(utility, Quadratic):
@@ -243,13 +247,13 @@ def _quadratics(
 
 
 def _linear(matrix: Matrix, wanted: Vector) -> Vector:
-    """Solve matrix z = wanted, refined once."""
+    """Solve matrix z = wanted with one step of iterative refinement."""
     z = np.linalg.solve(matrix, wanted)
     return np.asarray(z + np.linalg.solve(matrix, wanted - matrix @ z))
 
 
 def _exact_sum(rows: Sequence[Vector]) -> Vector:
-    """The sum over agents of arrays of one shape, each number correctly rounded whatever their order."""
+    """Add arrays of one shape. Each entry is correctly rounded, so their order does not matter."""
     stacked = np.asarray(rows)
     sums = [math.fsum(column) for column in stacked.reshape(len(rows), -1).T.tolist()]
     return np.array(sums).reshape(stacked.shape[1:])

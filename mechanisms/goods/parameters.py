@@ -1,13 +1,11 @@
-"""Agreeing on (xi, delta) before play, and certifying that the dynamics they give contract.
+"""Agreement on the parameters (xi, delta) before play, with a certificate that best response contracts.
 
-Each agent contributes numbers computed from its own routes and its own curvature bounds; minima and maxima
-over the network are found by flooding, so that all agents hold the same bits. What this reveals is said in
-docs/privacy.md: in the first round of a flood everybody says its own number, so in the default mode the
-agents that listen to it learn its own curvature, and all learn the largest.
+Each agent contributes numbers computed from its routes and curvature bounds. Their minima and maxima are
+flooded, so all agents get identical values. In the default mode this reveals an agent's curvature to its
+neighbours, and the largest curvature to all agents (docs/privacy.md).
 
-``choose`` is the choice itself, in terms of network-wide minima and maxima; ``agree`` finds these by
-messages. Whoever knows all agents, such as the runner, finds out beforehand what they will agree on:
-``foreseen``.
+``choose`` defines the parameters in terms of network-wide minima and maxima. ``agree`` computes those by
+messages, and ``foreseen`` computes them centrally before a run.
 """
 
 from __future__ import annotations
@@ -28,25 +26,23 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import Heard, Routes, Say
     from vicinal.node.utilities import Utility
 
-# What xi^-D must stay below, so that the decoding of a proxy does not overflow; its square enters taxes.
+# The limit on xi^-D, so that decoded proxies and their squares in the tax do not overflow.
 _LARGEST_DECODING = 1e100
 
 
 @dataclass(frozen=True, slots=True)
 class ContractionCertificate:
-    """The parameters of the contract and the proof that best response contracts under them.
+    """The contract's parameters and the contraction bound of best response under them.
 
     Attributes:
-        xi: damping.
-        delta: price scale.
-        bound: max(xi, max_i L_i): factor by which the distance to the Nash message shrinks at least, each
-            round, in ``norm``, over the whole message profile.
-        weight_sum: the largest S_i, from which ``Condition.amplification`` tells how far an error of the
-            messages moves an allocation.
-        norm: the norm in which the bound holds, in words.
-        guaranteed: whether the bound is below 1; if not, play may diverge. Where shares have floors or
-            ceilings the bound is 1, and this says whether it would be below without them: see
-            ``private_contraction.bounded_amplification``.
+        xi: the damping factor.
+        delta: the price scale.
+        bound: max(xi, max_i L_i), an upper bound on the factor by which one round shrinks the distance of the
+            message profile from the Nash message.
+        weight_sum: the largest S_i, which ``Condition.amplification`` needs.
+        norm: the name of the norm in which the bound holds.
+        guaranteed: whether the bound is below 1. If not, play may diverge. With floors or ceilings the bound
+            is 1, and this flag refers to the bound without them; see ``bounded_amplification``.
     """
 
     xi: float
@@ -59,14 +55,14 @@ class ContractionCertificate:
 
 @dataclass(frozen=True, slots=True)
 class ExtremumQuery:
-    """A question to the whole network: the smallest or the largest of every agent's numbers, one by one."""
+    """A request for the element-wise minimum or maximum of all agents' values."""
 
     smallest: bool
     values: Numbers
 
 
 def condition_of(mechanism: str) -> Condition:
-    """The contraction condition of a contract.
+    """Return the contraction condition of a mechanism.
 
     Raises:
         ValueError: for an unknown mechanism.
@@ -101,7 +97,7 @@ def agree(
 
 
 def foreseen(everybody: Iterable[tuple[Routes, Utility]], rules: Mapping[str, Any]) -> ContractionCertificate:
-    """What all agents will agree on, found by one who knows them all; bit for bit what ``agree`` returns.
+    """Compute centrally the certificate that ``agree`` returns, bit for bit.
 
     Raises:
         NoGuarantee, ValueError: as the agents would.
@@ -110,7 +106,7 @@ def foreseen(everybody: Iterable[tuple[Routes, Utility]], rules: Mapping[str, An
     asks = [next(choice) for choice in choices]
     while True:
         pick = min if asks[0].smallest else max
-        # Adding 0.0 makes -0.0 a 0.0, as the flood does.
+        # Adding 0.0 turns -0.0 into 0.0, as the flooding protocol does.
         answer = tuple(pick(v) + 0.0 for v in zip(*(ask.values for ask in asks), strict=True))
         following = []
         for choice in choices:
@@ -126,26 +122,25 @@ def foreseen(everybody: Iterable[tuple[Routes, Utility]], rules: Mapping[str, An
 def choose(
     routes: Routes, rules: Mapping[str, Any], utility: Utility
 ) -> Generator[ExtremumQuery, Numbers, ContractionCertificate]:
-    """Choose the parameters in one of four ways.
+    """Choose xi and delta by the method that ``rules["parameters"]`` names.
 
-    "tuned": delta from the largest curvature in the network. Fastest; reveals that number.
-    "eta": the same formula with the public bound eta in its place.
-    "proof": the procedure of the convergence proof (Theorems 5.4, 5.5). Conservative.
-    "explicit": given as ``rules["xi"]`` and ``rules["delta"]``; only checked.
-    xi is the one that minimises the bound, except in the last two.
+    - "tuned": delta follows from the largest curvature. This converges fastest but reveals that number.
+    - "eta": the same formula, with the public bound eta as the curvature.
+    - "proof": the conservative procedure of the convergence proof (Theorems 5.4, 5.5).
+    - "explicit": ``rules["xi"]`` and ``rules["delta"]`` are validated and used.
 
-    Where no xi gives a bound below 1 and ``rules["unguaranteed"]`` is set, xi is the best one of the same
-    agents without interaction between goods, and the certificate says that it is none.
+    The first two methods choose the xi that minimises the bound. If no xi gives a bound below 1 and
+    ``rules["unguaranteed"]`` is set, they choose the xi that would be best if goods did not interact, and the
+    certificate has ``guaranteed=False``.
 
     Args:
-        routes: the survey's result.
-        rules: the public rules; keys ``mechanism``, ``parameters``, ``eta``, for explicit ``xi`` and
-        ``delta``,
-            and, if it is true, ``unguaranteed``.
-        utility: this agent's valuation; its curvature bounds and whether it is separable are what counts.
+        routes: the result of network discovery.
+        rules: the public rules, with ``mechanism``, ``parameters``, ``eta`` and the optional keys above.
+        utility: this agent's utility. Only its curvature bounds and separability are used.
+
     Raises:
-        NoGuarantee: at every agent after the same question, if the bound is not below 1 and has to be.
-        ValueError: for an unknown mode, xi or delta out of range, or a curvature outside (1/eta, eta).
+        NoGuarantee: at every agent after the same query, if a bound below 1 is required and not met.
+        ValueError: for an unknown method, xi or delta out of range, or a curvature outside (1/eta, eta).
     """
     condition = condition_of(rules["mechanism"])
     n, eta = len(routes.agents), float(rules["eta"] or math.inf)
@@ -206,8 +201,11 @@ def choose(
 def _best_eps(
     condition: Condition, routes: Routes, delta: float, span: tuple[float, float], block: bool
 ) -> Generator[ExtremumQuery, Numbers, float]:
-    """The smallest of the agents' best eps; where some agent has none in the block norm, the best eps there
-    would be in the maximum norm if goods did not interact: play without a guarantee needs some xi, too."""
+    """Return the minimum over all agents of the best eps = 1 - xi.
+
+    If some agent has no such eps in the block norm, use the maximum norm as if goods did not interact,
+    because a run without a guarantee still needs a xi.
+    """
     best = condition.best_eps(routes, delta, *span, block)
     if not block:
         (eps,) = yield ExtremumQuery(True, (best,))

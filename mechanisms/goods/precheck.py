@@ -1,4 +1,4 @@
-"""What agents that share goods with full tables will agree on, and whether that guarantees anything."""
+"""The pre-run check for goods with full tables: predict the parameters and whether convergence is proved."""
 
 from __future__ import annotations
 
@@ -25,24 +25,24 @@ if TYPE_CHECKING:
     from vicinal.node.utilities import Utility
 
 
-# What larger networks will agree on takes seconds to compute.
+# The certificate is computed for display only up to this many agents, because it takes seconds for more.
 CERTIFIED = 200
 
 
 @dataclass(frozen=True, slots=True)
 class ContractionEstimate:
-    """What is known of a run before it starts.
+    """The convergence properties of a run, computed before it starts.
 
     Attributes:
-        certificate: what the agents will agree on, bit for bit.
-        spectral_radius: of the whole Jacobian, if there is no guarantee and it can be computed.
+        certificate: the certificate that the agents will agree on, bit for bit.
+        spectral_radius: that of the best response's Jacobian, if there is no guarantee and it is computable.
     """
 
     certificate: ContractionCertificate
     spectral_radius: float | None
 
     def warning(self) -> str | None:
-        """What the user has to know, in one line; None if the run is guaranteed to converge."""
+        """Return a one-line warning, or None if the run is guaranteed to converge."""
         certificate = self.certificate
         if certificate.guaranteed:
             return None
@@ -66,11 +66,11 @@ class ContractionEstimate:
 
 
 def outlook(game: Game) -> ContractionEstimate:
-    """What the agents will agree on.
+    """Compute centrally the parameters and contraction bound that the agents will agree on.
 
     Raises:
         NoGuarantee: if the agents would refuse to play.
-        ValueError: if some parameter cannot be.
+        ValueError: if a parameter is invalid.
     """
     rules = game.rules
     hears = {i: tuple(sorted(game.graph.successors(i))) for i in game.private}
@@ -84,7 +84,7 @@ def outlook(game: Game) -> ContractionEstimate:
 
 
 def forecast(game: Game, *, thorough: bool = False) -> Precheck | None:
-    """Whether the contract contracts; computed only where it can be otherwise, or somebody reads it."""
+    """Check that best response contracts. Skip settings where it always does, unless ``thorough`` is set."""
     if reason := search_reason(game.rules, game.private.values()):
         return Precheck(facts={"solver": f"price-search, because {reason}"})
     always = game.rules["parameters"] in ("tuned", "eta") and all(
@@ -110,7 +110,7 @@ def forecast(game: Game, *, thorough: bool = False) -> Precheck | None:
     return Precheck(facts=facts, kept={"spectral_radius": radius}, doubt=doubt)
 
 
-# Eigenvalues of a matrix of this size take some seconds.
+# The largest matrix whose eigenvalues are computed. This size takes a few seconds.
 LARGEST = 1500
 
 
@@ -121,24 +121,24 @@ def spectral_radius(
     xi: float,
     delta: float,
 ) -> float | None:
-    """The largest absolute eigenvalue of the Jacobian of joint best response, where there is no norm bound.
+    """Return the spectral radius of the Jacobian of the joint best response.
 
-    For quadratic utilities the joint best response is affine. Proxies only hand demands on: what agent i
-    decodes of agent r is r's demand d(i,r) - 1 rounds ago, and of itself its own demand g_i rounds ago. So
-    every eigenvalue other than 0 is one of a recursion over as many rounds as the largest delay,
+    For quadratic utilities the joint best response is affine. Proxies only relay demands: agent i decodes
+    the demand of agent r from d(i,r) - 1 rounds ago, and its own from g_i rounds ago. So the non-zero
+    eigenvalues are those of the delayed recursion
 
         y_i(t+1) = C_i sum over r != i of y_r(t - d(i,r) + 1) + E_i y_i(t - g_i)
         private goods   C_i = I/(N-1) - A_i/delta,              E_i = -A_i/delta,  A_i = (-Hess v_i)^{-1}
         public goods    C_i = M_i^{-1} (delta I/N - H_i/N^2),   E_i = M_i^{-1} (delta xi^2 - delta (N-1)/N),
                         M_i = delta xi^2 I + H_i/N^2,           H_i = -Hess v_i
 
-    Below 1 repeated best response converges in the end, at about that factor a round. It is no norm bound: on
-    the way there the distance to the equilibrium may grow, and nothing follows for dynamics that average.
+    Below 1, repeated best response eventually converges by about that factor per round. The radius is not a
+    norm bound: the distance may grow at first, and nothing follows for dynamics that average.
 
     Args:
         mechanism: ``private-goods`` or ``public-goods``.
-        routes: of every agent.
-        utilities: of every agent.
+        routes: agent -> its routes.
+        utilities: agent -> its utility.
         xi, delta: the contract's parameters.
     Returns:
         None if some utility is not quadratic, or if the matrix would have more than ``LARGEST`` rows.
@@ -164,7 +164,7 @@ def spectral_radius(
 
 
 def _hessian(utility: Utility) -> Matrix:
-    """Hess v of a quadratic v: its gradient is affine."""
+    """Return the Hessian of a quadratic utility from differences of its affine gradient."""
     origin = utility.gradient(np.zeros(utility.goods))
     return np.array([utility.gradient(column) - origin for column in np.eye(utility.goods)]).T
 
@@ -172,7 +172,7 @@ def _hessian(utility: Utility) -> Matrix:
 def _coefficients(
     mechanism: str, curvature: Matrix, n: int, xi: float, delta: float
 ) -> tuple[Matrix, Matrix]:
-    """(C_i, E_i) for H_i = ``curvature``."""
+    """Return the matrices (C_i, E_i) defined in ``spectral_radius``, for H_i = ``curvature``."""
     one = np.eye(len(curvature))
     if mechanism == "private-goods":
         slope = np.asarray(np.linalg.inv(curvature) / delta)

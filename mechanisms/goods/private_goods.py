@@ -3,9 +3,9 @@
 Messages, proxies, Z_i and S_i are those of ``vicinal.mechanisms.goods.proxies``. With them
 
     allocation  x_i = y_i - S_i/(N-1) + c/N                                                (4.15)
-    price       p_i = (Z_i^i + S_i) / delta            no dependence on the own message    (4.16b)
+    price       p_i = (Z_i^i + S_i) / delta            independent of agent i's message    (4.16b)
     tax         t_i = p_i.(x_i - c/N) + the three sums of squares                          (4.16a)
-    best response   q as the squares ask; y_i = S_i/(N-1) - c/N + (grad v_i)^{-1}(p_i)     (4.63), corrected
+    best response   q without a penalty;  y_i = S_i/(N-1) - c/N + (grad v_i)^{-1}(p_i)     (4.63), corrected
 
 At the Nash equilibrium p_i = lambda* and x_i = x_i*, and the taxes sum to zero.
 """
@@ -29,17 +29,17 @@ __all__ = ["PrivateGoods", "ProxyView", "equilibrium_demands"]
 
 
 class PrivateGoods(Proxies):
-    """One agent's side of the contract.
+    """One agent's contract for private goods.
 
     Args:
         routes: distances and next hops.
-        neighbours: the agents it listens to, ascending.
+        neighbours: its in-neighbours in ascending order.
         utility: its private valuation of K goods.
         capacities: c, K numbers.
         xi: damping, in (0, 1), the same at every agent.
         delta: price scale, > 0, the same at every agent.
     Raises:
-        ValueError: for fewer than three agents, a parameter out of range, or a utility of other goods.
+        ValueError: for fewer than three agents, a parameter out of range, or a mismatched number of goods.
     """
 
     def __init__(
@@ -59,34 +59,32 @@ class PrivateGoods(Proxies):
                 f"agent {routes.me}: utility of {utility.goods} goods, {len(capacities)} capacities"
             )
         self._others = self.agents - 1
-        self.slope = np.ones(utility.goods)  # of the allocation in the own demand
+        self.slope = np.ones(utility.goods)  # derivative of x_i with respect to y_i
         self._share = np.asarray(capacities, dtype=np.float64) / self.agents
 
     def price(self, view: ProxyView) -> Vector:
-        """p_i, shape (K,)."""
+        """Return the price p_i, shape (K,)."""
         return (view.own + view.demands) / self.delta
 
     def demand(self, view: ProxyView) -> Vector:
-        """y_i = S_i/(N-1) - c/N + (grad v_i)^{-1}(p_i)."""
+        """Return the best-response demand y_i = S_i/(N-1) - c/N + (grad v_i)^{-1}(p_i)."""
         return view.demands / self._others - self._share + self.utility.demand(self.price(view))
 
     def allocation(self, demand: Vector, view: ProxyView) -> Vector:
-        """x_i = y_i - S_i/(N-1) + c/N."""
+        """Return the allocation x_i = y_i - S_i/(N-1) + c/N."""
         return demand - view.demands / self._others + self._share
 
     def bill(self, allocation: Vector, price: Vector) -> Vector:
-        """p_i.(x_i - c/N)."""
+        """Return the payment p_i.(x_i - c/N) for the amount above an equal share."""
         return np.asarray((price * (allocation - self._share)).sum(axis=-1))
 
 
 def equilibrium_demands(
     allocation: Matrix, multiplier: Vector, capacities: Sequence[float], delta: float
 ) -> Matrix:
-    """Everybody's demand at the Nash equilibrium, y_i = (N-1)/N (x_i* - c/N) + delta lambda*/N, (4.48)
-    corrected.
+    """Return the equilibrium demands y_i = (N-1)/N (x_i* - c/N) + delta lambda*/N ((4.48), corrected).
 
-    ``vicinal.mechanisms.goods.proxies.equilibrium_message`` makes messages of them. For tests and for judging
-    a run.
+    ``vicinal.mechanisms.goods.proxies.equilibrium_message`` converts them to messages, for tests and checks.
 
     Args:
         allocation: the optimal x*, shape (N, K), agents ascending.

@@ -1,16 +1,14 @@
-"""Proxies of everybody's demand: what the contracts of thesis sections 3.3 (private goods) and 4 (public
-goods) have in common, for any strongly connected graph.
+"""The message format shared by the contracts for private goods (thesis section 3.3) and public goods (section
+4), on any strongly connected graph.
 
 An agent's message is one array of shape (N+1, K): row 0 is its demand y_i, row 1+r is q_i^r, its proxy of
-agent r's demand (r in the order of ``Routes.agents``). Proxies travel one hop a round, damped by xi, so a
-message reaches every agent without anybody sending to more than its neighbours. What agent i decodes, from
-its neighbours' messages alone:
+agent r's demand (r in the order of ``Routes.agents``). Proxies travel one hop per round, damped by xi, so a
+demand reaches all agents through messages between neighbours. From its neighbours' messages agent i decodes
 
-    Z_i^r = q_{n(i,r)}^r / xi^e(i,r)  (r != i),     Z_i^i = q_{n(i,i)}^i / xi^g_i,    S_i = sum of Z_i^r, r
-    != i
+    Z_i^r = q_{n(i,r)}^r / xi^e(i,r)  (r != i),     Z_i^i = q_{n(i,i)}^i / xi^g_i,    S_i = sum_{r != i} Z_i^r
 
 with e(i,r) = max(1, d(i,r) - 1) and g_i = d(n(i,i), i): (4.16b), (4.26b) with the exponents corrected.
-Both taxes hold proxies to what was heard by the same three sums of squares, corrected likewise,
+Both taxes penalise inaccurate proxies with the same three sums of squares (also corrected),
 
     |q_i^i - xi y_i|^2 + sum over neighbours r of |q_i^r - xi y_r|^2
                        + sum over the others of |q_i^r - xi q_{n(i,r)}^r|^2,
@@ -40,12 +38,12 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class ProxyView:
-    """What an agent reads out of its neighbours' messages.
+    """The quantities that an agent decodes from its neighbours' messages.
 
     Attributes:
-        demands: S_i, the decoded demands of all others summed, shape (K,).
-        own: Z_i^i, the own demand as it comes back from the neighbours, shape (K,).
-        targets: xi times what each q_i^r is to repeat, shape (N, K); the row of the agent itself is unused.
+        demands: S_i, the sum of the other agents' demands, shape (K,).
+        own: Z_i^i, this agent's demand as echoed by a neighbour, shape (K,).
+        targets: the values of q_i^r that incur no penalty, shape (N, K). The agent's own row is unused.
     """
 
     demands: Vector
@@ -54,8 +52,10 @@ class ProxyView:
 
 
 def reads(routes: Routes, start: Mapping[AgentId, int]) -> tuple[NDArray[np.intp], NDArray[np.intp]]:
-    """The rows to take from an array that holds the neighbours' messages: the proxy of each agent's demand,
-    and what the own proxy of it is to repeat.
+    """Return two arrays of row indices into the neighbours' stacked messages.
+
+    For each agent r, the first gives the proxy from which r's demand is decoded. The second gives the row
+    that this agent's proxy of r must relay.
 
     Args:
         routes: distances and next hops.
@@ -70,11 +70,11 @@ def reads(routes: Routes, start: Mapping[AgentId, int]) -> tuple[NDArray[np.intp
 
 
 class Proxies(ABC):
-    """The message space of one agent, and how it reads and repeats the others' demands.
+    """Base class of the contracts in which an agent decodes and relays a proxy of every agent's demand.
 
     Args:
         routes: distances and next hops.
-        neighbours: the agents it listens to, ascending.
+        neighbours: its in-neighbours in ascending order.
         utility: its private valuation of K goods, or of a public good with K features.
         xi: damping, in (0, 1), the same at every agent.
         delta: price scale, > 0, the same at every agent.
@@ -103,26 +103,26 @@ class Proxies(ABC):
         self.agents, self.xi, self.delta = n, xi, delta
         self.shape = (n + 1, utility.goods)
         self._me = routes.agents.index(routes.me)
-        # The rows of a message in which the agent repeats others, for them to hear.
+        # The message rows that relay other agents' demands.
         self.repeated = np.delete(np.arange(1, n + 1), self._me)
 
         # The neighbours' messages are read as one stacked array; these are the rows to take from it.
         self._neighbours = tuple(neighbours)
         self._proxies, self._repeated = reads(routes, {j: k * (n + 1) for k, j in enumerate(neighbours)})
-        scale = np.insert(xi ** -routes.exponents(), self._me, 0.0)  # 0: the own demand is no part of S_i
+        scale = np.insert(xi ** -routes.exponents(), self._me, 0.0)  # S_i excludes this agent's demand
         self.scale: Matrix = scale[:, None]
         self.echo = xi**-routes.echo
 
     def opening(self) -> Matrix:
-        """The first message, the same for all: nothing is demanded. Shape (N+1, K)."""
+        """Return the initial message: zeros of shape (N+1, K)."""
         return np.zeros(self.shape)
 
     def accepts(self, body: Any, src: AgentId) -> bool:
-        """Whether a neighbour's body is a message of this contract: a float64 array of shape (N+1, K)."""
+        """Return whether a message body is a float64 array of shape (N+1, K)."""
         return type(body) is np.ndarray and body.shape == self.shape and body.dtype == np.float64
 
     def view(self, said: Mapping[AgentId, Matrix]) -> ProxyView:
-        """Decode the messages of all neighbours; nothing of the own message enters."""
+        """Decode the neighbours' messages. The result does not depend on this agent's message."""
         stacked = np.concatenate([said[j] for j in self._neighbours])
         proxies = stacked[self._proxies]
         return ProxyView(
@@ -132,40 +132,40 @@ class Proxies(ABC):
         )
 
     def best_response(self, view: ProxyView) -> Matrix:
-        """The unique message that maximises v_i(x_i) - t_i against the neighbours', shape (N+1, K)."""
+        """Return the unique message that maximises v_i(x_i) - t_i given the view, shape (N+1, K)."""
         return self.repeating(self.demand(view), view)
 
     def outcome(self, message: Matrix, view: ProxyView) -> Outcome:
-        """Allocation, price and tax when this agent says ``message`` against the neighbours' messages."""
+        """Return the allocation, price and tax if this agent sends ``message``."""
         demand = message[0]
         allocation, price = self.allocation(demand, view), self.price(view)
         tax = float(self.bill(allocation, price)) + self.squares(message, view)
         return Outcome(allocation, price, tax + float(self.anchor(demand, view)))
 
-    # Of one agent, shapes (K,), or of n agents at once, shapes (n, K), if the utilities are.
+    # The methods below work on shape (K,) for one agent, or on (n, K) if the utility is a ``UtilityBatch``.
 
     @abstractmethod
     def demand(self, view: ProxyView) -> Vector:
-        """y_i of the best response."""
+        """Return the best-response demand y_i."""
 
     @abstractmethod
     def allocation(self, demand: Vector, view: ProxyView) -> Vector:
-        """x_i for the own demand."""
+        """Return the allocation x_i that results from this demand."""
 
     @abstractmethod
     def price(self, view: ProxyView) -> Vector:
-        """p_i, money per unit."""
+        """Return the price p_i in money per unit."""
 
     @abstractmethod
     def bill(self, allocation: Vector, price: Vector) -> Vector:
-        """What the allocation costs; the sum over goods."""
+        """Return the cost of the allocation, summed over goods."""
 
     def anchor(self, demand: Vector, view: ProxyView) -> Vector | float:
-        """What the tax has beside that and the three sums of squares."""
+        """Return any tax term besides the bill and the proxy penalties. By default there is none."""
         return 0.0
 
     def repeating(self, demand: Vector, view: ProxyView) -> Matrix:
-        """The message with this demand whose proxies make the three sums of squares zero, shape (N+1, K)."""
+        """Return the message with this demand whose proxies incur no penalty, shape (N+1, K)."""
         message = np.empty(self.shape)
         message[0] = demand
         message[1:] = view.targets
@@ -173,32 +173,32 @@ class Proxies(ABC):
         return message
 
     def squares(self, message: Matrix, view: ProxyView) -> float:
-        """The three sums of squares of the tax, in money."""
+        """Return the penalty for inaccurate proxies: the tax's three sums of squares, in money."""
         off = message[1:] - view.targets
         off[self._me] = message[1 + self._me] - self.xi * message[0]
         return float((self.penalty * np.square(off)).sum())
 
     def residual(self, reply: Matrix, message: Matrix, view: ProxyView) -> float:
-        """max |reply - message|, in units of demand."""
+        """Return max |reply - message|, in units of demand."""
         return self.size(reply - message)
 
     def size(self, message: Matrix) -> float:
-        """max |message|."""
+        """Return the maximum norm of a message."""
         return float(np.abs(message).max())
 
     def spread(self, remembered: Callable[[AgentId], float]) -> float:
-        """How far what is remembered of the own messages is from the newest."""
+        """Return the distance between this agent's remembered messages and its newest one."""
         return remembered(OWN)
 
 
 def equilibrium_message(routes: Routes, demands: Matrix, xi: float) -> Matrix:
-    """The Nash message of one agent once everybody's Nash demand is known; for tests and for judging a run.
+    """Return one agent's Nash message, given all equilibrium demands. Only tests and checks use this.
 
     q_i^r = xi^d(i,r) y_r and q_i^i = xi y_i, (4.44) and (4.55).
 
     Args:
-        routes: of that agent.
-        demands: everybody's y, shape (N, K), in the order of ``Routes.agents``.
+        routes: that agent's routes.
+        demands: all agents' y, shape (N, K), in the order of ``Routes.agents``.
         xi: damping.
     Returns:
         Shape (N+1, K).

@@ -1,4 +1,4 @@
-"""When repeated best response contracts for public goods: the counterpart of ``contraction``, in h = -v''.
+"""Contraction bounds for public goods, in terms of h = -v''. See also ``private_contraction``.
 
 For P > 1 features h are the eigenvalues of -Hess v. Rows of q sum to xi, the row of y_i to (thesis
 (4.75)-(4.77), exponents corrected for directed graphs)
@@ -10,12 +10,12 @@ On either side of h = N delta it is a ratio of affine functions of h, hence mono
 an interval is at an end. For xi -> 1 it is below 1 for every h in (0, h_high] if and only if
 delta > (N-2) h_high / (2 N (N-1)), which delta > h_high / (2N) implies.
 
-In the block norm (see ``contraction``) the two terms have maxima of their own, the first at the lowest h:
+In the block norm (see ``private_contraction``) each term is maximised separately, the first at the lowest h:
 
     E / (delta xi^2 + h_low/N^2)  +  S_i max over h of |delta/N - h/N^2| / (delta xi^2 + h/N^2).
 
 If N delta >= h_high the second maximum is at h_low, too, and the sum is L_i(h_low). For xi -> 1 and
-delta > h_high / (2N) it is below 1 whatever the condition number of v.
+delta > h_high / (2N) it is below 1 for any condition number of v.
 """
 
 from __future__ import annotations
@@ -39,25 +39,25 @@ QUANTITY = "-v''"
 
 
 def curvature_range(curvature: tuple[Vector, Vector]) -> tuple[float, float]:
-    """(lowest, highest) of h = -v'' over all features, from bounds of shape (P,)."""
+    """Return the lowest and highest h = -v'' over all features, given bounds of shape (P,)."""
     lowest, highest = curvature
     return float(lowest.min()), float(highest.max())
 
 
 def _echo(routes: Routes, eps: float, delta: float) -> float:
-    """E: how much of the own demand comes back."""
+    """Return E, the weight of the agent's echoed demand in its best response."""
     n, log_xi = len(routes.agents), math.log1p(-eps)
     apart = abs((n - 1) / n * math.exp(-log_xi) - math.exp(log_xi))
     return delta * math.exp((1 - routes.echo) * log_xi) * apart
 
 
 def _stiffness(routes: Routes, eps: float, delta: float, h: float) -> float:
-    """delta xi^2 + h/N^2: the curvature of the own utility in the own demand."""
+    """Return delta xi^2 + h/N^2, the curvature of the agent's payoff with respect to its demand."""
     return delta * math.exp(2.0 * math.log1p(-eps)) + h / len(routes.agents) ** 2
 
 
 def row_sum(routes: Routes, eps: float, delta: float, h: float) -> float:
-    """L_i(h): row sum of y_i for curvature h = -v'' > 0, price scale delta > 0, xi = 1 - eps."""
+    """Return L_i(h), the Jacobian row sum of y_i, for h = -v'' > 0, delta > 0 and xi = 1 - eps."""
     n = len(routes.agents)
     passed_on = abs(delta / n - h / n**2) * weight_sum(routes, eps)
     return (_echo(routes, eps, delta) + passed_on) / _stiffness(routes, eps, delta, h)
@@ -66,10 +66,10 @@ def row_sum(routes: Routes, eps: float, delta: float, h: float) -> float:
 def row_bound(
     routes: Routes, eps: float, delta: float, low: float, high: float, block: bool = False
 ) -> float:
-    """The largest row sum of y_i for h in [low, high]. The network contracts by max(xi, max_i of this).
+    """Return the largest row sum L_i for h in [low, high]. The network contracts by max(xi, max_i L_i).
 
     Args:
-        block: whether in the block norm; else in the maximum norm.
+        block: whether to use the block norm instead of the maximum norm.
     """
     if not block:
         return max(row_sum(routes, eps, delta, low), row_sum(routes, eps, delta, high))
@@ -80,21 +80,21 @@ def row_bound(
 
 
 def tuned_delta(agents: int, high: float) -> float:
-    """h_high / (2N), plus a margin: a price scale at which the dynamics contract for every h <= high."""
+    """Return h_high / (2N) plus a margin, a price scale at which the dynamics contract for all h <= high."""
     return (1.0 + MARGIN) * high / (2.0 * agents)
 
 
 def best_eps(routes: Routes, delta: float, low: float, high: float, block: bool = False) -> float:
-    """The eps at which this agent's bound meets xi; 0 if no xi < 1 brings its bound below 1."""
+    """Return the eps at which this agent's bound equals xi, or 0 if no xi < 1 brings the bound below 1."""
     return largest_eps(lambda eps: row_bound(routes, eps, delta, low, high, block))
 
 
 def proof_ratio(routes: Routes, eps: float) -> float:
-    """R_i = C_i / D_i of the proof of Theorem 5.5 (thesis (4.80), (4.82)); 0 where D_i is not positive.
+    """Return R_i = C_i / D_i from the proof of Theorem 5.5 (thesis (4.80), (4.82)), or 0 if D_i <= 0.
 
-    C_i = 1 + S_i and D_i = S_i + N xi^(1-g_i) (xi - (N-1)/(N xi)) - N xi^2, which is of the order of eps:
-    its terms are taken less their values at xi = 1, which cancel. The proof needs D_i > 0, as it is for
-    small eps.
+    C_i = 1 + S_i and D_i = S_i + N xi^(1-g_i) (xi - (N-1)/(N xi)) - N xi^2. D_i is of order eps, so each
+    term's value at xi = 1 is subtracted to avoid cancellation. The proof needs D_i > 0, which holds for small
+    eps.
     """
     n, g, log_xi = len(routes.agents), routes.echo, math.log1p(-eps)
     apart = math.fsum(
@@ -109,21 +109,21 @@ def proof_ratio(routes: Routes, eps: float) -> float:
 
 
 def proof_eps(agents: int, halvings: int) -> float:
-    """eps after so many halvings of 0.99 (1 - sqrt((N-1)/N)), which keeps to (4.78)."""
+    """Return 0.99 (1 - sqrt((N-1)/N)), which satisfies thesis (4.78), halved ``halvings`` times."""
     return math.ldexp(0.99 * (1.0 - math.sqrt((agents - 1) / agents)), -halvings)
 
 
 def proof_halvings(routes: Routes, eta: float) -> int:
-    """How often the proof's eps must be halved until eta^2 < R_i (1 - eps) at this agent."""
+    """Return how often the proof's eps must be halved until eta^2 < R_i (1 - eps) at this agent."""
     n = len(routes.agents)
     return first_halving(routes, eta, lambda halvings: proof_eps(n, halvings), proof_ratio)
 
 
 def proof_delta(agents: int, ratio: float) -> float:
-    """delta = sqrt(R) / N, R the smallest R_i."""
+    """Return delta = sqrt(R) / N, where R is the smallest R_i."""
     return math.sqrt(ratio) / agents
 
 
 def amplification(agents: int, weight: float) -> float:
-    """(1 + S)/N: an error e of the messages moves x_i = (y_i + S_i)/N by at most that times e."""
+    """Return (1 + S)/N, the largest error of x_i = (y_i + S_i)/N per unit of message error."""
     return (1.0 + weight) / agents

@@ -1,15 +1,15 @@
 """A public good with P features: the contract of thesis section 4, on any strongly connected graph.
 
-Everybody gets the same x, and each agent pays for it at a price of its own. Messages, proxies, Z_i and S_i
+All agents get the same x, and each pays a personal price for it. Messages, proxies, Z_i and S_i
 are those of ``vicinal.mechanisms.goods.proxies``. With them
 
     allocation  x_i = (y_i + S_i) / N                                                      (4.25)
-    price       p_i = delta ((N-1) Z_i^i - S_i)        no dependence on the own message    (4.26b), corrected
+    price       p_i = delta ((N-1) Z_i^i - S_i)        independent of agent i's message    (4.26b), corrected
     tax         t_i = p_i.x_i + the three sums of squares
                       + (delta/2) |xi Z_i^i - xi y_i|^2                                    (4.26a), corrected
 
-The last term adds nothing at the equilibrium; it is what makes the best response a contraction. With q as the
-squares ask, the condition for y_i is
+The last term is zero at the equilibrium, and makes the best response a contraction. With penalty-free
+proxies q, the first-order condition for y_i is
 
     (grad v_i(x_i) - p_i) / N + delta xi^2 (Z_i^i - y_i) = 0,                               (4.74b)
 
@@ -40,17 +40,17 @@ __all__ = ["ProxyView", "PublicGoods", "equilibrium_demands"]
 
 
 class PublicGoods(Proxies):
-    """One agent's side of the contract.
+    """One agent's contract for a public good.
 
     Args:
         routes: distances and next hops.
-        neighbours: the agents it listens to, ascending.
+        neighbours: its in-neighbours in ascending order.
         utility: its private valuation of the P features.
         features: P.
         xi: damping, in (0, 1), the same at every agent.
         delta: price scale, > 0, the same at every agent.
     Raises:
-        ValueError: for fewer than three agents, a parameter out of range, or a utility of other features.
+        ValueError: for fewer than three agents, a parameter out of range, or a mismatched number of features.
     """
 
     def __init__(
@@ -65,30 +65,30 @@ class PublicGoods(Proxies):
         super().__init__(routes, neighbours, utility, xi, delta)
         if utility.goods != features:
             raise ValueError(f"agent {routes.me}: utility of {utility.goods} features, expected {features}")
-        self.slope = np.full(features, 1.0 / self.agents)  # of the allocation in the own demand
-        # N delta xi^2: what a unit of demand that is not echoed costs, per unit of allocation.
+        self.slope = np.full(features, 1.0 / self.agents)  # derivative of x_i with respect to y_i
+        # The marginal cost, per unit of allocation, of a unit gap between the demand and its echo.
         self._anchor = self.agents * delta * xi**2
 
     def price(self, view: ProxyView) -> Vector:
-        """p_i, shape (P,), money per unit: this agent's own price of the common good."""
+        """Return this agent's personal price p_i in money per unit, shape (P,)."""
         return self.delta * ((self.agents - 1) * view.own - view.demands)
 
     def demand(self, view: ProxyView) -> Vector:
-        """y_i = N x_i - S_i, x_i the maximiser of the module's first lines."""
+        """Return the best-response demand y_i = N x_i - S_i. The module docstring defines x_i."""
         price = self.price(view) - self._anchor * (view.own + view.demands)
         wanted = self.utility.demand(price, self.agents * self._anchor)
         return self.agents * wanted - view.demands
 
     def allocation(self, demand: Vector, view: ProxyView) -> Vector:
-        """x_i = (y_i + S_i) / N."""
+        """Return the allocation x_i = (y_i + S_i) / N."""
         return (demand + view.demands) / self.agents
 
     def bill(self, allocation: Vector, price: Vector) -> Vector:
-        """p_i.x_i."""
+        """Return the payment p_i.x_i."""
         return np.asarray((price * allocation).sum(axis=-1))
 
     def anchor(self, demand: Vector, view: ProxyView) -> Vector | float:
-        """(delta/2) |xi Z_i^i - xi y_i|^2."""
+        """Return the tax on the gap between the demand and its echo, (delta/2) |xi Z_i^i - xi y_i|^2."""
         unechoed = np.square(self.xi * (view.own - demand))
         if np.ndim(self.delta):  # the price search has one delta per feature
             return np.asarray((self.delta / 2.0 * unechoed).sum(axis=-1))
@@ -96,10 +96,9 @@ class PublicGoods(Proxies):
 
 
 def equilibrium_demands(allocation: Vector, prices: Matrix, delta: float) -> Matrix:
-    """Everybody's demand at the Nash equilibrium, y_i = x* + mu_i*/(delta N), (4.59).
+    """Return the equilibrium demands y_i = x* + mu_i*/(delta N) (thesis (4.59)).
 
-    ``vicinal.mechanisms.goods.proxies.equilibrium_message`` makes messages of them. For tests and for judging
-    a run.
+    ``vicinal.mechanisms.goods.proxies.equilibrium_message`` converts them to messages, for tests and checks.
 
     Args:
         allocation: the optimal x*, shape (P,).

@@ -1,4 +1,4 @@
-"""The sections of a scenario that shares private goods or decides on a public one."""
+"""The scenario sections for private and public goods."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _SOLVERS = '"auto", "best-response" or "price-search"'
 
 
 class PrivateGoodsSection(Section):
-    """What is to be shared, and what all agents know about everybody's curvature (spec 04, section 0)."""
+    """The ``[environment]`` section for private goods: capacities, bounds on shares and on curvature."""
 
     kind: Literal["private-goods"] = Field(default="private-goods", description="the name of an environment")
     capacities: Annotated[tuple[Number, ...], Field(strict=False, min_length=1)] = Field(
@@ -38,17 +38,17 @@ class PrivateGoodsSection(Section):
 
     @property
     def goods(self) -> int:
-        """K."""
+        """The number of goods, K."""
         return len(self.capacities)
 
     @property
     def bounded(self) -> bool:
-        """Whether somebody's shares have a floor or a ceiling."""
+        """Whether any agent has a floor or a ceiling."""
         return any(b is not None for b in (self.floor, self.ceiling, self.floors, self.ceilings))
 
 
 class PublicGoodsSection(Section):
-    """What is to be decided for all alike: P features of one public good."""
+    """The ``[environment]`` section for a public good with P features."""
 
     kind: Literal["public-goods"] = Field(description="the name of an environment")
     features: int = Field(default=1, ge=1, description="a whole number >= 1")
@@ -57,12 +57,12 @@ class PublicGoodsSection(Section):
 
     @property
     def goods(self) -> int:
-        """P: utilities are of as many numbers."""
+        """The number of features, P."""
         return self.features
 
 
 class GoodsMechanismSection(Section):
-    """The contract. xi and delta follow from the network (spec 04, section 4) unless given."""
+    """The ``[mechanism]`` section. Unless xi and delta are given, the agents derive them from the network."""
 
     name: Literal["private-goods", "public-goods"] = Field(
         default="private-goods", description="the name of a mechanism"

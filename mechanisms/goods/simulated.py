@@ -1,4 +1,4 @@
-"""Games over goods in simulation: how one is drawn, and what its results promise."""
+"""Random goods problems for ``vicinal simulate``, and the properties that their results must have."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ Records = Sequence[Mapping[str, Mapping[str, float]]]
 
 
 def workloads(name: str) -> Mapping[str, Workload]:
-    """Of private or of public goods, in rounds and freely."""
+    """Return the synchronous and asynchronous workloads of the named mechanism."""
     draw = {"private-goods": _private_goods, "public-goods": _public_goods}[name]
     return {
         "rounds": Workload(draw, allocation, directed=True),
@@ -33,11 +33,11 @@ def workloads(name: str) -> Mapping[str, Workload]:
 
 
 def _stopping(agents: int, rng: random.Random) -> Rules:
-    """When full-table play ends."""
+    """Sample stopping settings that suit this number of agents."""
     stopping: Rules = {"rule": "counters", "tolerance": rng.choice((0.3, 0.5)), "scale": None}
     if agents > 31:
-        # The contraction bound of a ring of 100 is 0.998: at rest only after hundreds of rounds. A few
-        # rounds of play after the agreement exercise the driver just as well; small graphs play to the end.
+        # A ring of 100 has a contraction bound of 0.998 and needs hundreds of rounds. A few rounds of play
+        # exercise the driver just as well, so only small graphs run to convergence.
         stopping["max_rounds"] = rng.randint(5, 30)
     elif agents <= 10:
         stopping["tolerance"] = rng.choice((1e-1, 1e-2, 1e-3))
@@ -67,7 +67,7 @@ def _public_goods(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[st
     if learning == "k-period":
         learning = {"dynamics": learning, "k": rng.randint(1, 4)}
     elif learning == "fictitious":
-        stopping["max_rounds"] = rng.randint(20, 60)  # the distance falls like a power of the round only
+        stopping["max_rounds"] = rng.randint(20, 60)  # fictitious play converges only polynomially
     rules = {
         "mechanism": "public-goods",
         "features": features,
@@ -89,7 +89,7 @@ def quadratic(goods: int, rng: random.Random) -> PrivateInput:
 
 
 def _form(goods: int, rng: random.Random) -> PrivateInput:
-    """A quadratic whose goods depend on each other; curvatures between 0.4 and 4."""
+    """Sample a non-separable quadratic utility with curvatures between 0.4 and 4."""
     meeting = [[rng.uniform(-0.4, 0.4) for _ in range(goods)] for _ in range(goods)]
     own = [rng.uniform(-3.0, -1.2) for _ in range(goods)]
     return {
@@ -102,7 +102,7 @@ def _form(goods: int, rng: random.Random) -> PrivateInput:
 
 
 def freely(draw: Draw) -> Draw:
-    """The same, as free mode plays it: Cournot's responses only, and to the end."""
+    """Adapt a problem sampler to asynchronous mode: Cournot dynamics and no round limit."""
 
     def drawn(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, PrivateInput]]:
         rules, utilities = draw(graph, rng)
@@ -115,7 +115,7 @@ def freely(draw: Draw) -> Draw:
 def allocation(
     parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
 ) -> Iterator[str]:
-    """The allocation is as near to the optimum as was promised; nobody stopped early; money adds up."""
+    """Yield a message for each violation: an inaccurate allocation, an early stop or unsettled taxes."""
     rules, first = next(iter(parts.values())).contract, next(iter(results.values()))
     if (first.agents, first.diameter) != (len(parts), diameter(parts)):
         yield f"N = {first.agents} and D = {first.diameter}, expected {len(parts)} and {diameter(parts)}"
@@ -149,7 +149,9 @@ def accurate(
 def free_allocation(
     parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
 ) -> Iterator[str]:
-    """The same in free mode, where every agent has ticks of its own and all stop in one round of the side."""
+    """Yield the violations of an asynchronous run. Agents must stop in the same round of the
+    stopping rule.
+    """
     first = next(iter(results.values()))
     if (first.agents, first.diameter) != (len(parts), diameter(parts)):
         yield f"N = {first.agents} and D = {first.diameter}, expected {len(parts)} and {diameter(parts)}"
@@ -157,13 +159,15 @@ def free_allocation(
 
 
 def share_of(rules: Mapping[str, Any]) -> float:
-    """Whoever remembers is at rest at half the threshold (``vicinal.mechanisms.game.play``)."""
+    """Return the fraction of the threshold that residuals must reach: one half for dynamics with memory."""
     return 1.0 if rules["learning"] == "cournot" else 0.5
 
 
 def nobody_early(play_rounds: int, hops: int, records: Records, share: float) -> Iterator[str]:
-    """If all stop in round k, all were at rest in round k - 2D: the stop was announced in k - D, by an agent
-    that knew so of the round D before. On a tree the depth takes the place of D."""
+    """Yield a violation unless all agents had converged 2D rounds before they stopped.
+
+    Detecting convergence takes D rounds, and announcing the stop takes D more. On a tree, D is its depth.
+    """
     play = len(records) - play_rounds
     limits = {share * row["threshold"] for row in records[play].values()}
     due = len(records) - 1 - 2 * hops

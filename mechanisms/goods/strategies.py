@@ -1,4 +1,4 @@
-"""Strategies in the contracts that are played by best responses: private goods, public goods, summary."""
+"""Deviating strategies for the best-response mechanisms: private goods, public goods and summary."""
 
 from __future__ import annotations
 
@@ -29,12 +29,7 @@ if TYPE_CHECKING:
 
 
 def answering(agent: AgentId, strategy: Strategy) -> Answering:
-    """How an agent answers by a strategy, for ``allocate`` and ``scalable``.
-
-    Args:
-        agent: its id.
-        strategy: what it does.
-    """
+    """Convert an agent's strategy into the ``answering`` argument of ``allocate`` or ``scalable``."""
     return _Deviation(agent, strategy)
 
 
@@ -68,26 +63,26 @@ class _Deviation(Conduct):
 
 
 def allocating(part: AgentConfig, resume: Any, strategy: Strategy) -> Protocol:
-    """The life of a liar among agents that share goods by full tables."""
+    """Return the protocol of an agent that follows ``strategy`` in a mechanism with full tables."""
     from vicinal.mechanisms.goods.agent import allocate
 
     return allocate(part, resume, answering(part.agent, strategy))
 
 
 def scaling(part: AgentConfig, resume: Any, strategy: Strategy) -> Protocol:
-    """The same on a spanning tree."""
+    """Return the protocol of an agent that follows ``strategy`` in the summary mechanism."""
     from vicinal.mechanisms.summary.agent import scalable
 
     return scalable(part, resume, answering(part.agent, strategy))
 
 
 def is_public(contract: Side) -> bool:
-    """Whether the contract is about a public good."""
+    """Return whether the contract is for a public good."""
     return isinstance(contract, PublicGoods | AnchoredPublicContract)
 
 
 def claiming(contract: Any, strategy: Strategy) -> Any:
-    """The agent's side of the same contract with the utility that the strategy claims.
+    """Return the agent's contract with the utility that the strategy claims in place of the true one.
 
     Raises:
         ValueError: if the contract has no best response to such a utility.
@@ -111,16 +106,16 @@ def message(
     view: Any,
     round_: int,
 ) -> Matrix:
-    """What the agent says by its strategy.
+    """Return the message that the agent sends under its strategy.
 
-    Allocations are affine in the own demand, good by good, so the slope tells which demand asks for other
-    amounts. What is repeated of the own demand stays true to it.
+    The allocation of each good is affine in the agent's demand, so the slope gives the demand for any amount.
+    The agent's proxy of its own demand stays consistent with that demand.
 
     Args:
-        contract: its side, with its true utility.
-        side: the same with the utility that it claims.
-        view: of the others' messages.
-        round_: of play, from 1.
+        contract: the agent's contract with its true utility.
+        side: the same contract with the claimed utility.
+        view: the decoded messages of its neighbours.
+        round_: the round of play, from 1.
     """
     reply = side.best_response(view)
     outcome = side.outcome(reply, view)

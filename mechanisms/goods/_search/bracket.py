@@ -88,7 +88,9 @@ class _Bracket:
             self.done = not width > max(_RESOLUTION * abs(self.far.position), _SMALLEST * self.unit)
 
     def estimate(self) -> tuple[float, Any]:
-        """Return the root and the own reply there, interpolated so that all replies add up to the target."""
+        """Return the root and this agent's reply there, interpolated so that the replies sum to the
+        target.
+        """
         assert self.near is not None
         near, far = self.near, self.far or self.near
         fraction = self._fraction(near, far)
@@ -146,13 +148,15 @@ class RootSearch:
         return np.column_stack([bracket.candidates() for bracket in self._brackets])
 
     def narrow(self, candidates: Matrix, total: Matrix, own: Matrix) -> None:
-        """Update the brackets from the summed and the own replies, both as ``reply`` returns them."""
+        """Update the brackets from the sum of all replies and this agent's reply, both shaped as by
+        ``reply``.
+        """
         for k, bracket in enumerate(self._brackets):
             if not bracket.done:
                 bracket.narrow(list(map(_Point, candidates[:, k].tolist(), total[k], own[k])))
 
     def estimate(self) -> tuple[Vector, Matrix]:
-        """Return the current roots and the own replies there."""
+        """Return the current roots and this agent's replies there."""
         roots, replies = zip(*(bracket.estimate() for bracket in self._brackets), strict=True)
         return np.array(roots), np.array(replies)
 
@@ -161,7 +165,7 @@ class RootSearch:
         return np.array([b.near.total[0] if b.near and not b.direction else b.target for b in self._brackets])
 
     def uncertainty(self) -> float:
-        """Return how much the own allocation differs between the ends of a bracket."""
+        """Return how much this agent's allocation differs between the ends of a bracket."""
         ends = [(b.near, b.far) for b in self._brackets if b.near and b.far]
         gaps = (a.position - b.position if self._public else a.own[0] - b.own[0] for a, b in ends)
         return max((abs(float(gap)) for gap in gaps), default=0.0)

@@ -1,4 +1,4 @@
-"""One agent's part in the price search: bracket the price, then send the equilibrium message."""
+"""The agent's protocol for the price search: bracket the price, then send the equilibrium message."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 
 class Conduct:
-    """How an honest agent behaves in the search. Strategies override these methods."""
+    """The behaviour of an honest agent in the price search. Strategies override these methods."""
 
     def respond(self, seat: Seat, round_: int, candidate: Vector) -> Vector:
         """Return the demand at a price, or the marginal value at a level of the public good."""
@@ -33,7 +33,7 @@ class Conduct:
         return utility.gradient(candidate) if seat.public else utility.demand(candidate)
 
     def announce(self, seat: Seat, round_: int, found: Outcome, message: Matrix) -> Matrix:
-        """Return what to send in place of the equilibrium message."""
+        """Return the final message to send. An honest agent sends the equilibrium message unchanged."""
         return message
 
 

@@ -43,7 +43,7 @@ class _PublicTable(PublicGoods):
 
 @dataclass(frozen=True, slots=True)
 class Seat:
-    """Everything that one agent needs for the search.
+    """The rules, contract and network data that one agent needs for the price search.
 
     Attributes:
         total: the protocol that sums an array over all agents.
@@ -63,7 +63,7 @@ class Seat:
 
     @property
     def share(self) -> Vector:
-        """The amount that is free of charge: c/N, or nothing of a public good."""
+        """The amount that an agent gets free of charge: c/N of private goods, zero of a public good."""
         return _share(self.rules, self.agents)
 
     @property
@@ -88,10 +88,10 @@ class Seat:
 
 
 class _UpperLimit:
-    """A contract for capacities that need not be used up: nobody has to take more than it wants for free.
+    """A contract mixin for capacities that need not be used up. It caps a share at the demand at price 0.
 
-    The allocation rule always hands out the whole capacity. At price 0 every agent is granted an equal part
-    of the spare capacity on top of its demand, and leaves that part unused.
+    The allocation rule always allocates the whole capacity. At price 0 every agent is granted an equal
+    fraction of the spare capacity on top of its demand, and leaves that extra amount unused.
     """
 
     utility: Utility
@@ -111,10 +111,10 @@ class _LimitedSummary(_UpperLimit, AnchoredContract):
 
 
 def at_table(part: AgentConfig, utility: Utility, routes: Routes, scales: Scales) -> Seat:
-    """Return the seat of an agent under a contract with full tables."""
+    """Prepare one agent for the price search under a contract with full tables."""
     rules, n = part.rules, len(routes.agents)
     xi = 1.0 - 0.5 / n
-    # The contracts broadcast delta, so every good can have its own.
+    # NumPy broadcasting in the contracts allows one delta per good.
     delta = cast("float", scales.penalty / n if "features" in rules else n / scales.penalty)
     contract: Proxies
     if "features" in rules:
@@ -129,7 +129,7 @@ def at_table(part: AgentConfig, utility: Utility, routes: Routes, scales: Scales
 def on_tree(
     part: AgentConfig, utility: Utility, tree: ConvergecastResult, place: TreePosition, scales: Scales
 ) -> Seat:
-    """Return the seat of an agent under the anchored summary contract with equal weights."""
+    """Prepare one agent for the price search under the anchored summary contract with equal weights."""
     rules, n = part.rules, tree.agents
     public, weight = "features" in rules, np.full(utility.goods, 1.0 / n)
     terms = SummaryParameters(

@@ -1,1 +1,1 @@
-"""A recorded run of a game over goods judged anew, law by law, for ``vicinal check``."""
+"""Independent verification of a recorded run of a goods mechanism, for ``vicinal check``."""

@@ -71,7 +71,7 @@ def recompute(
     scales: Scales,
     drift: float = 0.0,
 ) -> Check:
-    """Compare every reported allocation, price and tax with what the contract gives for the final messages.
+    """Compare every reported allocation, price and tax with the contract's values at the final messages.
 
     ``drift`` is how far the messages that an agent last received may be from the stored ones.
     """

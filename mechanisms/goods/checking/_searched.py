@@ -1,4 +1,6 @@
-"""The lines of ``vicinal check`` for a run that used the price search. Every limit is the run's tolerance."""
+"""The checks of ``vicinal check`` for a run that used the price search. Every limit is the run's
+tolerance.
+"""
 
 from __future__ import annotations
 
@@ -37,7 +39,7 @@ _SEARCHED = 200
 
 
 def rebuild_seats(game: Game) -> dict[str, Seat]:
-    """Repeat the agents' set-up in lockstep and return their seats."""
+    """Repeat the agents' set-up in lockstep and return each agent's data for the price search."""
     parts = game.parts("check")
     prepare = summary.prepare if "variant" in game.rules else tables.prepare
     utilities = {i: tables.utility_of(part) for i, part in parts.items()}
@@ -59,7 +61,7 @@ def responding_contracts(seats: Mapping[str, Seat], results: Results) -> Mapping
 
 
 def lines(evidence: RecordedRun) -> Iterator[Check]:
-    """Yield the lines, the cheapest first."""
+    """Yield the checks, the cheapest first."""
     run = _SearchedRun(evidence)
     yield _accounts.recompute(evidence, run.contracts, run.messages, run.scales)
     for check in (run.nash, run.feasibility, run.balance, run.rationality, run.efficiency, run.deviation):
@@ -145,7 +147,9 @@ class _SearchedRun:
         return measured(checks.RATIONALITY, worst, self.limit, reason)
 
     def efficiency(self) -> Check:
-        """Optimal shares need not be unique, so the convex program is compared by its welfare."""
+        """Check the allocation. Optimal shares need not be unique, so cvxpy's solution is compared by
+        welfare.
+        """
         errors = [(self.allocation[i] - x) / self.amount for i, x in self.optimum.allocation.items()]
         worst, reason = float(np.abs(errors).max()), "largest |x - x*| relative to the largest share"
         try:

@@ -1,7 +1,7 @@
-"""How far an allocation can be from the optimum at most, read off the conditions of the optimum.
+"""Bounds on an allocation's distance from the optimum, derived from the optimality conditions.
 
-Utilities are strictly concave with known bounds on their curvature, so whoever nearly satisfies the
-conditions of the optimum is near it. Neither the optimum nor a solver is needed.
+Utilities are strictly concave with known curvature bounds, so an allocation that nearly satisfies the
+conditions is near the optimum. The bounds need neither the optimum nor a solver.
 """
 
 from __future__ import annotations
@@ -19,19 +19,19 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Vector
     from vicinal.node.utilities import Utility
 
-# A share so near to a bound, relative to its size, may be at it for a solver.
+# A solver's share counts as being at a floor or ceiling if it is within this relative distance of it.
 NEAR = 1e-6
 
 
 def private_goods(
     allocation: Mapping[str, Vector], utilities: Mapping[str, Utility], capacities: Vector
 ) -> float:
-    """A bound on max_i |x_i - x_i*| (Euclidean over goods).
+    """Return a bound on max_i |x_i - x_i*|, in the Euclidean norm over goods.
 
-    With e_i = grad v_i(x_i) - lambda for any lambda, x_i is the demand at the price lambda + e_i, so within
-    |e_i| / low_i of that at lambda. All demands at lambda thus miss the capacity by |f| + sum |e_i| / low_i
-    at most, f = sum x_i - c; total demand falls by sum 1/high_i at least for a unit of price, which bounds
-    |lambda - lambda*| and with it what is left of each x_i.
+    Let e_i = grad v_i(x_i) - lambda for any price lambda. Then x_i is the demand at lambda + e_i, so it is
+    within |e_i| / low_i of the demand at lambda. Total demand at lambda therefore misses the capacity by at
+    most |sum x_i - c| + sum |e_i| / low_i. Total demand falls by at least sum 1/high_i per unit of price.
+    This bounds |lambda - lambda*| and hence the remaining error of each x_i.
     """
     agents = sorted(allocation)
     if any(isinstance(utility, BoundedUtility) for utility in utilities.values()):
@@ -48,11 +48,11 @@ def private_goods(
 def _between_bounds(
     allocation: Mapping[str, Vector], utilities: Mapping[str, Utility], capacities: Vector
 ) -> float:
-    """The same where some shares have floors and ceilings, good by good.
+    """Return a bound on max_i |x_i - x_i*| when some shares have floors or ceilings.
 
-    At any price all demands move the same way until they add up to c, so none of them by more than what is
-    missing there: x_i* is within |x_i - D_i| + |c - sum D| of x_i. The price taken is the slope of who is
-    between its bounds.
+    Let D_i be the demands for one good at any price. As the price moves to the clearing price, all demands
+    move in the same direction, so none moves by more than |c - sum D|. Hence x_i* is within |x_i - D_i| + |c
+    - sum D| of x_i. The price used is the mean marginal value of the agents that are not at a bound.
     """
     agents = sorted(allocation)
     shares = [np.asarray(allocation[i]) for i in agents]
@@ -70,7 +70,7 @@ def _between_bounds(
 
 
 def public_goods(x: Vector, utilities: Mapping[str, Utility]) -> float:
-    """A bound on |x - x*|: |sum of grad v_i(x)| / sum of low_i."""
+    """Return a bound on |x - x*|: |sum of grad v_i(x)| divided by the sum of the lowest curvatures."""
     agents = sorted(utilities)
     slopes = np.array([utilities[i].gradient(x) for i in agents])
     low, _ = _bounds(utilities, agents)
@@ -79,7 +79,7 @@ def public_goods(x: Vector, utilities: Mapping[str, Utility]) -> float:
 
 
 def _bounds(utilities: Mapping[str, Utility], agents: list[str]) -> tuple[Vector, Vector]:
-    """Bounds on the eigenvalues of -Hess v_i, shape (N,) each."""
+    """Return lower and upper bounds on the eigenvalues of -Hess v_i, shape (N,) each."""
     low = np.array([float(utilities[i].curvature[0].min()) for i in agents])
     high = np.array([float(utilities[i].curvature[1].max()) for i in agents])
     return low, high

@@ -1,4 +1,6 @@
-"""Laws of an allocation: private and public goods, with full tables or with sums on a tree."""
+"""The checks of ``vicinal check`` for private and public goods, under full tables or the summary
+mechanism.
+"""
 
 from __future__ import annotations
 
@@ -37,24 +39,25 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Matrix, Vector
     from vicinal.runner.judge.recorded_run import RecordedRun
 
-# Payoffs are sums of numbers that cancel; the search and the contract sum them in different orders. Far above
-# rounding, and far below what any mistake in a contract would let an agent gain.
+# The relative gain from a deviation that is attributed to rounding. The terms of a payoff cancel, and the
+# search and the contract add them in different orders. A faulty contract would allow far larger gains.
 GAIN = 1e-9
-# So many agents are searched at most, spread over the ids; the best response in closed form is all agents'.
+# Deviations are searched for at most this many agents, evenly spread over the ids. The closed-form best
+# response is tried for all agents.
 SEARCHED = 2000
 
 
 def lines(evidence: RecordedRun) -> list[Check]:
-    """The lines about an allocation run but those of every run.
+    """Return the checks that are specific to goods mechanisms.
 
     Raises:
-        UserError: if accounts cannot be read as those of such a run, or cvxpy is missing.
+        UserError: if the final reports do not describe an allocation, or cvxpy is missing.
     """
     return list(_lines(evidence))
 
 
 def _lines(evidence: RecordedRun) -> Iterator[Check]:
-    """Yield the lines lazily, the cheapest first."""
+    """Yield the checks lazily, the cheapest first."""
     try:
         if search_reason(evidence.rules, evidence.loaded.utilities.values()):
             yield from _searched.lines(evidence)
@@ -66,7 +69,7 @@ def _lines(evidence: RecordedRun) -> Iterator[Check]:
 
 @dataclass
 class _Case:
-    """One run, and what several lines need of it."""
+    """A recorded run with the contracts, optimum and scales that its checks share."""
 
     evidence: RecordedRun
 
@@ -94,7 +97,7 @@ class _Case:
         self.word = "guaranteed accuracy" if self.rebuilt.guaranteed else "requested (unproved) accuracy"
 
     def lines(self) -> Iterator[Check]:
-        # In free mode an agent computed its outcome from messages of earlier ticks than the stored ones.
+        # In asynchronous mode an agent computed its outcome from earlier messages than the stored ones.
         drift = 2.0 * self.rebuilt.reach if self.evidence.free else 0.0
         yield _accounts.recompute(self.evidence, self.rebuilt.contracts, self.messages, self.scales, drift)
         yield contraction(self.evidence, self.rebuilt, self.messages)
@@ -111,7 +114,7 @@ class _Case:
     # -- the optimum ---------------------------------------------------------------------------------
 
     def efficiency(self) -> Check:
-        """The shares that agents report against those of a convex program."""
+        """Compare the reported shares with the solution of a convex program."""
         loaded = self.evidence.loaded
         try:
             if self.private:
@@ -126,7 +129,8 @@ class _Case:
         except planner.NotSolved as error:
             return self._without_a_program(f"there is no optimum to compare with: {error}")
         size = self.largest
-        # The solver's own error widens the limit below, so the exact planner enforces the fixed one.
+        # The limit below is widened by cvxpy's error, so also compare with the exact optimum at the unwidened
+        # limit.
         exact = max(float(np.abs(self.allocation[i] - x).max()) for i, x in self.optimum.allocation.items())
         missed = max(float(np.abs(self.allocation[i] - best[i]).max()) for i in self.agents) / size
         if missed <= self.promised + off / size and exact / size > self.promised:
@@ -144,7 +148,10 @@ class _Case:
         )
 
     def _without_a_program(self, why: str) -> Check:
-        """A class of the user's: what its own gradients prove is told, and enough to fail, not to pass."""
+        """Check efficiency without cvxpy. This relies on the utilities' own gradients, so it never passes.
+
+        The verdict is either "fail" or "not checked".
+        """
         if self.private:
             capacities = np.array(self.rules["capacities"], dtype=np.float64)
             bound = accuracy.private_goods(self.allocation, self.utilities, capacities)
@@ -165,7 +172,7 @@ class _Case:
     # -- the game ------------------------------------------------------------------------------------
 
     def nash(self) -> Check:
-        """Everybody's last message against the equilibrium in closed form."""
+        """Compare the agents' final messages with the closed-form equilibrium."""
         rebuilt = self.rebuilt
         if self.rules.get("bounded"):
             return unchecked(
@@ -184,7 +191,7 @@ class _Case:
         )
 
     def deviation(self) -> Check:
-        """What an agent has against the most that it could have, the others' messages being what they are."""
+        """Compare each agent's payoff with the best it could get while the other messages stay fixed."""
         every = len(self.agents)
         searched = {self.agents[k * every // min(every, SEARCHED)] for k in range(min(every, SEARCHED))}
         worst, tried, flaw = -math.inf, 0, None
@@ -228,8 +235,8 @@ class _Case:
     def _gain(self) -> float:
         if self.evidence.free or self.rules.get("bounded"):
             return GAIN + 2.0 * self.promised
-        # A message within the threshold of the best response is short of it by half the curvature of the
-        # payoff times its square: that of the valuation, 2 for each square of the tax, and the anchor's.
+        # A message at distance r from the best response loses at most r^2 / 2 times the payoff's curvature.
+        # The valuation, the squared tax terms (2 each) and the anchor term add to that curvature.
         first = self.rebuilt.contracts[self.agents[0]]
         delta, penalty = np.asarray(first.delta), np.max(first.penalty)  # type: ignore[attr-defined]
         stiffness = float(np.max(1.0 / delta if self.private else delta) + 4.0 * penalty)
@@ -247,7 +254,7 @@ class _Case:
     # -- money and goods -----------------------------------------------------------------------------
 
     def feasibility(self) -> Check:
-        """What is handed out is what there is; of a public good, all have the same."""
+        """Check that shares add up to the capacities, or that all agents get the same public good."""
         ends = [np.array([self.allocation[i] for i in self.agents])]
         told = "not guaranteed before convergence"
         if self.evidence.free:
@@ -274,7 +281,7 @@ class _Case:
         )
 
     def _restful(self) -> tuple[list[Matrix], float]:
-        """Everybody's x in the rounds in which all were at rest; by how much the others are infeasible."""
+        """Return the allocations of the converged rounds, and the worst infeasibility of the other rounds."""
         rounds, residuals = self.evidence.complete("residual")
         at, values = self.evidence.complete("allocation")
         enough = max(self.rebuilt.threshold, rounding(self.rebuilt, self.messages))
@@ -284,7 +291,7 @@ class _Case:
         return restful, max(others, default=0.0)
 
     def _infeasibility(self, x: Matrix) -> float:
-        """x has shape (N, K)."""
+        """Return the relative infeasibility of the allocation x, which has shape (N, K)."""
         if not self.private:
             return float((x.max(axis=0) - x.min(axis=0)).max()) / self.largest
         capacities = np.array(self.rules["capacities"], dtype=np.float64)
@@ -292,11 +299,11 @@ class _Case:
         return float(np.abs(total - capacities).max()) / self._capacity()
 
     def _capacity(self) -> float:
-        """The largest capacity; if all are 0, what the shares of all are relative to."""
+        """Return the largest capacity, or N times the scale of a share if all capacities are 0."""
         return max(map(abs, self.rules["capacities"])) or self.scale * len(self.agents)
 
     def _ends(self, name: str) -> list[dict[str, float]]:
-        """The numbers of all agents at the end: as they report them and, in rounds, as last recorded."""
+        """Return each agent's final value of ``name`` as reported and, if available, as last recorded."""
         ends = [{i: float(self.results[i][name]) for i in self.agents}]
         if not self.evidence.free and self.evidence.missing_rounds() is None:
             _, values = self.evidence.complete(name)
@@ -305,7 +312,7 @@ class _Case:
         return ends
 
     def balance(self) -> Check:
-        """Taxes sum to zero at the Nash message (strong budget balance)."""
+        """Check that taxes sum to zero, as they must at the Nash message (strong budget balance)."""
         worst, told = 0.0, 0.0
         for taxes in self._ends("tax"):
             total, size = math.fsum(taxes[i] for i in self.agents), math.fsum(map(abs, taxes.values()))
@@ -321,12 +328,12 @@ class _Case:
         )
 
     def _paid(self) -> float:
-        """sum |p| |x|: what changes hands."""
+        """Return the total of all payments at the optimum, sum |p| |x|."""
         prices, x = self.optimum.prices, self.optimum.allocation
         return math.fsum(float(np.abs(prices[i] * x[i]).sum()) for i in self.agents)
 
     def rationality(self) -> Check:
-        """Nobody has less than without the mechanism: an equal share, or none of the public good."""
+        """Check that no agent is worse off than with a free equal share, or without the public good."""
         worst, who = -math.inf, ""
         share = (
             np.array(self.rules["capacities"], dtype=np.float64) / len(self.agents)

@@ -1,8 +1,8 @@
-"""Everybody's side of an allocation mechanism, found anew from the scenario, as the agents once found it.
+"""Reconstruction of all agents' contracts from the scenario.
 
-What agents learn by messages before they play (who there is, the tree, the constants of the contract) they
-learn by exact protocols whose outcome depends on the scenario alone; so whoever knows the scenario finds it
-by letting the same protocols run in lockstep. Nothing that a run says of itself enters.
+Before play, the agents learn the network and the contract's parameters by exact protocols whose results
+depend only on the scenario. Running those protocols in lockstep reproduces the results without trusting any
+data from the recorded run.
 """
 
 from __future__ import annotations
@@ -37,21 +37,21 @@ Profile = dict[str, "Matrix"]
 
 @dataclass(frozen=True, slots=True)
 class RebuiltContracts:
-    """All sides of one mechanism.
+    """The contracts of all agents, with the convergence guarantees that apply to them.
 
     Attributes:
-        contracts: agent -> its side, ids ascending.
-        hears: agent -> whom it listens to.
-        parameters: of the contract, as all agents agree on them.
-        bound, norm, guaranteed: the certificate, as agents report it.
-        threshold: the largest residual of an agent at rest.
-        reach: how far in the norm all messages are from the Nash message at most when everybody is at rest.
-        constant, factor: a residual shrinks by ``constant`` x ``factor``^k in k rounds at least, in the norm
-            in which residuals are recorded.
-        settled: rounds of play after which messages are exact, where the factor is 0; else None.
-        nash: makes the Nash message of all from the optimum.
-        size: of a profile's difference in the norm.
-        diameter: of the graph, or of the spanning tree.
+        contracts: agent -> its contract, in ascending order of ids.
+        hears: agent -> its in-neighbours.
+        parameters: the agreed contract parameters.
+        bound, norm, guaranteed: the contraction certificate that the agents should report.
+        threshold: the largest residual of a converged agent.
+        reach: a bound on the distance from the Nash message once all agents have converged.
+        constant, factor: after k rounds the recorded residual is at most ``constant * factor**k`` times its
+            earlier value.
+        settled: if the factor is 0, the rounds of play after which messages are exact; otherwise None.
+        nash: computes the Nash message profile from the optimum.
+        size: computes the norm of a profile, or of a difference of profiles.
+        diameter: the diameter of the graph or of the spanning tree.
     """
 
     contracts: Mapping[str, Contract[Any]]
@@ -70,12 +70,12 @@ class RebuiltContracts:
     diameter: int = 0
 
     def view(self, agent: str, profile: Mapping[str, Matrix]) -> Any:
-        """What an agent reads out of a profile."""
+        """Decode the messages of an agent's neighbours in a profile."""
         return self.contracts[agent].view({j: profile[j] for j in self.hears[agent]})
 
 
 def rebuild(game: Game, run: str = "check") -> RebuiltContracts:
-    """Everybody's side of the contract, made from the scenario by the agents' own functions.
+    """Rebuild every agent's contract from the scenario, using the agents' set-up code.
 
     Raises:
         ValueError: if the agents would refuse to play.
@@ -90,7 +90,7 @@ def rebuild(game: Game, run: str = "check") -> RebuiltContracts:
 
 
 def _tables(parts: Mapping[str, AgentConfig], utilities: Mapping[str, Utility]) -> RebuiltContracts:
-    """Private and public goods with proxies of everybody's demand."""
+    """Rebuild the contracts with full tables, for private or public goods."""
     hears = {i: part.in_neighbours for i, part in parts.items()}
     found = lockstep.run({i: protocol.prepare(parts[i], utilities[i]) for i in parts}, hears).results
     games = {i: protocol.game_of(parts[i], utilities[i], found[i]) for i in parts}
@@ -98,7 +98,7 @@ def _tables(parts: Mapping[str, AgentConfig], utilities: Mapping[str, Utility]) 
     rules, certificate, rest = parts[first].contract, found[first].certificate, games[first].rest
     goods = utilities[first].goods
     block = certificate.norm == BLOCK_NORM
-    # Agents look at single numbers, the block norm at rows of K of them: a factor of sqrt(K).
+    # Agents test single entries, but the block norm uses the Euclidean length of K entries: hence sqrt(K).
     lengths = math.sqrt(goods) if block else 1.0
 
     def nash(optimum: Optimum) -> Profile:
@@ -127,7 +127,8 @@ def _tables(parts: Mapping[str, AgentConfig], utilities: Mapping[str, Utility]) 
         guaranteed=certificate.guaranteed,
         threshold=rest.threshold,
         reach=rest.reach * lengths,
-        # With bounds on shares residuals never grow where proxies count without their powers of xi.
+        # With floors or ceilings, residuals are non-increasing only after each proxy is divided by its power
+        # of xi. That changes the norm by at most xi^-D.
         constant=certificate.xi ** -found[first].routes.diameter if rules.get("bounded") else lengths,
         factor=certificate.bound,
         settled=None,
@@ -138,7 +139,7 @@ def _tables(parts: Mapping[str, AgentConfig], utilities: Mapping[str, Utility]) 
 
 
 def _summary(parts: Mapping[str, AgentConfig], utilities: Mapping[str, Utility]) -> RebuiltContracts:
-    """Sums on a spanning tree."""
+    """Rebuild the contracts of the summary mechanism."""
     hears = {i: part.in_neighbours for i, part in parts.items()}
     ground = lockstep.run({i: scalable.prepare(parts[i], utilities[i]) for i in parts}, hears).results
     first = next(iter(parts))
@@ -156,7 +157,8 @@ def _summary(parts: Mapping[str, AgentConfig], utilities: Mapping[str, Utility])
             if "features" in rules:
                 message[0] = side.weight * optimum.allocation[i] + optimum.prices[i] / side.delta
             else:
-                # x = own y - other A + c/N with A = delta lambda - y; own + other = 1 unless plain.
+                # Solve x = own y - other A + c/N for y, with A = delta lambda - y. Except in the plain
+                # variant, own + other = 1.
                 stretch = agreed.stretch if isinstance(side, EchoContract) else 1.0
                 own, other = stretch * side.rest, stretch * side.weight
                 gained = optimum.allocation[i] - side.share
@@ -165,7 +167,7 @@ def _summary(parts: Mapping[str, AgentConfig], utilities: Mapping[str, Utility])
         return _passed_on(ground[first].tree.root, {i: one.place for i, one in ground.items()}, profile)
 
     def size(profile: Profile) -> float:
-        """Every row by its weight: y and n by the own ones, q by that of the agent whose echo it is."""
+        """Return the weighted norm. A row q that echoes agent j's demand has j's weight."""
         sizes: list[float] = [sides[i].size(message) for i, message in profile.items()]
         for i, message in profile.items():
             own = ground[i].place.own
@@ -197,9 +199,9 @@ def _summary(parts: Mapping[str, AgentConfig], utilities: Mapping[str, Utility])
 
 
 def _passed_on(root: str, places: Mapping[str, TreePosition], profile: Profile) -> Profile:
-    """Fill in what belongs to these demands: n_i^j adds up the demands behind j, and q_i^j = y_j.
+    """Complete a profile of demands: set n_i^j to the sum of the demands behind j, and q_i^j to y_j.
 
-    Out from the root and back: what is behind a neighbour is known once it is known of all beyond.
+    Subtree sums are accumulated from the leaves to the root.
     """
     order, parent = [root], {root: ""}
     for i in order:
@@ -207,7 +209,7 @@ def _passed_on(root: str, places: Mapping[str, TreePosition], profile: Profile) 
             if j not in parent:
                 parent[j] = i
                 order.append(j)
-    below = {i: profile[i][0].copy() for i in order}  # the demands of the subtree of i
+    below = {i: profile[i][0].copy() for i in order}  # total demand in the subtree of i
     for i in reversed(order[1:]):
         below[parent[i]] += below[i]
     total = below[root]
@@ -221,5 +223,5 @@ def _passed_on(root: str, places: Mapping[str, TreePosition], profile: Profile) 
 
 
 def rounding(rebuilt: RebuiltContracts, profile: Profile) -> float:
-    """What cannot be told from zero of a residual at this profile: agents count it as rest, too."""
+    """Return the residual that rounding explains at this profile. Agents also treat it as converged."""
     return ROUNDING * rebuilt.size(profile)

@@ -1,10 +1,8 @@
-"""The best unilateral deviation of one agent: its best response in closed form, then a search that does not
-believe it.
+"""The best unilateral deviation of one agent: its closed-form best response, verified by a numerical search.
 
-The others' messages are fixed, and with them all that the agent reads; what is searched is its own message
-space. First a structured scan: every number of the message moved, near and far, everything scaled, the
-messages of neighbours, random messages. Then uphill from the best of these, along single numbers and random
-directions, to the top of the parabola through three points.
+The other agents' messages are fixed, and the search covers the agent's own message space. It first scans
+small and large changes of each entry, scaled messages, the neighbours' messages and random messages. It then
+climbs from the best candidate by parabolic line searches along coordinates and random directions.
 """
 
 from __future__ import annotations
@@ -23,22 +21,22 @@ if TYPE_CHECKING:
     from vicinal.interface.contract import Contract, Outcome
     from vicinal.node.protocol.numbers import Matrix
 
-# Sizes of moves, in units of the size of the message.
+# Step sizes of the scan, relative to the size of the message.
 SIZES = tuple(float(size) for size in np.geomspace(1e-4, 30.0, 9))
-# Numbers of a message that are moved one by one, beside those of its demand; of more, a part drawn at random.
+# At most this many entries besides the demand are changed individually. Larger messages are sampled.
 CELLS = 64
 SWEEPS = 3
 
 
 @dataclass(frozen=True, slots=True)
 class BestDeviation:
-    """The most that an agent can have.
+    """The most profitable message found for one agent.
 
     Attributes:
-        payoff: v_i(x_i) - t_i with the best message found.
-        scale: the size of the numbers that such a payoff is a sum of, in money.
-        how: the message, in words.
-        tried: how many messages were tried.
+        payoff: v_i(x_i) - t_i with that message.
+        scale: the magnitude of the payoff's terms, in money.
+        how: a description of the message.
+        tried: the number of messages evaluated.
     """
 
     payoff: float
@@ -48,12 +46,12 @@ class BestDeviation:
 
 
 class Search:
-    """One agent's payoff as a function of its own message.
+    """A numerical search for the message that maximises one agent's payoff.
 
     Args:
-        contract: the agent's side.
-        view: what it reads out of the others' messages.
-        seed: of random messages.
+        contract: the agent's contract.
+        view: the decoded messages of its neighbours.
+        seed: the seed for random messages.
         amount: a typical share of the problem.
     """
 
@@ -63,7 +61,7 @@ class Search:
         self.tried = 0
 
     def payoff(self, message: Matrix) -> float:
-        """v_i(x_i) - t_i; minus infinity where the utility has no value, or the share passes a bound."""
+        """Return v_i(x_i) - t_i, or -inf if the utility is undefined or the share violates a bound."""
         self.tried += 1
         outcome, utility = self.contract.outcome(message, self.view), self.contract.utility
         if isinstance(utility, BoundedUtility):
@@ -77,13 +75,15 @@ class Search:
         return value - outcome.tax
 
     def size(self, message: Matrix) -> float:
-        """The unit of all moves."""
+        """Return the scale that step sizes are relative to."""
         return max(self.amount, float(np.abs(message).max()))
 
     def candidates(
         self, message: Matrix, others: Sequence[Matrix], sizes: Sequence[float] = (1e-2, 1.0)
     ) -> Iterator[tuple[str, Matrix]]:
-        """Messages to try, with words for each; numbers beyond the demand are moved by ``sizes``."""
+        """Yield (description, message) pairs to try. ``sizes`` are the steps for entries besides
+        the demand.
+        """
         size = self.size(message)
         yield "a message of zeros", np.zeros(message.shape)
         for other in others:
@@ -107,11 +107,10 @@ class Search:
             yield "all numbers moved at random", message + step
 
     def climb(self, message: Matrix, sweeps: int = SWEEPS) -> tuple[float, Matrix]:
-        """Uphill from a message, number by number, then along the slope and along random directions; the
-        payoff reached and where.
+        """Climb from a message along each coordinate, the gradient and random directions.
 
-        Along each direction to the top of the parabola through three points, which is exact where the payoff
-        is quadratic in the message, as it is for most mechanisms and quadratic utilities.
+        Return the best payoff and its message. Each line search fits a parabola through three points. That is
+        exact if the payoff is quadratic in the message, as for most mechanisms with quadratic utilities.
         """
         best, at = self.payoff(message), message
         for _ in range(sweeps):
@@ -128,7 +127,7 @@ class Search:
         return best, at
 
     def _along(self, direction: Matrix, best: float, at: Matrix) -> tuple[float, Matrix, float]:
-        """The best of three points and the top of their parabola; and the slope at the middle one."""
+        """Run one parabolic line search. Return the best payoff, its message and the slope at ``at``."""
         step = 1e-2 * self.size(at)
         up, down = self.payoff(at + step * direction), self.payoff(at - step * direction)
         slope, bend = (up - down) / (2.0 * step), (up - 2.0 * best + down) / step**2
@@ -142,7 +141,7 @@ class Search:
         return best, at, slope if math.isfinite(slope) else 0.0
 
     def _cells(self, message: Matrix) -> list[tuple[int, int]]:
-        """The numbers of the demand, and those beyond: all or, of many, some."""
+        """Return the indices of the entries to vary: the whole demand and at most ``CELLS`` others."""
         goods = message.shape[1]
         cells = [(row, good) for row in range(len(message)) for good in range(goods)]
         more = cells[goods:]
@@ -151,7 +150,7 @@ class Search:
         return cells[:goods] + more
 
     def best(self, start: Matrix, how: str, tried: Iterable[tuple[str, Matrix]]) -> tuple[float, str]:
-        """The most that a message, any of others, or what lies uphill from the best of them pays, and how."""
+        """Evaluate all candidates, climb from the best, and return the highest payoff with a description."""
         best, at = self.payoff(start), start
         for words, candidate in tried:
             payoff = self.payoff(candidate)
@@ -177,15 +176,15 @@ def best_deviation(
     amount: float = 1.0,
     money: float = 1.0,
 ) -> BestDeviation:
-    """The most that an agent can have, whatever it says.
+    """Find the highest payoff that an agent can get by changing only its own message.
 
     Args:
-        contract: its side.
-        view: what it reads out of the others' messages.
-        message: what it said.
-        others: messages of neighbours, of which those of the same shape are tried.
-        seed: of random messages.
-        search: whether to search; else the closed form is all.
+        contract: the agent's contract.
+        view: the decoded messages of its neighbours.
+        message: the message that it sent.
+        others: the neighbours' messages. Those of the same shape are tried.
+        seed: the seed for random messages.
+        search: whether to search numerically in addition to the closed-form best response.
         amount, money: a typical share and payment of the problem.
     """
     looking, reply = Search(contract, view, seed, amount), contract.best_response(view)
@@ -199,17 +198,17 @@ def best_deviation(
 
 
 def scale_of(contract: Contract[Any], outcome: Outcome, money: float = 1.0) -> float:
-    """The size of the numbers that a payoff is a sum of, at least ``money``."""
+    """Return the magnitude of the largest term of the payoff, but at least ``money``."""
     value = contract.utility.value(outcome.allocation)
     paid = float(np.abs(outcome.price * outcome.allocation).sum())
     return max(money, abs(value), abs(outcome.tax), paid)
 
 
 def messages_of(results: Mapping[str, Mapping[str, Any]]) -> dict[str, Matrix]:
-    """Everybody's last message, out of their accounts.
+    """Extract each agent's last message from its result.
 
     Raises:
-        ValueError: naming the agent whose message is none.
+        ValueError: if a message is missing or malformed. The error names the agent.
     """
     found = {}
     for agent, result in results.items():

@@ -1,4 +1,4 @@
-"""How fast residuals shrank round after round, against the certificate found anew."""
+"""The check that recorded residuals shrank as fast as the recomputed contraction bound requires."""
 
 from __future__ import annotations
 
@@ -16,18 +16,18 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.goods.checking.contracts_again import Profile, RebuiltContracts
     from vicinal.runner.judge.recorded_run import RecordedRun
 
-# A factor of two residuals is exact to some digits of the smaller one, which is itself a difference.
+# Relative slack for a ratio of residuals. A residual is a difference, so it has few accurate digits.
 DIGITS = 1e-6
-# Pairs of rounds are compared for so many rounds at most, spread over the record.
+# At most this many rounds, evenly spread over the record, are compared pairwise.
 ROUNDS = 600
 
 
 def contraction(evidence: RecordedRun, rebuilt: RebuiltContracts, profile: Profile) -> Check:
-    """No two recorded rounds are farther apart in residual than the certificate allows.
+    """Check that the residual shrank between recorded rounds at least as fast as the bound requires.
 
-    Under best response to the last round the residuals of all agents together are |beta(m) - m|, and
-    |beta(beta(m)) - beta(m)| <= L |beta(m) - m|. So the law holds for every pair of rounds, not just on
-    average. Residuals that rounding explains prove nothing and are left out.
+    Under Cournot dynamics the largest residual is |beta(m) - m|, and |beta(beta(m)) - beta(m)| <= L |beta(m)
+    - m|. So the bound holds for every pair of rounds, not just on average. Residuals at the level of rounding
+    are ignored.
     """
     if flaw := _certificate(evidence, rebuilt):
         reason = "the reported parameters must equal those derived from the scenario, bit for bit"
@@ -45,7 +45,7 @@ def contraction(evidence: RecordedRun, rebuilt: RebuiltContracts, profile: Profi
         )
     missing = evidence.missing_rounds()
     if missing and (rebuilt.settled is None or not len(evidence.record)):
-        # The factor is one of the largest residual of all: that of some may well grow.
+        # The bound applies to the maximum over all agents. The residuals of a subset may grow.
         return unchecked(CONTRACTION, missing)
     rounds, values = evidence.complete("residual")
     if rounds.size < 2:
@@ -53,7 +53,7 @@ def contraction(evidence: RecordedRun, rebuilt: RebuiltContracts, profile: Profi
             CONTRACTION, f"{rounds.size} rounds in which all residuals were recorded; two are needed"
         )
     residuals = values.max(axis=(1, 2))
-    # Messages are no larger on the way than this: they begin at zero and approach the last ones.
+    # Messages start at zero and approach the final ones, so the final size sets the rounding level.
     noise = 4.0 * rounding(rebuilt, profile) + 1e-300
     if rebuilt.settled is not None:
         return _settled(rounds, residuals, noise, rebuilt.settled, missing)
@@ -72,7 +72,7 @@ def contraction(evidence: RecordedRun, rebuilt: RebuiltContracts, profile: Profi
 
 
 def _certificate(evidence: RecordedRun, rebuilt: RebuiltContracts) -> str | None:
-    """What is wrong with the constants that agents say they have agreed on."""
+    """Describe the first reported parameter that differs from its recomputed value, or return None."""
     expected = {
         "parameters": rebuilt.parameters,
         "bound": rebuilt.bound,
@@ -88,7 +88,7 @@ def _certificate(evidence: RecordedRun, rebuilt: RebuiltContracts) -> str | None
 
 
 def _telling(rounds: NDArray[np.int64], residuals: NDArray[np.float64], noise: float) -> tuple[int, int]:
-    """Indices of the first and the last round whose residual is no rounding."""
+    """Return the indices of the first and last rounds whose residual exceeds the rounding level."""
     above = np.flatnonzero(residuals > noise)
     return (int(above[0]), int(above[-1])) if above.size else (0, 0)
 
@@ -100,14 +100,14 @@ def _mean(rounds: NDArray[np.int64], residuals: NDArray[np.float64], first: int,
 def _worst(
     rounds: NDArray[np.int64], residuals: NDArray[np.float64], noise: float, constant: float, factor: float
 ) -> tuple[float, tuple[int, int] | None]:
-    """The largest (r_t / (constant r_s))^(1/(t-s)) over pairs s < t, and where; 0 if there is none."""
-    # Neighbouring rounds say all if the constant is 1; otherwise distant pairs say more.
+    """Return the largest (r_t / (constant r_s))^(1/(t-s)) over rounds s < t and that pair, or (0, None)."""
+    # If the constant is 1, consecutive rounds suffice. Otherwise distant pairs give a stricter test.
     if constant == 1.0:
         s, t = np.arange(rounds.size - 1), np.arange(1, rounds.size)
     else:
         some = np.unique(np.linspace(0, rounds.size - 1, min(rounds.size, ROUNDS)).astype(np.int64))
         s, t = (some[k] for k in np.triu_indices(some.size, 1))
-    # What rounding adds to the later residual is not the earlier one's.
+    # Subtract the rounding error, which the contraction does not reduce.
     later = residuals[t] - noise
     telling = (residuals[s] > noise) & (later > 0.0)
     s, t, later = s[telling], t[telling], later[telling]
@@ -121,7 +121,7 @@ def _worst(
 def _settled(
     rounds: NDArray[np.int64], residuals: NDArray[np.float64], noise: float, after: int, missing: str | None
 ) -> Check:
-    """A factor of 0: after so many rounds of play messages are exact, and stay so."""
+    """Check a contraction bound of 0: messages must be exact from round ``after`` of play onwards."""
     late = rounds >= rounds[0] + after
     largest = float(residuals[late].max(initial=0.0))
     flaw = None if late.any() else f"the record ends before round {after} of play"

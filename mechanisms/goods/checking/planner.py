@@ -1,8 +1,8 @@
-"""The central optimum once more, as a convex program in cvxpy, solved by Clarabel.
+"""An independent computation of the optimum as a convex program, with cvxpy and Clarabel.
 
-Every family of utilities is written down a second time here, as an expression in cvxpy, from the numbers of
-the scenario alone: no code that the run has used is used again. How exact the solver was is not taken from
-the solver: it is read off the conditions of the optimum (``vicinal.mechanisms.goods.checking.accuracy``).
+Each utility family is restated here as a cvxpy expression built from the scenario's numbers, independently of
+the agents' code. The solver's accuracy is not trusted: the module ``accuracy`` bounds it from the optimality
+conditions.
 """
 
 from __future__ import annotations
@@ -21,22 +21,22 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.contracts.contract import NetworkContract
     from vicinal.node.protocol.numbers import Vector
 
-# Clarabel stops at gaps and residuals of this size, relative and absolute: as good as doubles give.
+# Clarabel's tolerances, about as tight as double precision allows.
 SOLVER = {"tol_gap_abs": 1e-12, "tol_gap_rel": 1e-12, "tol_feas": 1e-12, "max_iter": 200}
 # With Clarabel's default of 0.99 the solution for log-cosh utilities is up to ten times less accurate.
 _STEP = 0.95
 
 
 class NotExpressible(Exception):
-    """There is a utility that is no expression in cvxpy: a class of the user's."""
+    """A user-defined utility cannot be expressed in cvxpy."""
 
 
 class NotSolved(Exception):
-    """The solver gave no optimum; the text says what it gave."""
+    """The solver found no optimum. The message gives its status."""
 
 
 def cvxpy() -> Any:
-    """The library, imported late: it takes a second.
+    """Import and return cvxpy. The import is deferred because it takes a second.
 
     Raises:
         UserError: if it, or its solver, is not installed.
@@ -55,7 +55,7 @@ def cvxpy() -> Any:
 def private_goods(
     utilities: Mapping[str, Mapping[str, Any]], capacities: Vector, *, at_most: bool = False
 ) -> dict[str, Vector]:
-    """max sum v_i(x_i) subject to sum x_i = c, x free but for floors and ceilings.
+    """Maximise sum v_i(x_i) subject to sum x_i = c and any floors and ceilings.
 
     Args:
         utilities: agent -> its utility as the scenario describes it.
@@ -84,7 +84,7 @@ def private_goods(
 
 
 def public_goods(utilities: Mapping[str, Mapping[str, Any]], features: int) -> dict[str, Vector]:
-    """max over x in R^P of sum v_i(x); otherwise as ``private_goods``."""
+    """Maximise sum v_i(x) over x in R^P. The result and errors are as for ``private_goods``."""
     cp = cvxpy()
     agents = sorted(utilities)
     unit, scaled = _normalise({"features": features}, [utilities[i] for i in agents])
@@ -126,8 +126,8 @@ def _normalise(
 def _solve(problem: Any, **options: float) -> None:
     cp = cvxpy()
     with warnings.catch_warnings():
-        # "may be inaccurate": short of 1e-12, which for cones of exponentials is the rule. How short it is is
-        # found out later, and told.
+        # Clarabel usually misses 1e-12 with exponential cones and warns about it. The caller bounds and
+        # reports the actual error.
         warnings.filterwarnings("ignore", "Solution may be inaccurate", UserWarning)
         try:
             problem.solve(solver=cp.CLARABEL, **SOLVER, **options)
@@ -138,7 +138,7 @@ def _solve(problem: Any, **options: float) -> None:
 
 
 def _welfare(cp: Any, utilities: list[Mapping[str, Any]], x: Any) -> Any:
-    """sum over agents of v_i(x_i), x_i the rows of x; families are those of ``vicinal.node.utilities``."""
+    """Return sum v_i(x_i) as a cvxpy expression, where x_i is row i of x."""
     families = {utility["family"] for utility in utilities}
     terms = []
     for family in sorted(families):
@@ -157,7 +157,7 @@ def _welfare(cp: Any, utilities: list[Mapping[str, Any]], x: Any) -> Any:
                 ]
             case "quadratic-form":
                 terms.append(_linear(cp, column("sigma"), z))
-                # v = sigma.x + x'Hx/2 with -H = L L': half the squares of L'x.
+                # With the Cholesky factor -H = L L', the term x'Hx/2 equals -|L'x|^2 / 2.
                 terms += [
                     -0.5 * cp.sum_squares(np.linalg.cholesky(-hessian).T @ z[k])
                     for k, hessian in enumerate(column("hessian"))

@@ -1,6 +1,5 @@
-"""The table and the figures of the thesis, section 5.2, computed again from runs of this project's own
-agents.
+"""Reproduction of the table and figures in section 5.2 of the thesis with vicinal's agents.
 
-``cases`` says what is played, ``play`` plays it and ``curve`` keeps it on disk; whatever is shown is made
-from that record alone: ``figures`` draws it, ``verdicts`` holds it against ``published``.
+``cases`` lists the runs, ``play`` executes them and ``curve`` stores the results. From the stored curves
+alone, ``figures`` draws the plots and ``verdicts`` compares them with the values in ``published``.
 """

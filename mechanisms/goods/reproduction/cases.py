@@ -1,4 +1,4 @@
-"""What is played to reproduce the thesis' section 5.2: mechanism, graph, dynamics, seed."""
+"""The runs that reproduce section 5.2 of the thesis, by mechanism, graph, dynamics and seed."""
 
 from __future__ import annotations
 
@@ -19,17 +19,17 @@ Dynamics = Literal["cournot", "exponential", "k10"]
 MECHANISMS: tuple[Mechanism, ...] = ("private-goods", "public-goods")
 GRAPHS: tuple[Graph, ...] = ("tree", "er")
 DYNAMICS: tuple[Dynamics, ...] = ("cournot", "exponential", "k10")
-# The thesis plays these two; Cournot best response is what everything else is compared with.
+# The dynamics used in the thesis. Cournot best response is added as a baseline.
 OF_THE_THESIS: tuple[Dynamics, ...] = ("exponential", "k10")
 
-# The instances of which the medians are known. A seed draws theta, then sigma, and the random graph.
+# The seeds for which reference medians exist. A seed determines theta, then sigma, and the random graph.
 SEEDS = range(5)
-# A graph of the same family whose four parameters are those printed for the thesis' unknown graph.
+# The seed of a random graph that gives the four parameters printed for the thesis' unpublished graph.
 WITNESS = 8
 
-# Absolute distance from the Nash message, 2-norm, at which a run ends: where the thesis compares.
+# A run ends at this 2-norm distance from the Nash message, where the thesis makes its comparisons.
 TOLERANCES: dict[Mechanism, float] = {"private-goods": 1e-3, "public-goods": 1e-5}
-# Rounds of play after which a run is given up; some instances need more, and count as such.
+# The limit on rounds of play. Instances that need more are reported as not having reached the tolerance.
 LIMIT = 60_000
 
 _SCENARIOS: dict[tuple[Mechanism, Graph], str] = {
@@ -47,13 +47,13 @@ _LEARNING: dict[Dynamics, str] = {
 
 @dataclass(frozen=True, slots=True)
 class GoodsCase:
-    """One run.
+    """The settings of one run of the reproduction.
 
     Attributes:
         mechanism: the contract.
         graph: the full binary tree, or an Erdős–Rényi graph with p = 0.3.
         dynamics: Cournot, exponential (4.31), or the mean of the last 10 rounds.
-        seed: of utilities and random graph.
+        seed: the seed of the utilities and the random graph.
         parameters: how xi and delta are chosen: by the proof of convergence, or tuned.
         agents: N; 31 in the thesis.
     """
@@ -67,7 +67,7 @@ class GoodsCase:
 
     @property
     def name(self) -> str:
-        """Unique among cases, fit for a file."""
+        """A unique name for the case, usable as a file name."""
         kind = self.mechanism.removesuffix("-goods")
         return f"{kind}-{self.graph}-{self.dynamics}-{self.parameters}-n{self.agents}-seed{self.seed}"
 
@@ -77,10 +77,10 @@ class GoodsCase:
         return TOLERANCES[self.mechanism]
 
     def scenario(self, *overrides: str) -> LoadedScenario:
-        """The bundled scenario of this mechanism and graph, with the thesis' numbers.
+        """Load the bundled scenario for this mechanism and graph, with the settings of the thesis.
 
-        There is nothing to share (c = 0), so demands are trades. The agents' own stopping rule is asked for
-        more than the run will see: whoever knows the equilibrium ends it (``play``).
+        The capacity is 0, so demands are trades. The agents' tolerance is so tight that they do not stop by
+        themselves; the observer in ``play`` ends the run.
         """
         settings = [
             f"topology.agents={self.agents}",
@@ -95,10 +95,10 @@ class GoodsCase:
 
 
 def cases(seeds: Iterable[int], *, quick: bool = False) -> list[GoodsCase]:
-    """All runs of Figures 12 to 15 and of the tuned parameters, those that take longest first.
+    """Return the runs for Figures 12 to 15 and for the tuned parameters, the slowest first.
 
     Args:
-        seeds: of the instances.
+        seeds: the seeds of the instances.
         quick: leave out the longest, k = 10 for private goods on the tree.
     """
     found = []
@@ -116,12 +116,12 @@ def cases(seeds: Iterable[int], *, quick: bool = False) -> list[GoodsCase]:
 
 
 def is_longest(case: GoodsCase) -> bool:
-    """Whether a case is the one that takes as long as all others together."""
+    """Return whether this is the slowest case, which takes as long as all others together."""
     return (case.mechanism, case.graph, case.dynamics) == ("private-goods", "tree", "k10")
 
 
 def table_one(seeds: Iterable[int]) -> list[GoodsCase]:
-    """Cases whose agreed parameters make up Table 1: one tree, which has no seed, and every random graph."""
+    """Return the cases for Table 1: the tree, which does not depend on the seed, and every random graph."""
     graphs: Sequence[tuple[Graph, int]] = [("tree", 0), *(("er", seed) for seed in sorted({*seeds, WITNESS}))]
     return [
         GoodsCase(mechanism, graph, "cournot", seed) for mechanism in MECHANISMS for graph, seed in graphs
@@ -129,7 +129,7 @@ def table_one(seeds: Iterable[int]) -> list[GoodsCase]:
 
 
 def _effort(case: GoodsCase) -> float:
-    """About proportional to the time a case takes, so that no process is left with the longest."""
+    """Estimate a case's relative running time, so that slow cases can be started first."""
     rounds = {"private-goods": 70.0, "public-goods": 1.0}[case.mechanism]
     rounds *= {"tree": 2.8, "er": 1.0}[case.graph] * {"cournot": 1.0, "exponential": 1.5, "k10": 5.5}[
         case.dynamics

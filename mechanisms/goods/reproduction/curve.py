@@ -1,4 +1,4 @@
-"""One run's way to the equilibrium, and how it is kept: a small Parquet file that explains itself."""
+"""The convergence curve of one run, stored as a self-describing Parquet file."""
 
 from __future__ import annotations
 
@@ -23,16 +23,16 @@ _SERIES = ("message", "allocation", "price")
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Curve:
-    """Distances from the equilibrium round by round; round 0 is the opening m_0 = 0.
+    """Distances from the equilibrium by round. Round 0 is the initial profile m_0 = 0.
 
     Attributes:
-        case: what was played.
-        xi, delta: what the agents agreed on.
+        case: the settings of the run.
+        xi, delta: the agreed parameters.
         nash_norm1: ||m~||_1, which the thesis' relative distance divides by.
         reached: the first round within the case's tolerance; None if the run was given up before.
         played: the last round.
         over: ``lockstep`` or ``broker``.
-        rounds: (R,) ascending, a growing distance apart; the first and the last are always there.
+        rounds: (R,) the stored rounds, increasingly sparse, including the first and the last.
         message: (R,) ||m_n - m~||_2.
         allocation: (R,) ||x(m_n) - x*||_2.
         price: (R,) ||p(m_n) - (lambda*, ..., lambda*)||_2.
@@ -52,11 +52,11 @@ class Curve:
 
     @property
     def relative(self) -> float | None:
-        """||m_n - m~||_2 / ||m~||_1 in the round that reached the tolerance."""
+        """The relative distance ||m_n - m~||_2 / ||m~||_1 in the round that reached the tolerance."""
         return None if self.reached is None else float(self.message[-1]) / self.nash_norm1
 
     def save(self, directory: Path) -> Path:
-        """Write the curve into a directory; the file is either complete or not there.
+        """Write the curve atomically to a file in this directory.
 
         Raises:
             RecordError: if it cannot be written.
@@ -81,10 +81,10 @@ class Curve:
 
 
 def load(path: Path) -> Curve:
-    """Read what ``Curve.save`` wrote.
+    """Read a file written by ``Curve.save``.
 
     Raises:
-        RecordError: naming the file, if it is none of ours.
+        RecordError: if the file is unreadable or is not a curve.
     """
     import pyarrow as pa
     import pyarrow.parquet as pq

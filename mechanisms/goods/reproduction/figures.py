@@ -40,7 +40,7 @@ _STYLE = {
 }
 _INCHES = (6.8, 4.1)
 _DPI = 150
-_POINTS = 8.6  # of labels
+_POINTS = 8.6  # font size of labels
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,10 +48,10 @@ class Figure:
     """One figure of the thesis.
 
     Attributes:
-        number: in the thesis.
-        mechanism: whose curves.
-        series: which of a curve's distances.
-        title: what is drawn, in words and signs.
+        number: its number in the thesis.
+        mechanism: the mechanism whose curves it shows.
+        series: the attribute of ``Curve`` to plot.
+        title: the title, which may contain mathtext.
     """
 
     number: int
@@ -61,7 +61,7 @@ class Figure:
 
     @property
     def file(self) -> str:
-        """Where it is kept."""
+        """The name of the image file."""
         return f"figure-{self.number}.png"
 
 
@@ -118,7 +118,7 @@ def draw_all(curves: Mapping[GoodsCase, Curve], seed: int, directory: Path) -> l
 
 
 def draw(figure: Figure, curves: Sequence[Curve], path: Path) -> None:
-    """Draw one figure: every curve named where it runs, with the round in which it ends.
+    """Draw one figure, labelling each curve with its name and final round.
 
     Raises:
         PlotUnavailable: if matplotlib is not installed.
@@ -133,15 +133,15 @@ def draw(figure: Figure, curves: Sequence[Curve], path: Path) -> None:
                       linewidth=_WIDTH[curve.case.graph], solid_capstyle="round")  # fmt: skip
         tolerance = curves[0].case.tolerance if figure.series == "message" else None
         _frame(axes, figure, curves, end, tolerance)
-        sheet.canvas.draw()  # positions on the page are known from here on
+        sheet.canvas.draw()  # fixes the layout, which label placement needs
         fastest = min(curves, key=lambda curve: curve.played)
         for curve in curves:
-            # Left of the fastest there is nobody; right of it it would be narrow.
+            # Label the fastest curve on its left, where there is more room.
             _name(axes, curve, figure.series, below=curve is fastest and len(curves) > 2)
 
 
 def draw_over_broker(broker: Curve, lockstep: Curve, path: Path) -> None:
-    """Draw one curve of Figure 15 twice: as dots what came over the broker, as a line the lockstep run.
+    """Draw one curve of Figure 15 twice: the broker run as dots and the lockstep run as a line.
 
     Raises:
         PlotUnavailable: if matplotlib is not installed.
@@ -175,7 +175,7 @@ def _nth(count: int) -> str:
 
 
 def _positive(curve: Curve, series: str) -> tuple[Any, Any]:
-    """What a logarithmic axis can show."""
+    """Return the rounds and values where the series is positive, for a logarithmic axis."""
     values = getattr(curve, series)
     return curve.rounds[values > 0], values[values > 0]
 
@@ -233,7 +233,7 @@ def _name(axes: Any, curve: Curve, series: str, *, below: bool) -> None:
     points = axes.transData.transform(np.column_stack([x, y]))
     bottom, top = axes.transAxes.transform([(0, 0), (0, 1)])[:, 1]
     end = points[-1]
-    # The direction from a third of the way up to the end: the curve there is straight but for ripples.
+    # Align the label with the lowest third of the curve, which is nearly straight.
     third = points[points[:, 1] <= bottom + 0.40 * (top - bottom)]
     start = third[0] if third.size and third[0, 0] < end[0] else points[0]
     angle = float(np.degrees(np.arctan2(end[1] - start[1], end[0] - start[0])))
@@ -254,7 +254,7 @@ def _name(axes: Any, curve: Curve, series: str, *, below: bool) -> None:
 
 
 def _aside(angle: float, back: float, off: float) -> tuple[float, float]:
-    """Points to step back along a line at this angle, and off it to its upper side."""
+    """Return the offset in points that moves ``back`` along a line at this angle and ``off`` above it."""
     along = np.radians(angle)
     return (
         float(-back * np.cos(along) - off * np.sin(along)),

@@ -1,7 +1,7 @@
-"""One curve over a real broker: every agent a process, every message through MQTT.
+"""Reproduction of one curve over an MQTT broker, with one process per agent.
 
-What travels is read where it may be: each agent records what it says beside what it gets, the recorder
-collects that over the same broker, and the distances are computed from the record.
+Each agent records its messages as well as its outcome, so no observer needs access to the agents' topics. The
+recorder collects the rows over the same broker, and the distances are computed from the record.
 """
 
 from __future__ import annotations
@@ -27,23 +27,23 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, Heard, Say
     from vicinal.topologies import LoadedScenario
 
-# The panel that is played: 31 processes, some 230 rounds.
+# The case to run over the broker: 31 processes and about 230 rounds.
 PANEL = GoodsCase("public-goods", "tree", "exponential", 0)
 PROTOCOL = "vicinal.mechanisms.goods.reproduction.over_broker:traced"
 _SAID = "said"
 
 
 def traced(part: AgentConfig, resume: Any = None) -> Generator[Say, Heard, Any]:
-    """The protocol that the part asks for; every message of play is recorded as well.
+    """Run the configured protocol and also record every message of play.
 
-    Row k of the message of a round is ``said.k`` of that round. One good, and at most 59 agents: a row of the
-    record has room for so many columns.
+    Row k of a message is recorded as ``said.k``. The record's column limit allows one good and at most 59
+    agents.
     """
     protocol = protocol_of(part, resume)
     say: Say = next(protocol)
     before: Say | None = None
     while True:
-        # What was measured of a round comes with what is said in the next one.
+        # A round's measurements are attached to the next round's message.
         if say.record is not None and before is not None and before.kind.startswith("play"):
             said = before.body[0][:, 0].tolist()
             say.record = {**say.record, **{f"{_SAID}.{k}": value for k, value in enumerate(said)}}
@@ -64,20 +64,21 @@ def play_over_broker(
     watch: Callable[[str, dict[str, Any]], None] = lambda agent, info: None,
     warn: Callable[[str], None] = lambda text: None,
 ) -> Curve:
-    """Play the case of a lockstep run over a broker, as many rounds as it took there.
+    """Repeat a lockstep run over a broker for the same number of rounds.
 
     Args:
         lockstep: the run to repeat.
-        directory: exists; keeps the record.
-        broker: URL; None starts the embedded one.
-        hosts: processes that carry the agents; None: one per agent.
+        directory: an existing directory for the record.
+        broker: the broker's URL, or None to start the embedded broker.
+        hosts: the number of agent processes, or None for one per agent.
         watch: called with (agent, progress).
-        warn: called with what the user should know.
+        warn: called with each warning for the user.
+
     Raises:
-        RunFailed, UserError: as any run.
-        RecordError: if the record is not whole.
+        RunFailed, UserError: as for any run.
+        RecordError: if the record is incomplete.
     """
-    # The last round counts once its successor has been said: one round more, and one to leave in.
+    # Two extra rounds: one delivers the last round's measurements, and the agents stop in the other.
     loaded = lockstep.case.scenario(f"stopping.max_rounds={lockstep.played + 2}", "record.every=1")
     run = f"reproduce-{lockstep.case.name}"
     address = None if broker is None else parse_url(broker)
@@ -88,7 +89,7 @@ def play_over_broker(
 
 
 def curve_of(recorded: record.Record, case: GoodsCase, loaded: LoadedScenario) -> Curve:
-    """The distances, from what agents with the protocol ``traced`` recorded.
+    """Compute the curve from the record of agents that ran the ``traced`` protocol.
 
     Raises:
         RunFailed: if some agent's row of some round is missing.

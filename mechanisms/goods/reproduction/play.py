@@ -1,10 +1,8 @@
-"""Plays one case: the project's own agents, step by step, watched by somebody who knows the equilibrium.
+"""Execution of one case in lockstep, with an observer that measures the distance from the equilibrium.
 
-The agents do what they do in every run: survey, agreement on xi and delta by messages, play. Without faults
-the order in which messages arrive changes nothing, so they are stepped in turn
-(``vicinal.node.protocol.lockstep``), which every other way of running them equals bit for bit. Nothing is
-measured inside the agents for this:
-messages are read as they are said, allocations and prices as the agents record them.
+The agents run their usual protocol: discovery, agreement on xi and delta, then play. Without faults, lockstep
+gives the same bits as every other way of running them. The agents are not instrumented; the observer reads
+their messages and their ordinary records.
 """
 
 from __future__ import annotations
@@ -31,7 +29,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import Say
     from vicinal.topologies import LoadedScenario
 
-    # Called with the round of play, the first distance and the present one.
+    # A progress callback, called with the round of play, the initial distance and the current distance.
     Watch = Callable[[int, float, float], None]
     from numpy.typing import NDArray
 
@@ -45,14 +43,15 @@ THIN = 9
 
 
 def play(case: GoodsCase, watch: Watch | None = None, limit: int = LIMIT) -> Curve:
-    """Let the agents play until their messages are within the case's tolerance of the equilibrium.
+    """Run the agents until their messages are within the case's tolerance of the equilibrium.
 
     Args:
-        case: what to play.
-        watch: called now and then; what it raises ends the run.
-        limit: rounds after which to give up; 0 plays the opening only, to learn what is agreed on.
+        case: the case to run.
+        watch: called periodically. An exception from it ends the run.
+        limit: the limit on rounds. With 0 the run only finds the agreed parameters.
+
     Raises:
-        RunFailed: if the agents stop by themselves, which they must not do so early.
+        RunFailed: if the agents stop before reaching the tolerance.
     """
     loaded = case.scenario()
     parts = loaded.parts(f"reproduce-{case.name}")
@@ -69,17 +68,17 @@ def play(case: GoodsCase, watch: Watch | None = None, limit: int = LIMIT) -> Cur
 
 
 class CurveComplete(Exception):
-    """What was asked for has been seen."""
+    """Raised by the observer to end the run once the curve is complete."""
 
 
 class Observer:
-    """Takes down the distances of every round of play; raises ``Ended`` after the last.
+    """A lockstep observer that records the distances and raises ``CurveComplete`` after the last round.
 
-    What an agent gets in a round is computed by it when it has heard that round's messages, and recorded with
-    the next, so a round is complete one round later.
+    An agent computes a round's outcome after receiving that round's messages and records it with its next
+    message, so the data of each round are complete one round later.
 
     Attributes:
-        round: of play, the newest complete one; -1 before there is any.
+        round: the latest complete round of play, initially -1.
     """
 
     def __init__(self, case: GoodsCase, loaded: LoadedScenario, watch: Watch | None, limit: int) -> None:
@@ -87,14 +86,14 @@ class Observer:
         self._case, self._loaded, self._watch, self._limit = case, loaded, watch, limit
         self._agents = loaded.agents
         self._yardstick: ReferenceEquilibrium | None = None
-        self._off = np.inf  # of the messages said last
+        self._off = np.inf  # distance of the latest messages from the equilibrium
         self._first = 0.0
         self._reached: int | None = None
         self._rows: list[tuple[int, float, float, float]] = []
         self.xi = self.delta = np.nan
 
     def __call__(self, round_: int, says: Mapping[str, Say]) -> None:
-        """Take in what everybody says in a round."""
+        """Process all agents' messages of one round."""
         if not says[self._agents[0]].kind.startswith("play"):
             return
         if self._yardstick is None:
@@ -107,7 +106,7 @@ class Observer:
         self._first = max(self._first, self._off)
 
     def _begin(self, say: Say) -> None:
-        """The first message of play comes with the facts that were agreed on."""
+        """Read the agreed xi and delta from the first record of play, and compute the equilibrium."""
         facts = say.record or {}
         self.xi, self.delta = facts["xi"], facts["delta"]
         self._yardstick = ReferenceEquilibrium.of(self._loaded, self.xi, self.delta)
@@ -136,7 +135,7 @@ class Observer:
             raise CurveComplete
 
     def curve(self) -> Curve:
-        """What was taken down."""
+        """Return the recorded curve."""
         assert self._yardstick is not None
         rounds, message, allocation, price = zip(*self._rows, strict=True)
         return Curve(
@@ -155,13 +154,13 @@ class Observer:
 
 
 def kept(round_: int) -> bool:
-    """Whether a round that is not the last is kept: some 256 to 512 of every doubling of the round."""
+    """Return whether to store this round. About 256 to 512 are stored per doubling of the round number."""
     return round_ % (1 << max(0, round_.bit_length() - THIN)) == 0
 
 
 @dataclass(frozen=True, slots=True)
 class ReferenceEquilibrium:
-    """The equilibrium of a scenario under the parameters that its agents agreed on; agents ascending.
+    """The equilibrium of a scenario under the agreed parameters, with agents in ascending order.
 
     Attributes:
         message: the Nash message profile, shape (N, N+1, K).
@@ -175,7 +174,7 @@ class ReferenceEquilibrium:
 
     @classmethod
     def of(cls, loaded: LoadedScenario, xi: float, delta: float) -> ReferenceEquilibrium:
-        """Work out the equilibrium centrally: the optimum, then (4.44), (4.48) or (4.55), (4.59)."""
+        """Compute the equilibrium from the optimum by thesis (4.44) and (4.48), or (4.55) and (4.59)."""
         rules = loaded.contract()
         optimum = environment_of(rules, loaded.utilities).optimum()
         allocation = np.array([optimum.allocation[i] for i in loaded.agents])
@@ -192,13 +191,13 @@ class ReferenceEquilibrium:
         return cls(message, allocation, price)
 
     def off_message(self, messages: Array) -> float:
-        """||m - m~||_2 over all numbers of all messages."""
+        """Return the 2-norm distance of a message profile from the Nash profile."""
         return float(np.linalg.norm((messages - self.message).ravel()))
 
     def off_allocation(self, allocation: Array) -> float:
-        """||x - x*||_2 over all agents."""
+        """Return ||x - x*||_2 over all agents."""
         return float(np.linalg.norm((allocation - self.allocation).ravel()))
 
     def off_price(self, price: Array) -> float:
-        """||(p_i) - (lambda*, ..., lambda*)||_2 over agents; of a public good mu_i* instead of lambda*."""
+        """Return the 2-norm distance of all agents' prices from lambda*, or from mu_i* for a public good."""
         return float(np.linalg.norm((price - self.price).ravel()))

@@ -1,4 +1,4 @@
-"""Plays many cases in a few processes, keeps each on disk as soon as it ends, and shows how far they are."""
+"""A process pool that runs the cases, saves each curve as it finishes, and displays progress."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
     from vicinal.mechanisms.goods.reproduction.cases import GoodsCase
 
-# Seconds between two looks at what the processes say.
+# Seconds between polls of the workers' progress queue.
 LOOK_EVERY = 0.25
 
 _said: Any = None
@@ -35,16 +35,17 @@ def play_all(
     limit: int,
     progress: Callable[[str, int, float], None],
 ) -> None:
-    """Play every case and keep its curve in ``directory``.
+    """Run every case and save its curve in ``directory``.
 
     Args:
-        cases: in the order in which they are begun.
-        directory: exists; what has ended stays there whatever happens to the others.
-        jobs: processes; 1 plays in this one.
-        limit: rounds after which a case is given up.
-        progress: called with (name, round, share of the way to the tolerance, 1 at the end).
+        cases: the cases, in the order in which to start them.
+        directory: an existing directory. Finished curves stay there even if other cases fail.
+        jobs: the number of processes. With 1 the cases run in this process.
+        limit: the limit on rounds per case.
+        progress: called with (name, round, completed fraction).
+
     Raises:
-        RunFailed: naming the case, or if a process is killed.
+        RunFailed: if a case fails or a worker is killed.
     """
     if jobs == 1:
         for case in cases:
@@ -69,7 +70,7 @@ def play_all(
         except BrokenProcessPool as error:
             raise RunFailed("a worker process was killed; the runs that had finished are saved") from error
         finally:
-            # Also on Ctrl-C and if a case fails: nobody plays on for minutes.
+            # Stop the workers on Ctrl-C or a failure too, or they would run on for minutes.
             stop.set()
             executor.shutdown(cancel_futures=True)
 
@@ -93,7 +94,7 @@ def _work(case: GoodsCase, directory: Path, limit: int) -> tuple[str, int, float
 
 
 def _share(case: GoodsCase, first: float, off: float) -> float:
-    """How much of the way is behind: distances fall geometrically."""
+    """Estimate the completed fraction of a run, assuming that the distance falls geometrically."""
     way = math.log(first / case.tolerance)
     return min(1.0, max(0.0, math.log(first / off) / way)) if way > 0 and off > 0 else 0.0
 
@@ -107,12 +108,12 @@ def _pass_on(said: Any, progress: Callable[[str, int, float], None]) -> None:
 
 
 class Display:
-    """A context manager: bars on a terminal; elsewhere a line for every case that ends; nothing if quiet.
+    """A context manager that shows progress bars on a terminal, and otherwise one line per finished case.
 
     Args:
-        console: where to; give one on stderr.
-        cases: all that will be played.
-        quiet: whether to say nothing.
+        console: the console to write to, normally on stderr.
+        cases: all cases that will run.
+        quiet: whether to suppress all output.
     """
 
     def __init__(self, console: Console, cases: Sequence[GoodsCase], *, quiet: bool = False) -> None:
@@ -139,7 +140,7 @@ class Display:
         self._bars.stop()
 
     def update(self, name: str, round_: int, share: float) -> None:
-        """A case has come to this round."""
+        """Show that a case has reached this round and completed this fraction."""
         if share >= 1.0 and name in self._left:
             self._left.remove(name)
             self._bars.update(self._all, advance=1)

@@ -1,7 +1,7 @@
-"""What was published, to be held against: the thesis' Table 1 and what it says of Figures 12 to 15.
+"""Reference values: Table 1 of the thesis and its claims about Figures 12 to 15.
 
-The median rounds are not the thesis', which prints none. They were computed for the same instances by an
-independent program of array formulas; ``tests/spec`` computes them once more.
+The thesis prints no round counts. The medians here were computed for the same instances by an independent
+array program, and ``tests/spec`` recomputes them.
 """
 
 from __future__ import annotations
@@ -15,13 +15,13 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class PublishedNumber:
-    """A number as it is printed, and the format that prints it so."""
+    """A number as printed in the thesis, with the format specification that matches its digits."""
 
     text: str
     format: str
 
     def shows(self, value: float) -> bool:
-        """Whether a value is this number to the printed digits."""
+        """Return whether a value rounds to the printed number."""
         return format(value, self.format) == self.text
 
 
@@ -52,8 +52,8 @@ MEDIANS: dict[tuple[Mechanism, Graph, Dynamics], int] = {
     ("public-goods", "er", "k10"): 298,
 }
 
-# Rounds with the tuned price scale, as a share of those with the proof's, at most.
+# The largest accepted ratio of rounds with the tuned price scale to rounds with the proof's.
 TUNED_SHARE = 1.0 / 7.0
 
-# A tail of a curve is straight if a line leaves less than this of the variance of log10 of the distance.
+# The tail of a curve counts as straight if a linear fit to log10 of the distance has at least this R^2.
 STRAIGHT = 0.99

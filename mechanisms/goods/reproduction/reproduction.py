@@ -1,4 +1,4 @@
-"""Section 5.2 of the thesis as a reproduction."""
+"""The entry point of ``vicinal reproduce chapter4``, which covers section 5.2 of the thesis."""
 
 from __future__ import annotations
 
@@ -29,12 +29,12 @@ BROKER = "broker"
 
 
 class Chapter4:
-    """Table 1 and figures 11 to 15."""
+    """The reproduction of Table 1 and Figures 12 to 15."""
 
-    bars = True  # one for every curve
+    bars = True  # this reproduction shows a progress bar per curve
 
     def play(self, wish: ReproduceOptions) -> None:
-        """Every curve, and what agents agree on."""
+        """Run all cases, and save their curves and agreed parameters."""
         from rich.console import Console
 
         errors = Console(stderr=True, emoji=False)
@@ -47,18 +47,19 @@ class Chapter4:
             _over_broker(wish.out, wish.told)
 
     def report(self, where: Path, warn: Callable[[str], None]) -> tuple[list[Claim], list[Path]]:
-        """From the recorded curves."""
+        """Return the verdicts and figures for the saved curves."""
         return report(where, warn)
 
 
 def report(where: Path, warn: Callable[[str], None]) -> tuple[list[Claim], list[Path]]:
-    """Judge and draw what a directory holds, and keep the lines there.
+    """Compare the curves in a directory with the published values, and draw the figures.
 
     Args:
-        where: as a run has left it, complete or not.
-        warn: called if there can be no figures; the table stands without them.
+        where: the output directory of a reproduction, which may be incomplete.
+        warn: called if figures cannot be drawn. The verdicts are still returned.
+
     Raises:
-        RecordError, OSError: naming what cannot be read or written.
+        RecordError, OSError: if a file cannot be read or written.
     """
     curves = [load(path) for path in sorted(where.glob("*.parquet"))]
     try:
@@ -82,7 +83,7 @@ def report(where: Path, warn: Callable[[str], None]) -> tuple[list[Claim], list[
 
 
 def record_agreed(out: Path, graphs: list[GoodsCase]) -> None:
-    """Let agents agree on xi and delta, and keep what they come to."""
+    """Run the agents' agreement on xi and delta for each graph, and save the values."""
     rows = []
     for case in graphs:
         curve = play(case, limit=0)

@@ -1,4 +1,4 @@
-"""Published, ours, verdict: every claim of the thesis' section 5.2 held against recorded runs."""
+"""Comparison of each claim in section 5.2 of the thesis with the recorded runs."""
 
 from __future__ import annotations
 
@@ -33,13 +33,13 @@ GOODS = {"private-goods": "private", "public-goods": "public"}
 GRAPH = {"tree": "tree", "er": "ER"}
 DYNAMIC = {"cournot": "Cournot", "exponential": "exponential", "k10": "k = 10"}
 FIGURE = {"private-goods": "Fig. 12", "public-goods": "Fig. 15"}
-# Of a curve, the later part of its rounds in which it is to be straight.
+# Straightness is tested from this fraction of a curve's rounds onwards.
 TAIL = 0.5
 
 
 @dataclass(frozen=True, slots=True)
 class AgreedParameters:
-    """What the agents of one graph agreed on with the proof's parameters."""
+    """The xi and delta that the agents of one graph agreed on with ``parameters = "proof"``."""
 
     mechanism: Mechanism
     graph: Graph
@@ -52,11 +52,11 @@ Curves = Mapping[GoodsCase, "Curve"]
 
 
 def judge(curves: Iterable[Curve], agreed: Sequence[AgreedParameters]) -> list[Line]:
-    """All lines, in the order of the thesis.
+    """Return the verdicts on all claims, in the order of the thesis.
 
     Args:
-        curves: of lockstep runs.
-        agreed: parameters of the tree and of all random graphs.
+        curves: the curves of lockstep runs.
+        agreed: the parameters for the tree and all random graphs.
     """
     known = {curve.case: curve for curve in curves}
     lines = table_one(agreed)
@@ -72,7 +72,7 @@ def judge(curves: Iterable[Curve], agreed: Sequence[AgreedParameters]) -> list[L
 
 
 def table_one(agreed: Sequence[AgreedParameters]) -> list[Line]:
-    """The four cells, two numbers each."""
+    """Compare 1 - xi and delta with each of the four cells of Table 1."""
     lines = []
     for graph in GRAPHS:
         for mechanism in MECHANISMS:
@@ -114,9 +114,9 @@ def _cell(
 
 
 def tail_fit(rounds: NDArray[np.int64], values: NDArray[np.float64]) -> tuple[float, float]:
-    """(R^2, factor per round) of a straight line through log10 of a distance, over the tail of a curve.
+    """Fit a line to log10 of the distance over a curve's tail, and return (R^2, factor per round).
 
-    Rounds are kept ever more sparsely, so points are weighted by the rounds that they stand for.
+    Later rounds are stored more sparsely, so each point is weighted by the rounds that it represents.
     """
     n, y = rounds.astype(float), np.log10(values)
     weight = np.gradient(n)
@@ -129,7 +129,7 @@ def tail_fit(rounds: NDArray[np.int64], values: NDArray[np.float64]) -> tuple[fl
 
 
 def straight(curves: Curves, mechanism: Mechanism) -> list[Line]:
-    """ "A straight line in the semi-log plot", for each graph."""
+    """Check for each graph the claim that the curves are straight lines in a semi-log plot."""
     lines = []
     for graph in GRAPHS:
         fits = [
@@ -151,7 +151,7 @@ def straight(curves: Curves, mechanism: Mechanism) -> list[Line]:
 
 
 def _floor(value: float) -> str:
-    """Six decimals, never rounded up; all nines if there are more of them."""
+    """Format a value with six decimals, rounded down and at most 0.999999."""
     return f"{min(math.floor(value * 1e6) / 1e6, 0.999999):.6f}"
 
 
@@ -159,7 +159,7 @@ def _floor(value: float) -> str:
 
 
 def speeds(curves: Curves, mechanism: Mechanism) -> list[Line]:
-    """Which is faster: graph against graph, dynamics against dynamics, any against any."""
+    """Check the claims about which graphs and dynamics converge faster."""
     where = FIGURE[mechanism]
 
     def line(
@@ -227,7 +227,7 @@ def _until(curve: Curve) -> str:
 
 
 def relative(curves: Curves, mechanism: Mechanism) -> Line:
-    """The relative distance, by the 1-norm, when the absolute one is at the tolerance."""
+    """Check the order of magnitude of the relative distance when a run reaches the tolerance."""
     power = published.RELATIVE[mechanism]
     ours = [
         curve.relative
@@ -257,7 +257,7 @@ def relative(curves: Curves, mechanism: Mechanism) -> Line:
 
 
 def rounds(curves: Curves, mechanism: Mechanism, graph: Graph, dynamics: Dynamics) -> Line:
-    """The median over the instances, if all of them were played."""
+    """Compare the median round count with the reference value, if all seeds were run."""
     expected = published.MEDIANS[mechanism, graph, dynamics]
     claim = f"{GOODS[mechanism]}, {GRAPH[graph]}, {DYNAMIC[dynamics]}"
     played = {seed: curves.get(GoodsCase(mechanism, graph, dynamics, seed)) for seed in SEEDS}
@@ -273,7 +273,7 @@ def rounds(curves: Curves, mechanism: Mechanism, graph: Graph, dynamics: Dynamic
 
 
 def tuned(curves: Curves) -> Line:
-    """Private goods on the tree, Cournot: the tuned price scale against the proof's."""
+    """Compare the rounds with the tuned and the proof's price scale (private goods, tree, Cournot)."""
     claim = "private, tree: tuned / proof"
     expected = "at most 1/7"
     shares, texts = [], []
@@ -297,7 +297,7 @@ def tuned(curves: Curves) -> Line:
 
 
 def same_bits(broker: Curve, lockstep: Curve) -> Line:
-    """The same case over a broker, every agent a process, and in lockstep."""
+    """Check that a case gives bit-identical distances over a broker and in lockstep."""
     case = broker.case
     claim = f"{GOODS[case.mechanism]}, {GRAPH[case.graph]}, {DYNAMIC[case.dynamics]}"
     both, at, there = np.intersect1d(broker.rounds, lockstep.rounds, return_indices=True)
@@ -317,5 +317,5 @@ def same_bits(broker: Curve, lockstep: Curve) -> Line:
 
 
 def failed(lines: Iterable[Line]) -> list[Line]:
-    """Lines that differ and are not known to."""
+    """Return the claims that differ from the thesis, except for known differences."""
     return [line for line in lines if line.verdict == "differs" and not line.known]
