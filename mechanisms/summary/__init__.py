@@ -1,4 +1,4 @@
-"""The summary mechanism on a spanning tree (spec of chapter 4, section 3): places, weights and contracts."""
+"""The summary mechanism, which relays sums of demands along a spanning tree (docs/summary.md)."""
 
 from __future__ import annotations
 

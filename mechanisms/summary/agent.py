@@ -1,6 +1,6 @@
-"""The whole life of an agent under a summary contract: build a tree, take a place on it, play, stop together.
+"""The agent's protocol in the summary mechanism: build a spanning tree, exchange layouts, play, stop.
 
-Nothing that an agent does or keeps grows with the number of agents: there is no survey.
+Agents do not discover the whole network, so their memory and work per round do not grow with its size.
 """
 
 from __future__ import annotations
@@ -48,18 +48,18 @@ if TYPE_CHECKING:
 
 Snapshot = tuple[Any, ...]
 
-# See ``vicinal.mechanisms.summary.weights``.
+# The norm is defined in ``vicinal.mechanisms.summary.weights``.
 NORM = "maximum norm weighted along the tree"
 
 
 @dataclass(frozen=True, slots=True)
 class SummarySetup:
-    """What an agent finds out before play.
+    """The result of one agent's set-up.
 
     Attributes:
-        tree: what the wave has gathered.
-        place: the agent's place on it.
-        maxima: from which scales are derived; empty if they are not.
+        tree: the spanning tree and the values aggregated over it.
+        place: the agent's position in the tree.
+        maxima: the network-wide maxima from which scales are derived. Empty if scales are not derived.
     """
 
     tree: ConvergecastResult
@@ -75,25 +75,25 @@ class SummarySetup:
         return scales.complete(rules) if scales else rules
 
     def _seat(self, part: AgentConfig, utility: Utility) -> seats.Seat | None:
-        """Return this agent's seat in the price search, or None if the agents play best responses."""
+        """Return this agent's data for the price search, or None if the agents play best responses."""
         scales = self._scales(part.rules)
         return (
             seats.on_tree(part, utility, self.tree, self.place, scales) if scales and scales.search else None
         )
 
     def pack(self) -> tuple[Any, ...]:
-        """As plain values; ``unpack`` is the inverse."""
+        """Convert to plain values for a snapshot."""
         return (self.tree.pack(), self.place.pack(), *self.maxima)
 
     @classmethod
     def unpack(cls, values: tuple[Any, ...]) -> SummarySetup:
-        """Inverse of ``pack``."""
+        """Restore an instance from the output of ``pack``."""
         return cls(ConvergecastResult.unpack(values[0]), TreePosition.unpack(values[1]), tuple(values[2:]))
 
     def result(
         self, agreed: SummaryParameters, played: PlayResult, stopped: int | None = None
     ) -> AllocationResult:
-        """What an agent knows at the end."""
+        """Combine the set-up and the result of play into the agent's final result."""
         return AllocationResult(
             allocation=tuple(played.outcome.allocation.tolist()),
             price=tuple(played.outcome.price.tolist()),
@@ -116,28 +116,28 @@ class SummarySetup:
 def scalable(
     part: AgentConfig, resume: Snapshot | None = None, answering: Answering | None = None
 ) -> Generator[Say, Heard, AllocationResult]:
-    """Find this agent's share of the capacities, or its view of the public features, its price and its tax.
+    """Find this agent's allocation, price and tax under the summary mechanism.
 
-    The phases, and how many rounds they take on a tree of height h and diameter D <= 2h:
+    On a tree of height h and diameter D <= 2h the phases are:
 
-    1. the wave (``convergecast``): the tree, N, D, sums and maxima of curvatures; at most 3 h + 1;
-    2. ``roles``: who carries whose echo; 1;
-    3. play, until all are at rest: D + 1 until the message is exact if all utilities are quadratic, and the
-       contract anchored; one more to see it;
-    4. stopping (``tree_counters``), beside play: 2 h after all are at rest.
+    1. ``convergecast`` builds the tree and aggregates N, D and the curvatures, in at most 3h + 1 rounds.
+    2. ``roles`` exchanges the message layouts, in one round.
+    3. The agents play until all have converged. With quadratic utilities and the anchored contract, messages
+       are exact after D + 1 rounds, and one more round detects this.
+    4. ``tree_counters``, which runs alongside play, stops all agents 2h rounds later.
 
-    An agent is at rest if its residual in the norm of ``vicinal.mechanisms.summary.weights`` is at most
-    tolerance x scale / amplification (and small enough for dynamics that remember), or as small as rounding
-    lets it be. When everybody is at rest in the same round the allocation is within tolerance x scale of
-    the optimum, by the last argument there, and it stays so until all have stopped, because the norm of
-    the residual never grows.
+    An agent has converged if its residual is at most tolerance x scale / amplification (less for dynamics
+    with memory), or at the level of rounding. When all agents have converged in the same round, the
+    allocation is within tolerance x scale of the optimum. It stays there because the residual never grows.
+    ``vicinal.mechanisms.summary.weights`` defines the norm and gives the proof.
 
     Args:
-        part: what this agent knows.
+        part: the agent's configuration.
         resume: a snapshot taken during play, or None.
-        answering: how the agent answers under its contract; None: by best responses, as the rule says.
+        answering: a deviating strategy, or None to play best responses.
+
     Raises:
-        ValueError, NoGuarantee: as ``prepare`` and ``agree``.
+        ValueError, NoGuarantee: see ``prepare`` and ``agree``.
     """
     rules = part.rules
     utility = utility_of(part)
@@ -168,7 +168,8 @@ def scalable(
         ground.pack(),
         inner,
     )
-    # Not `yield from`: a snapshot counts only if the outermost generator yields it, its own variables in it.
+    # No `yield from` here: a snapshot is valid only if the outermost generator yields it and it includes that
+    # generator's state.
     say = next(play)
     while True:
         heard = yield say
@@ -179,22 +180,22 @@ def scalable(
 
 
 def scalable_freely(part: AgentConfig, resume: Any = None) -> Protocol:
-    """The same with no barrier between the agents; see ``vicinal.mechanisms.goods.free_play`` for how it
-    stops.
+    """Run the summary mechanism in asynchronous mode.
 
-    The argument there, for a summary contract: the profile of all anchors has residuals of at most the
-    threshold r in the norm at kappa = 1, in which best response does not expand. So it is within distance x r
-    of the equilibrium, all messages within (distance + 1/2) r from then on, and allocations within
-    sensitivity times that of the optimum. An echo is looked after by the agent whose it is, and repeats what
-    was said a round before: two rounds more of rest make sure that all of it is within the anchors, too.
+    The stopping proof in ``vicinal.mechanisms.goods.free_play`` carries over. The profile of anchors has
+    residuals of at most the threshold r in the norm at kappa = 1, where best response is non-expansive. So
+    that profile is within distance x r of the equilibrium, later messages are within (distance + 1/2) r, and
+    the allocation error is at most sensitivity times that. An echo repeats the previous round's demand and is
+    monitored by the agent that it echoes. Two extra converged rounds ensure that the echoes are close to the
+    anchors too.
 
     Raises:
-        ValueError: as ``scalable``, and for a learning dynamics that is not Cournot's.
-        NoGuarantee: as ``scalable``.
+        ValueError: as for ``scalable``, and for dynamics other than Cournot.
+        NoGuarantee: as for ``scalable``.
     """
     rules = part.rules
     if rules["learning"] != "cournot":
-        # Beliefs that are averages over ticks would depend on who ticks how fast.
+        # Beliefs averaged over ticks would depend on the agents' tick rates.
         raise ValueError(f"learning dynamics {rules['learning']!r}: free mode supports only 'cournot'")
     utility = utility_of(part)
 
@@ -224,11 +225,11 @@ def scalable_freely(part: AgentConfig, resume: Any = None) -> Protocol:
 
 
 def prepare(part: AgentConfig, utility: Utility) -> Generator[Say, Heard, SummarySetup]:
-    """Build the tree, gather curvatures on it, and take a place; all agents leave in the same round.
+    """Build the tree, aggregate curvatures and exchange layouts. All agents return in the same round.
 
     Raises:
-        ValueError: if the part names an unknown choice of parameters or stopping rule, a curvature is out of
-            range, or the graph has edges of one direction.
+        ValueError: for an unknown choice of parameters or stopping rule, a curvature out of range, or a
+            one-way edge.
     """
     rules = part.rules
     if rules["stopping"]["rule"] != "counters":
@@ -257,12 +258,11 @@ def prepare(part: AgentConfig, utility: Utility) -> Generator[Say, Heard, Summar
 
 
 def agree(tree: ConvergecastResult, utility: Utility, rules: Mapping[str, Any]) -> SummaryParameters:
-    """Weights, price scale and certificate.
+    """Compute the weights, price scale and contraction certificate.
 
     Raises:
-        NoGuarantee: at every agent alike, if the certificate is not below 1 and the rules do not say
-            ``unguaranteed``.
-        ValueError: as ``terms``.
+        NoGuarantee: at every agent, if the certificate is not below 1 and ``unguaranteed`` is not set.
+        ValueError: see ``terms``.
     """
     agreed = terms(tree, contribution_of(utility, rules), rules, "features" in rules)
     if not agreed.guaranteed and not rules.get("unguaranteed", False):
@@ -274,7 +274,7 @@ def agree(tree: ConvergecastResult, utility: Utility, rules: Mapping[str, Any]) 
 
 
 def rest_of(agreed: SummaryParameters, rules: Mapping[str, Any], agents: int) -> ConvergenceTest:
-    """When an agent counts as at rest in rounds; ``scalable`` says why."""
+    """Return the convergence test for synchronous rounds, which ``scalable`` explains."""
     accuracy = rules["stopping"]["tolerance"] * scale_of(rules, agents)
     if agreed.bounded:
         return ConvergenceTest(accuracy / agreed.amplification)
@@ -289,7 +289,7 @@ def game_of(
     rules: Mapping[str, Any],
     rest: ConvergenceTest,
 ) -> LocalGame:
-    """What this agent plays, once all have agreed."""
+    """Build this agent's contract from the agreed parameters and pair it with the convergence test."""
     contract, share = contract_of(rules, ground.tree.agents)
     side = contract(ground.place, utility, agreed, share)
     if scales := ground._scales(rules):
@@ -298,7 +298,7 @@ def game_of(
 
 
 def facts_of(agreed: SummaryParameters, tree: ConvergecastResult, rest: ConvergenceTest) -> dict[str, float]:
-    """What is recorded once, when play begins; the same at every agent."""
+    """Return the values recorded once when play begins. They are the same at every agent."""
     return {
         "N": float(tree.agents),
         "diameter": float(tree.diameter),
@@ -309,12 +309,12 @@ def facts_of(agreed: SummaryParameters, tree: ConvergecastResult, rest: Converge
 
 
 def parameters_of(agreed: SummaryParameters) -> dict[str, float]:
-    """The numbers of the contract that are equal at all agents, by name."""
+    """Return, by name, the contract parameters that are the same at every agent."""
     return {**_named("delta", agreed.delta), "largest_weight": agreed.largest, "L": agreed.limit}
 
 
 def contract_of(rules: Mapping[str, Any], agents: int) -> tuple[type[SummaryContract], Vector]:
-    """The contract that the public rules name, and c/N."""
+    """Return the contract class that the rules specify, and the equal share c/N."""
     if "features" in rules:
         return AnchoredPublicContract, np.zeros(rules["features"])
     share = np.asarray(rules["capacities"], dtype=np.float64) / agents
@@ -322,7 +322,7 @@ def contract_of(rules: Mapping[str, Any], agents: int) -> tuple[type[SummaryCont
 
 
 def _named(name: str, values: np.ndarray) -> dict[str, float]:
-    """One number under its name, several under ``name.0``, ``name.1``, ..."""
+    """Label a single value ``name``, or several values ``name.0``, ``name.1`` and so on."""
     if values.size == 1:
         return {name: float(values[0])}
     return {f"{name}.{k}": v for k, v in enumerate(values.tolist())}

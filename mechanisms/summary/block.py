@@ -1,7 +1,7 @@
-"""Many agents of the summary mechanism as one program: their messages are the rows of one array.
+"""The vectorised form of ``scalable``, which keeps the messages of many agents in one array.
 
-It says and returns what ``scalable`` does for each of them, bit for bit; so sums are taken in the order in
-which that takes them. The tree is built by the agents' own protocols, one by one.
+Messages and results are bit-identical to those of ``scalable``, so sums must be taken in the same order. The
+tree is still built by one protocol per agent.
 """
 
 from __future__ import annotations
@@ -30,24 +30,25 @@ if TYPE_CHECKING:
 
 
 def fits(part: AgentConfig) -> bool:
-    """Whether agents by these public rules can be played as arrays."""
+    """Return whether the vectorised implementation supports these rules."""
     rules = part.rules
     return rules["learning"] == "cournot" and not rules.get("bounded") and not rules.get("detect_stall")
 
 
 def longest(part: AgentConfig, agents: int) -> int:
-    """See ``vicinal.interface.registry.longest``: a message tells of the neighbours."""
+    """Return an upper bound on the bytes of a message, which grows with the number of neighbours."""
     return bytes_of(part, len(part.in_neighbours)) + reply_bytes(part)
 
 
 def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
-    """Play agents as ``scalable`` would.
+    """Run a group of agents with the same results as ``scalable``.
 
     Args:
-        parts: member -> what it knows; the public rules are some that ``fits``.
+        parts: member -> its configuration, which must satisfy ``fits``.
+
     Raises:
         Misaligned: if members stop in different rounds.
-        Diverged, ValueError, NoGuarantee: as ``scalable``.
+        Diverged, ValueError, NoGuarantee: see ``scalable``.
     """
     members = tuple(sorted(parts))
     rules = parts[members[0]].contract
@@ -63,7 +64,7 @@ def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
     try:
         agreed = {i: agree(ground[i].tree, utilities[i], rules) for i in members}
     except Exception as error:
-        error.add_note(f"agent {members[0]}, round {tree.rounds} (roles)")  # all refuse, or none
+        error.add_note(f"agent {members[0]}, round {tree.rounds} (roles)")  # all members fail alike
         raise
     terms = list(agreed.values())
     rest = rest_of(terms[0], rules, tree.agents)
@@ -94,17 +95,17 @@ class _Summaries:
         self.residual, self.size = rows.residual, rows.size
 
     def opening(self) -> Matrix:
-        """Nothing is demanded."""
+        """Return the initial messages, which are all zero."""
         return np.zeros(self._rows.shape)
 
     def best_response(self, view: SummaryView) -> Matrix:
-        """See ``SummaryContract.best_response``."""
+        """Return every member's best response; see ``SummaryContract.best_response``."""
         reply = view.targets.copy()
         reply[self._rows.own] = self._rules.demand(view)
         return reply
 
     def outcomes(self, said: Matrix, view: SummaryView) -> tuple[Matrix, Matrix, Vector]:
-        """See ``SummaryContract.outcome``."""
+        """Return all members' allocations, prices and taxes; see ``SummaryContract.outcome``."""
         rules, demand = self._rules, said[self._rows.own]
         allocation, price = rules.allocation(demand, view), rules.price(view)
         squares = self._rows.squares(said, view.targets, rules.penalty) + rules.anchor(demand, view)

@@ -1,19 +1,19 @@
-"""The summary contracts: messages of O(degree) numbers on a spanning tree (spec of chapter 4, section 3).
+"""The summary contracts, whose messages hold O(degree) numbers on a spanning tree (docs/summary.md).
 
-N(i) are the neighbours of agent i on the tree, phi(i) in N(i) carries its echo, I_i = {k : phi(k) = i}.
+N(i) are the neighbours of agent i on the tree, phi(i) in N(i) echoes its demand, I_i = {k : phi(k) = i}.
 An agent's message is one array of shape (1 + |N(i)| + |I_i|, K): row 0 is its demand y_i, then n_i^j for
 each j in N(i), the sum of the demands of all agents behind j, then q_i^j for each j in I_i, its proxy of
-that neighbour's demand. That is fewer than four rows on average, whatever N. From the neighbours' messages
+that neighbour's demand. That is fewer than four rows on average, for any N. From the neighbours' messages
 
     B_i^j = y_j + sum over k in N(j), k != i, of n_j^k,      A_i = sum over j of B_i^j,
     q_i   = q_phi(i)^i
 
-so A_i is what agent i makes of the sum of all other demands and q_i of its own. With weights w_i > 0 that
+so A_i is agent i's estimate of the others' total demand, and q_i is its echo. With weights w_i > 0 that
 sum to 1 and a price scale delta > 0, both fixed before play, D_i = delta (1 - w_i):
 
     private goods (``EchoContract``: plain and weighted; ``AnchoredContract``)
         allocation  x_i = (1 - w_i) y_i - w_i A_i + c/N
-        price       p_i = (q_i + A_i) / delta                      no dependence on the own message
+        price       p_i = (q_i + A_i) / delta                      independent of agent i's message
         tax         t_i = p_i.(x_i - c/N) + sum_j |n_i^j - B_i^j|^2 + sum_j |q_i^j - y_j|^2
                           (+ (1 - w_i)/(2 delta) |q_i - y_i|^2 if anchored)
     public goods (``AnchoredPublicContract``)
@@ -23,7 +23,7 @@ sum to 1 and a price scale delta > 0, both fixed before play, D_i = delta (1 - w
 
 The plain contract of the thesis (4.14) has x_i = y_i - A_i/(N-1) + c/N: w_i = 1/N and y in other units.
 
-B must be summed over k != i: "the total minus the own" feeds roundings back and never comes to rest.
+B must be summed over k != i. Subtracting i's term from a total feeds rounding errors back and never settles.
 """
 
 from __future__ import annotations
@@ -51,12 +51,12 @@ if TYPE_CHECKING:
 
 @dataclass(slots=True)
 class SummaryView:
-    """What an agent reads out of its neighbours' messages.
+    """The quantities that an agent decodes from its neighbours' messages.
 
     Attributes:
-        others: A_i, the sum of all other demands, shape (K,).
-        own: q_i, the own demand as it comes back, shape (K,).
-        targets: what the rows of n and q are to be, in the layout of the own message; row 0 is unused.
+        others: A_i, the sum of the other agents' demands, shape (K,).
+        own: q_i, this agent's demand as echoed by a neighbour, shape (K,).
+        targets: the penalty-free values of the rows n and q of this agent's message. Row 0 is unused.
     """
 
     others: Vector
@@ -65,16 +65,18 @@ class SummaryView:
 
 
 class SummaryContract(ABC):
-    """One agent's side of a summary contract; subclasses say what is allocated and at what price, and
-    ``slope``, how much more of each good a unit more of the own demand brings, shape (K,).
+    """Base class for one agent's summary contract.
+
+    Subclasses define the allocation, the price and ``slope``, the derivative of the allocation with respect
+    to the agent's demand, shape (K,).
 
     Args:
-        place: its place on the tree.
+        place: its position in the tree.
         utility: its private valuation of K goods.
         terms: its weight, the price scale and the weights of the norm.
         share: c/N, shape (K,); zeros for public goods.
     Raises:
-        ValueError: for a utility of other goods.
+        ValueError: for a utility with a different number of goods.
     """
 
     # The weight of the squared terms of the tax, in money per squared amount; the thesis has 1.
@@ -91,11 +93,11 @@ class SummaryContract(ABC):
             )
         self.settle(utility, terms, share)
         self.shape = (place.own.rows, goods)
-        # The rows of a message in which the agent repeats others, for them to hear.
+        # The message rows that relay other agents' demands.
         self.repeated = np.arange(1, place.own.rows)
         self._shapes = {j: (layout.rows, goods) for j, layout in place.layouts.items()}
         self._neighbours, self._echo = place.own.neighbours, place.echo
-        self._last = 1 + len(self._neighbours)  # of the rows y and n, exclusive
+        self._last = 1 + len(self._neighbours)  # the index after the rows y and n
 
         # The neighbours' messages are read as one stacked array; these are the rows to take from it.
         start, rows = {}, 0
@@ -106,7 +108,7 @@ class SummaryContract(ABC):
         self._added = len(read.added)
         self._taken = np.array([*read.added, *read.repeated, read.echo])
         self._segments = np.array(read.segments)
-        # 1 / weight in the norm of the rows y and n and of the echo, shape (2 + |N(i)|, K).
+        # The reciprocal norm weights of the rows y and n and of the echo, shape (2 + |N(i)|, K).
         y, n = terms.norm
         self._inverse: Matrix = 1.0 / np.stack([y, *(n[j] for j in self._neighbours), y])
         self._scratch = np.empty_like(self._inverse)
@@ -114,31 +116,31 @@ class SummaryContract(ABC):
 
     @classmethod
     def of_many(cls, utilities: UtilityBatch, terms: SummaryParameters, share: Vector) -> Self:
-        """The rules for n agents at once, numbers of ``terms`` having shapes (n, K).
+        """Create a vectorised contract for n agents from ``terms`` with arrays of shape (n, K).
 
-        So have then what ``demand``, ``allocation``, ``price`` and ``anchor`` take and give. Nothing else can
-        be asked: messages are read in ``vicinal.mechanisms.summary.rows``.
+        Only ``demand``, ``allocation``, ``price`` and ``anchor`` may be called, with arrays of that shape.
+        ``vicinal.mechanisms.summary.rows`` decodes the messages.
         """
         rules = object.__new__(cls)
         rules.settle(cast("Utility", utilities), terms, share)
         return rules
 
     def settle(self, utility: Utility, terms: SummaryParameters, share: Vector) -> None:
-        """Fix the numbers of the rules."""
+        """Store the utility and the contract's parameters."""
         self.utility = utility
         self.weight, self.rest, self.delta, self.share = terms.weight, terms.rest, terms.delta, share
         self.slope: Vector
 
     def opening(self) -> Matrix:
-        """The first message, the same for all: nothing is demanded."""
+        """Return the initial message, which is all zeros."""
         return np.zeros(self.shape)
 
     def accepts(self, body: Any, src: AgentId) -> bool:
-        """Whether a neighbour's body is a float64 array of the shape that its place on the tree gives."""
+        """Return whether a message body is a float64 array with the shape of the sender's layout."""
         return type(body) is np.ndarray and body.shape == self._shapes.get(src) and body.dtype == np.float64
 
     def view(self, said: Mapping[AgentId, Matrix]) -> SummaryView:
-        """B, A and the echo; nothing of the own message enters."""
+        """Decode the sums B and A and the echo. The result does not depend on this agent's message."""
         taken = np.concatenate([said[j] for j in self._neighbours])[self._taken]
         targets = np.zeros(self.shape)
         behind = targets[1 : self._last]
@@ -147,25 +149,25 @@ class SummaryContract(ABC):
         return SummaryView(np.add.reduce(behind, axis=0), taken[-1], targets)
 
     def best_response(self, view: SummaryView) -> Matrix:
-        """The unique message that maximises v_i(x_i) - t_i against the neighbours'."""
+        """Return the unique message that maximises v_i(x_i) - t_i given the view."""
         reply = view.targets.copy()
         reply[0] = self.demand(view)
         return reply
 
     def outcome(self, message: Matrix, view: SummaryView) -> Outcome:
-        """Allocation, price and tax when this agent says ``message`` against the neighbours' messages."""
+        """Return the allocation, price and tax if this agent sends ``message``."""
         allocation, price = self.allocation(message[0], view), self.price(view)
         off = message[1:] - view.targets[1:]
         squares = float((self.penalty * np.square(off)).sum()) + float(self.anchor(message[0], view))
-        # Not `@`: libraries for linear algebra add up in orders of their own.
+        # Avoid `@`, because the order of summation varies between linear algebra libraries.
         return Outcome(allocation, price, float((price * (allocation - self.share)).sum()) + squares)
 
     def residual(self, reply: Matrix, message: Matrix, view: SummaryView) -> float:
-        """How far the message is from the best response, in the norm of the certificate; see ``weights``.
+        """Return the distance of the message from the best response, in the norm defined in ``weights``.
 
-        Its rows y and n are this agent's to look after, and of the neighbour's message the echo of its own
-        demand: its weight in the norm is known here and not there. So every number is looked after by one
-        agent, and all residuals are at most r if and only if |beta(m) - m| <= r in the norm.
+        An agent measures its rows y and n, and also the echo of its demand in a neighbour's message, because
+        only this agent knows the echo's weight. Each entry is thus measured by exactly one agent, and all
+        residuals are at most r if and only if |beta(m) - m| <= r.
         """
         off, last = self._scratch, self._last
         np.subtract(reply[:last], message[:last], out=off[:last])
@@ -173,14 +175,14 @@ class SummaryContract(ABC):
         return self._norm(off, self._inverse)
 
     def size(self, message: Matrix) -> float:
-        """The size of a message in the same norm."""
+        """Return the weighted norm of a message's rows y and n."""
         rows = message[: self._last]
         return self._norm(rows, self._inverse[: len(rows)])
 
     def spread(self, remembered: Callable[[AgentId], float]) -> float:
-        """See ``Contract``: of the own rows y and n, and of the echo, as it is remembered here.
+        """Bound the distance of the remembered rows y and n, and the echo, from their newest values.
 
-        The finest row decides for all: the dynamics tell largest numbers, not rows.
+        The learning dynamics report one maximum per message, so the smallest row weight is applied to it.
         """
         finest, own = float(self._inverse.max()), float(self._inverse[0].max())
         lengths = math.sqrt(self.utility.goods) if self._together else 1.0
@@ -194,23 +196,25 @@ class SummaryContract(ABC):
 
     @abstractmethod
     def demand(self, view: SummaryView) -> Vector:
-        """y_i of the best response, shape (K,)."""
+        """Return the best-response demand y_i, shape (K,)."""
 
     @abstractmethod
     def allocation(self, demand: Vector, view: SummaryView) -> Vector:
-        """x_i for the own demand, shape (K,)."""
+        """Return the allocation x_i that results from this demand, shape (K,)."""
 
     @abstractmethod
     def price(self, view: SummaryView) -> Vector:
-        """p_i, shape (K,)."""
+        """Return the price p_i, shape (K,)."""
 
     def anchor(self, demand: Vector, view: SummaryView) -> Vector | float:
-        """The tax's term that removes the echo; nothing unless anchored."""
+        """Return the tax on the gap between the demand and its echo. Only anchored contracts have one."""
         return 0.0
 
 
 class EchoContract(SummaryContract):
-    """Private goods, plain or weighted: the price contains the own echo, which comes back two rounds later.
+    """The plain or weighted contract for private goods.
+
+    The price depends on the echo of the agent's demand, which returns two rounds later.
 
     Best response y_i = [(grad v_i)^{-1}(p_i) - c/N + w_i A_i] / (1 - w_i); at equilibrium
     y_i = x_i* - c/N + w_i delta lambda*, p_i = lambda*. Needs w_i < 1/2. With ``terms.stretch`` = N/(N-1) and
@@ -218,36 +222,36 @@ class EchoContract(SummaryContract):
     """
 
     def settle(self, utility: Utility, terms: SummaryParameters, share: Vector) -> None:
-        """See ``SummaryContract``."""
+        """Store the parameters and precompute the coefficients of the allocation rule."""
         super().settle(utility, terms, share)
         self._own, self._other = terms.stretch * self.rest, terms.stretch * self.weight
         self.slope = self._own
 
     def demand(self, view: SummaryView) -> Vector:
-        """See the class."""
+        """Return the best-response demand by the formula in the class docstring."""
         wanted = self.utility.demand(self.price(view))
         return (wanted - self.share + self._other * view.others) / self._own
 
     def allocation(self, demand: Vector, view: SummaryView) -> Vector:
-        """x_i = (1 - w_i) y_i - w_i A_i + c/N."""
+        """Return the allocation x_i = (1 - w_i) y_i - w_i A_i + c/N."""
         return self._own * demand - self._other * view.others + self.share
 
     def price(self, view: SummaryView) -> Vector:
-        """p_i = (q_i + A_i) / delta."""
+        """Return the price p_i = (q_i + A_i) / delta."""
         return (view.own + view.others) / self.delta
 
 
 class AnchoredContract(SummaryContract):
-    """Private goods, anchored: a tax on the distance to the own echo takes the echo out of the best response.
+    """The anchored contract for private goods.
 
-    x_i = argmax v_i(x) - |x|^2 / (2 D) - x.(A_i - c/N) / D with D = D_i, and then y_i follows from the
-    allocation rule. There D grad v_i(x_i) = x_i + A_i - c/N, so y_i = x_i - c/N + w_i delta grad v_i(x_i):
-    in this form it does not lose the digits that w_i A_i, a part of N, would cost. At equilibrium
-    y_i = x_i* - c/N + w_i delta lambda*, p_i = lambda*.
+    A tax on the gap between the demand and its echo makes the best response independent of the echo: x_i =
+    argmax v_i(x) - |x|^2 / (2 D) - x.(A_i - c/N) / D, with D = D_i. At the maximum, D grad v_i(x_i) = x_i +
+    A_i - c/N, so y_i = x_i - c/N + w_i delta grad v_i(x_i). This form avoids the loss of precision from w_i
+    A_i, where A_i grows with N. At equilibrium y_i = x_i* - c/N + w_i delta lambda* and p_i = lambda*.
     """
 
     def settle(self, utility: Utility, terms: SummaryParameters, share: Vector) -> None:
-        """See ``SummaryContract``."""
+        """Store the parameters and precompute the coefficients of the best response."""
         super().settle(utility, terms, share)
         self._span = self.delta * self.rest  # D_i
         self._ridge = 1.0 / self._span
@@ -255,31 +259,31 @@ class AnchoredContract(SummaryContract):
         self._slope = self.weight * self.delta
 
     def demand(self, view: SummaryView) -> Vector:
-        """See the class."""
+        """Return the best-response demand by the formula in the class docstring."""
         x = self.utility.demand((view.others - self.share) / self._span, self._ridge)
         slope = self.utility.gradient(x)
         if isinstance(self.utility, BoundedUtility):
-            # At a bound the slope and what the bound adds to it are what the equation asks for.
+            # At a bound, use the gradient plus the bound's multiplier, from the first-order condition.
             needed = (x + view.others - self.share) / self._span
             slope = np.where(self.utility.bound(x), needed, slope)
         return x - self.share + self._slope * slope
 
     def allocation(self, demand: Vector, view: SummaryView) -> Vector:
-        """x_i = (1 - w_i) y_i - w_i A_i + c/N."""
+        """Return the allocation x_i = (1 - w_i) y_i - w_i A_i + c/N."""
         return self.rest * demand - self.weight * view.others + self.share
 
     def price(self, view: SummaryView) -> Vector:
-        """p_i = (q_i + A_i) / delta."""
+        """Return the price p_i = (q_i + A_i) / delta."""
         return (view.own + view.others) / self.delta
 
     def anchor(self, demand: Vector, view: SummaryView) -> Vector | float:
-        """(1 - w_i) / (2 delta) |q_i - y_i|^2."""
+        """Return the anchor tax (1 - w_i) / (2 delta) |q_i - y_i|^2."""
         off = view.own - demand
         return np.asarray(0.5 * ((self.rest / self.delta) * (off * off)).sum(axis=-1))
 
 
 class AnchoredPublicContract(SummaryContract):
-    """Public goods, anchored: all agents get the same x, and the prices of all of them sum to zero.
+    """The anchored contract for a public good. All agents get the same x, and their prices sum to zero.
 
     x_i = argmax v_i(x) - D/2 |x|^2 + delta A_i.x with D = D_i, and y_i = x_i - A_i. There
     grad v_i(x_i) = D x_i - delta A_i, so y_i = w_i x_i + grad v_i(x_i) / delta, without the cancellation.
@@ -287,25 +291,25 @@ class AnchoredPublicContract(SummaryContract):
     """
 
     def settle(self, utility: Utility, terms: SummaryParameters, share: Vector) -> None:
-        """See ``SummaryContract``."""
+        """Store the parameters and precompute the coefficients of the best response."""
         super().settle(utility, terms, share)
         self._span = self.delta * self.rest  # D_i
         self.slope = np.ones_like(self.rest)
 
     def demand(self, view: SummaryView) -> Vector:
-        """See the class."""
+        """Return the best-response demand by the formula in the class docstring."""
         x = self.utility.demand(-self.delta * view.others, self._span)
         return self.weight * x + self.utility.gradient(x) / self.delta
 
     def allocation(self, demand: Vector, view: SummaryView) -> Vector:
-        """x_i = y_i + A_i."""
+        """Return the allocation x_i = y_i + A_i."""
         return demand + view.others
 
     def price(self, view: SummaryView) -> Vector:
-        """p_i = delta ((1 - w_i) q_i - w_i A_i)."""
+        """Return the personal price p_i = delta ((1 - w_i) q_i - w_i A_i)."""
         return self.delta * (self.rest * view.own - self.weight * view.others)
 
     def anchor(self, demand: Vector, view: SummaryView) -> Vector | float:
-        """D_i/2 |q_i - y_i|^2."""
+        """Return the anchor tax D_i/2 |q_i - y_i|^2."""
         off = view.own - demand
         return np.asarray(0.5 * (self._span * (off * off)).sum(axis=-1))

@@ -1,4 +1,4 @@
-"""The summary mechanism as a family: sums on a spanning tree take the place of full tables."""
+"""The mechanism class and scenario section of the summary mechanism."""
 
 from __future__ import annotations
 
@@ -27,8 +27,7 @@ if TYPE_CHECKING:
 
 
 class SummaryMechanism(Section):
-    """The summary contract on a spanning tree that the agents build (docs/summary.md); for private and public
-    goods, whatever ``environment.kind`` says."""
+    """The ``[mechanism]`` section of the summary mechanism, for private or public goods (docs/summary.md)."""
 
     name: Literal["summary"] = Field(description="the name of a mechanism")
     variant: Literal["anchored", "weighted", "plain"] = Field(
@@ -65,7 +64,7 @@ class SummaryMechanism(Section):
 
 
 class TreeSummary(GoodsMechanism):
-    """For private and public goods, whatever ``environment.kind`` says."""
+    """The mechanism for private or public goods that relays sums of demands along a spanning tree."""
 
     name = "summary"
     environments = ("private-goods", "public-goods")
@@ -74,7 +73,7 @@ class TreeSummary(GoodsMechanism):
     says = "its sender's demand, and the sums of the demands behind it on the spanning tree"
 
     def check(self, spec: Scenario) -> None:
-        """Variants, and what all games over goods need."""
+        """Raise Invalid if the variant does not suit the environment or other settings are inconsistent."""
         variant, kind = spec.mechanism.variant, spec.environment.kind
         if kind != self.environments[0] and variant != "anchored":
             expected = f'"anchored", because environment.kind = {shown(kind)}'
@@ -82,7 +81,7 @@ class TreeSummary(GoodsMechanism):
         super().check(spec)
 
     def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
-        """Whether agents can build a tree on this graph and share weights on it."""
+        """Raise Invalid if the graph is directed, or too small for the capped weights to sum to 1."""
         cap = spec.mechanism.cap
         if directed:
             expected = "an undirected graph; the spanning tree carries sums both ways on every edge"
@@ -93,7 +92,7 @@ class TreeSummary(GoodsMechanism):
             raise invalid("mechanism.cap", got, expected)
 
     def rules(self, spec: Scenario) -> Rules:
-        """``cap`` is there only with weights, ``delta`` if given, ``unguaranteed`` if true."""
+        """Return the public rules. Only the weighted variant has ``cap``; unset options are omitted."""
         mechanism = spec.mechanism
         cap = {"cap": CAP if mechanism.cap is None else mechanism.cap}
         return {
@@ -107,7 +106,7 @@ class TreeSummary(GoodsMechanism):
         }
 
     def forecast(self, game: Game, *, thorough: bool = False) -> Precheck:
-        """Price scale and certificate, which depend on the utilities and not on the graph."""
+        """Predict the price scale and certificate, which depend on the utilities and not on the graph."""
         if reason := search_reason(game.rules, game.private.values()):
             return Precheck(facts={"solver": f"price-search, because {reason}"})
         try:
@@ -131,17 +130,17 @@ class TreeSummary(GoodsMechanism):
         )
 
     def workloads(self) -> Mapping[str, Workload]:
-        """As ``mechanisms.summary.simulated``."""
+        """Return the random workloads for ``vicinal simulate``."""
         from vicinal.mechanisms.summary.simulated import WORKLOADS
 
         return WORKLOADS
 
 
 def foreseen_terms(game: Game) -> SummaryParameters:
-    """What the agents will find out; the rest of the terms is the first agent's.
+    """Compute centrally the parameters that the agents will agree on. Weights are the first agent's.
 
     Raises:
-        ValueError: if some parameter cannot be.
+        ValueError: if a parameter is invalid.
     """
     from vicinal.mechanisms.summary import weights
     from vicinal.node.utilities import build

@@ -1,5 +1,4 @@
-"""An agent's place on the spanning tree, as the messages of the summary mechanism need it, and the exchange
-after which every agent can read its neighbours' messages."""
+"""An agent's position in the spanning tree, and the exchange of message layouts between neighbours."""
 
 from __future__ import annotations
 
@@ -18,11 +17,11 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Layout:
-    """Which rows an agent's message has: y, then one n per neighbour, then one q per carried agent.
+    """The rows of agent j's message: its demand y, one sum n per tree neighbour, then the echoes q.
 
     Attributes:
-        neighbours: N(j), its neighbours on the tree, ascending.
-        carried: I_j, those of them whose echo it carries: it repeats their demands; ascending.
+        neighbours: N(j), its tree neighbours in ascending order.
+        carried: I_j, the neighbours whose demands it echoes, in ascending order.
     """
 
     neighbours: tuple[AgentId, ...]
@@ -30,22 +29,22 @@ class Layout:
 
     @property
     def rows(self) -> int:
-        """1 + |N(j)| + |I_j|."""
+        """The number of rows, 1 + |N(j)| + |I_j|."""
         return 1 + len(self.neighbours) + len(self.carried)
 
     def q(self, k: AgentId) -> int:
-        """The row of q_j^k, k in I_j."""
+        """Return the index of the row that echoes agent k's demand."""
         return 1 + len(self.neighbours) + self.carried.index(k)
 
 
 class RowSelection(NamedTuple):
-    """Which rows of the neighbours' messages an agent reads.
+    """The indices of the rows that an agent reads from its neighbours' messages.
 
     Attributes:
-        added: neighbour by neighbour, what B_i^j adds up: its demand, and those behind it.
-        segments: where in ``added`` each neighbour's rows begin.
-        repeated: the demands that this agent repeats, in the order of its own rows q.
-        echo: the row in which its own demand comes back.
+        added: for each neighbour j, the rows that add up to B_i^j: j's demand and the sums behind j.
+        segments: the position in ``added`` where each neighbour's rows begin.
+        repeated: the demands that this agent echoes, in the order of its rows q.
+        echo: the row that echoes this agent's demand.
     """
 
     added: list[int]
@@ -56,15 +55,14 @@ class RowSelection(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class TreePosition:
-    """One agent on the tree.
+    """One agent's position in the spanning tree.
 
     Attributes:
-        me: its id.
-        echo: phi(i), the neighbour that repeats this agent's demand: the parent; for the root its smallest
-            child.
-        own: layout of its own messages.
-        layouts: neighbour in the graph -> layout of that one's messages, ids ascending. Neighbours that
-            are none on the tree are there, too: their messages are heard and not used.
+        me: the agent's id.
+        echo: phi(i), the neighbour that echoes its demand; see ``echo_of``.
+        own: the layout of its messages.
+        layouts: graph neighbour -> that neighbour's layout, in ascending order. Neighbours outside the tree
+            are included; their messages are received but not used.
     """
 
     me: AgentId
@@ -73,7 +71,7 @@ class TreePosition:
     layouts: Mapping[AgentId, Layout]
 
     def reads(self, start: Mapping[AgentId, int]) -> RowSelection:
-        """The rows to read of an array that holds the neighbours' messages.
+        """Return the rows to read from the neighbours' stacked messages.
 
         Args:
             start: neighbour on the tree -> the first row of its message.
@@ -90,25 +88,26 @@ class TreePosition:
         return RowSelection(added, segments, [start[j] for j in self.own.carried], echo)
 
     def pack(self) -> tuple[Any, ...]:
-        """As plain values; ``unpack`` is the inverse."""
+        """Convert to plain values for a snapshot."""
         theirs = tuple((j, one.neighbours, one.carried) for j, one in self.layouts.items())
         return (self.me, self.echo, self.own.neighbours, self.own.carried, theirs)
 
     @classmethod
     def unpack(cls, values: tuple[Any, ...]) -> TreePosition:
-        """Inverse of ``pack``."""
+        """Restore an instance from the output of ``pack``."""
         me, echo, neighbours, carried, theirs = values
         return cls(me, echo, Layout(neighbours, carried), {j: Layout(n, i) for j, n, i in theirs})
 
 
 def echo_of(tree: ConvergecastResult) -> AgentId:
-    """phi(i): the parent; for the root its smallest child."""
+    """Return the neighbour that echoes this agent's demand: its parent, or the root's smallest child."""
     return tree.parent if tree.parent is not None else tree.first
 
 
 def layout_of(me: AgentId, tree: ConvergecastResult) -> Layout:
-    """Layout of an agent's own messages: it carries its children's echoes, and the root's if it is the
-    root's smallest child."""
+    """Return an agent's message layout. It echoes its children, and the root's smallest child also echoes the
+    root.
+    """
     carried = tree.children
     if me == tree.first:
         carried = tuple(sorted((*carried, tree.root)))
@@ -116,15 +115,14 @@ def layout_of(me: AgentId, tree: ConvergecastResult) -> Layout:
 
 
 def roles(me: AgentId, tree: ConvergecastResult) -> Generator[Say, Heard, TreePosition]:
-    """Say who the own neighbours on the tree are and whose echo is carried; hear the same of all neighbours.
+    """Exchange message layouts (N(i), I_i) with all neighbours in one round.
 
-    One round. What is said is (N(i), I_i), both ascending. A body that contradicts what the tree's wave has
-    told is not accepted: a neighbour on the tree must have this agent among its own, and nobody else may;
-    the neighbour that is to carry this agent's echo must say so, and nobody else may.
+    A layout that contradicts the spanning tree is rejected. Exactly the tree neighbours must list this agent
+    as a neighbour, and only the neighbour chosen by ``echo_of`` must list it as echoed.
 
     Args:
-        me: the own id.
-        tree: of the convergecast.
+        me: this agent's id.
+        tree: the result of the convergecast.
     """
     own, echo = layout_of(me, tree), echo_of(tree)
 

@@ -1,4 +1,4 @@
-"""The messages of many agents of the summary mechanism as the rows of one array, and who reads which."""
+"""Index arithmetic for the vectorised summary mechanism, which stacks many agents' messages in one array."""
 
 from __future__ import annotations
 
@@ -20,9 +20,9 @@ if TYPE_CHECKING:
 
 
 class Rows:
-    """Where the messages of all members lie in one array, and which rows each of them reads.
+    """The positions of the members' messages in one array, and the rows that each member reads.
 
-    After the members' rows come those of agents outside that members hear on the tree.
+    The rows of tree neighbours outside the group follow the members' rows.
     """
 
     def __init__(
@@ -58,9 +58,10 @@ class Rows:
         self._behind = _ranges(self.own + 1, degree)  # rows n
         carried = np.array([len(place.own.carried) for place in places])
         self._carried = _ranges(self.own + 1 + degree, carried)  # rows q
-        # Sums over each member's rows n, begun by its row y, which holds 0: so ``np.add.reduce`` begins them.
+        # Segments for summing each member's rows n. Each starts at row y, which holds 0, because
+        # ``np.add.reduce`` also starts from 0 and the bits must agree.
         self._sums = np.stack([self.own, self.own + 1 + degree], axis=1).ravel()
-        # Likewise over all numbers of a member's rows but y, of which the last one is taken as the 0.
+        # Segments for summing all of a member's entries after row y. The last entry of y is the initial 0.
         ends = np.append(self.own[1:], self.count)
         self._flat = np.stack([self.own + 1, ends], axis=1).ravel()
         self._order = np.argsort(-degree, kind="stable")
@@ -73,22 +74,22 @@ class Rows:
                 for one, place in zip(agreed, places, strict=True)
             ]
         )
-        # 1 / weight in the norm; rows q are looked after by those whose demand they repeat.
+        # The reciprocal norm weights. They are 0 for the rows q, which the echoed agents measure.
         self._inverse = np.zeros((self.count, weights.shape[1]))
         self._inverse[np.sort(np.concatenate([self.own, self._behind]))] = 1.0 / weights
 
     def of(self, said: Matrix, k: int) -> Matrix:
-        """The message of member k."""
+        """Return the message of member k."""
         first = int(self.own[k])
         return said[first : first + self._places[k].own.rows]
 
     @property
     def shape(self) -> tuple[int, int]:
-        """Of the array that holds all members' messages."""
+        """The shape of the array that holds all members' messages."""
         return self._inverse.shape[0], self._inverse.shape[1]
 
     def accepts(self, k: int) -> Accepts:
-        """Which bodies member k can read: see ``Summary.accepts``."""
+        """Return the validator for messages that member k receives; see ``SummaryContract.accepts``."""
         layouts, goods = self._places[k].layouts, self._inverse.shape[1]
 
         def accepts(body: Any, src: AgentId) -> bool:
@@ -98,18 +99,18 @@ class Rows:
         return accepts
 
     def view(self, said: Matrix, outside: Mapping[AgentId, Matrix]) -> SummaryView:
-        """``Summary.view`` of every member: shapes (n, K), and all targets, in the rows of the messages."""
+        """Compute all members' views. Targets are laid out like the messages; other fields are (n, K)."""
         messages = said
         if self._outside:
             messages = np.concatenate([said, *(outside[j] for j in self._outside)])
-        targets = np.zeros((self.count + 1, said.shape[1]))  # one more, where the last sum may end
+        targets = np.zeros((self.count + 1, said.shape[1]))  # an extra row ends the last segment
         targets[self._behind] = np.add.reduceat(messages[self._added], self._segments, axis=0)
         others = self._total(targets)
         targets[self._carried] = messages[self._repeated]
         return SummaryView(others, messages[self._echoes], targets[:-1])
 
     def _total(self, targets: Matrix) -> Matrix:
-        """The sum of the rows n of every member, in the order of ``np.add.reduce`` over each one's own."""
+        """Sum each member's rows n in the same order as ``np.add.reduce`` does for a single agent."""
         if targets.shape[1] == 1:
             return np.asarray(np.add.reduceat(targets, self._sums, axis=0)[::2])
         total = np.zeros((len(self.own), targets.shape[1]))
@@ -119,7 +120,7 @@ class Rows:
         return total
 
     def squares(self, said: Matrix, targets: Matrix, penalty: Vector | float = 1.0) -> Vector:
-        """How far every member's rows but y are from their targets: the sums of squares, shape (n,)."""
+        """Return each member's penalty for rows n and q that differ from their targets, shape (n,)."""
         goods = said.shape[1]
         off = np.append(penalty * np.square(said - targets), np.zeros((1, goods)), axis=0)
         off[self.own] = 0.0
@@ -128,12 +129,12 @@ class Rows:
         return np.asarray(np.add.reduceat(off.ravel(), places)[::2])
 
     def residual(self, reply: Matrix, said: Matrix, view: SummaryView) -> Vector:
-        """``Summary.residual`` of every member, shape (n,)."""
+        """Compute ``SummaryContract.residual`` for every member, shape (n,)."""
         echoes = (view.own - said[self.own]) * self._inverse[self.own]
         return np.asarray(np.maximum(self._norm((reply - said) * self._inverse), self._lengths(echoes)))
 
     def size(self, message: Matrix) -> Vector:
-        """``Summary.size`` of every member, shape (n,)."""
+        """Compute ``SummaryContract.size`` for every member, shape (n,)."""
         return self._norm(message * self._inverse)
 
     def _norm(self, scaled: Matrix) -> Vector:
@@ -146,6 +147,6 @@ class Rows:
 
 
 def _ranges(first: NDArray[np.intp], count: NDArray[np.intp]) -> NDArray[np.intp]:
-    """first_k, first_k + 1, ..., ``count``_k of them, for every k in turn."""
+    """Concatenate ``range(first[k], first[k] + count[k])`` for every k."""
     before = np.cumsum(count) - count
     return np.asarray(np.repeat(first - before, count) + np.arange(int(count.sum())))

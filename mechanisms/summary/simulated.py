@@ -1,4 +1,4 @@
-"""The summary mechanism in simulation: how a game is drawn, and what its results promise."""
+"""Random problems for simulating the summary mechanism, and the properties that their results must have."""
 
 from __future__ import annotations
 
@@ -41,8 +41,8 @@ def _summary(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Pr
             "rule": "counters",
             "tolerance": rng.choice((1e-1, 1e-2)) if n > 10 else rng.choice((1e-1, 1e-2, 1e-4)),
             "scale": 1.0 if public else None,
-            # Plain play on 31 agents takes a thousand rounds, and a ring of 100 two hundred to stop; some
-            # dozen exercise the driver just as well.
+            # The plain variant takes a thousand rounds with 31 agents, and a ring of 100 takes two hundred to
+            # stop. A few dozen rounds exercise the driver just as well.
             **({"max_rounds": rng.randint(5, 30)} if n > 31 or (variant == "plain" and n > 10) else {}),
         },
     }
@@ -59,7 +59,7 @@ def _summary(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Pr
 def summary(
     parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
 ) -> Iterator[str]:
-    """The same on a spanning tree, on which the depth is what counts for stopping."""
+    """Yield a message for each violation: a wrong tree size, an inaccurate allocation or an early stop."""
     rules, first = next(iter(parts.values())).contract, next(iter(results.values()))
     depth = tree_depth(parts)
     if not depth <= first.diameter <= 2 * depth:
@@ -74,7 +74,7 @@ def summary(
 def free_summary(
     parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
 ) -> Iterator[str]:
-    """The same in free mode."""
+    """Yield the violations of an asynchronous run: a wrong tree size or an inaccurate allocation."""
     first, depth = next(iter(results.values())), tree_depth(parts)
     if first.agents != len(parts) or not depth <= first.diameter <= 2 * depth:
         yield f"N = {first.agents} and D = {first.diameter}, expected {len(parts)} on a tree of depth {depth}"
@@ -82,7 +82,7 @@ def free_summary(
 
 
 def tree_depth(parts: Mapping[AgentId, AgentConfig]) -> int:
-    """Of the breadth-first tree of the smallest id."""
+    """Return the depth of the breadth-first tree rooted at the smallest id."""
     graph = graph_of(parts)
     return int(max(nx.single_source_shortest_path_length(graph, min(parts)).values()))
 

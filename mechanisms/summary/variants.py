@@ -1,4 +1,4 @@
-"""How the variants of a summary contract choose weights and price scale; see ``weights`` for the reasons."""
+"""The weights and price scale of each summary variant. The module ``weights`` derives the formulas."""
 
 from __future__ import annotations
 
@@ -13,55 +13,56 @@ if TYPE_CHECKING:
 
     from vicinal.node.protocol.part import AgentId
 
-# The cap of weights where none is given. At 0.49 a dominant agent costs three to five times the rounds
-# (spec of chapter 4, section 7), at 0.40 the others get too much.
+# The default cap on weights. With 0.49 a dominant agent makes a run three to five times as long, and with
+# 0.40 the other agents' weights are too large.
 CAP = 0.45
 
 
 def most_capped(cap: float) -> int:
-    """How many of the largest middles an agent needs to know: one more than can be capped."""
+    """Return how many of the largest curvature midpoints are needed: one more than can be capped."""
     return math.floor(1.0 / cap) + 1
 
 
 @dataclass(frozen=True, slots=True)
 class GoodStatistics:
-    """Everything about one column (a good, or all goods) that the variants need; numbers of all agents."""
+    """The network-wide curvature statistics of one good, or of all goods together."""
 
     agents: int
-    mid: float  # own
+    mid: float  # the midpoint of this agent's curvature range
     low_sum: float
     mid_sum: float
     high_max: float
     low_min: float
-    ratio: float  # max c_i
-    top: tuple[float, ...]  # largest middles, descending
-    others: float  # sum of the middles of all others
-    behind: Mapping[AgentId, tuple[float, int, tuple[float, ...]]]  # middles: sum, how many, largest ones
+    ratio: float  # the largest (hi_i - lo_i) / (hi_i + lo_i)
+    top: tuple[float, ...]  # the largest midpoints, descending
+    others: float  # the sum of the other agents' midpoints
+    # The sum, count and largest values of the midpoints behind each tree neighbour.
+    behind: Mapping[AgentId, tuple[float, int, tuple[float, ...]]]
 
 
 @dataclass(frozen=True, slots=True)
 class VariantParameters:
-    """What a variant makes of a column."""
+    """The weights, price scale and contraction bound that a variant chooses for one good."""
 
     weight: float
     rest: float
     delta: float
     spread: float  # m = max |1-G| over all agents
     limit: float
-    largest: float  # weight
-    behind: Mapping[AgentId, float]  # sum of weights
+    largest: float  # the largest weight of any agent
+    behind: Mapping[AgentId, float]  # the total weight behind each tree neighbour
     stretch: float = 1.0
 
 
 def anchored(column: GoodStatistics, contract: Mapping[str, Any], scalar: bool) -> VariantParameters:
-    """w_i = mid_i / delta, delta the sum of all mid_j unless given; L <= max |1-G|."""
+    """Choose w_i = mid_i / sum of mid_j and, by default, delta = sum of mid_j. Then L <= max |1-G|."""
     total = column.mid_sum
     delta = float(contract.get("delta", total))
     ends = [total / delta * (1.0 - column.ratio), total / delta * (1.0 + column.ratio)]
     spread = max(abs(1.0 - g) for g in ends)
     return VariantParameters(
         weight=column.mid / total,
-        # Not 1 - w_i, which is inexact where one agent holds nearly all.
+        # Computing 1 - w_i would lose precision when w_i is close to 1.
         rest=column.others / total,
         delta=delta,
         spread=spread,
@@ -72,7 +73,7 @@ def anchored(column: GoodStatistics, contract: Mapping[str, Any], scalar: bool) 
 
 
 def plain(column: GoodStatistics, contract: Mapping[str, Any], scalar: bool) -> VariantParameters:
-    """w_i = 1/N and another unit of demand, delta = 1.02 N max hi / 2 unless given.
+    """Choose w_i = 1/N and, by default, delta = 1.02 N max hi / 2. Demands are rescaled by N/(N-1).
 
     Raises:
         ValueError: for fewer than three agents.
@@ -96,7 +97,7 @@ def plain(column: GoodStatistics, contract: Mapping[str, Any], scalar: bool) -> 
 
 
 def weighted(column: GoodStatistics, contract: Mapping[str, Any], scalar: bool) -> VariantParameters:
-    """w_i = min(cap, s mid_i), delta = max hi_i/w_i unless given.
+    """Choose w_i = min(cap, s mid_i) and, by default, delta = max hi_i/w_i.
 
     Raises:
         ValueError: for a cap that is not below 1/2, or with which the weights cannot sum to 1.
@@ -109,9 +110,9 @@ def weighted(column: GoodStatistics, contract: Mapping[str, Any], scalar: bool) 
         )
     scale, capped = water_level(column.mid_sum, column.top, cap)
     low, high = 1.0 - column.ratio, 1.0 + column.ratio
-    # The largest hi_i/w_i, of whoever is capped and of the others.
+    # The default is the largest hi_i/w_i over capped and uncapped agents.
     delta = float(contract.get("delta", high * max(1.0 / scale, column.top[0] / cap)))
-    # (G without its factor 1 -+ c, weight): of each that is capped, and of all others at once.
+    # Pairs (G at the midpoint, weight): one per capped agent, and one for all uncapped agents.
     groups = [(mid / (cap * delta), cap) for mid in column.top[:capped]]
     if capped < len(column.top):
         groups.append((1.0 / (scale * delta), min(cap, scale * column.top[capped])))
@@ -132,29 +133,29 @@ def weighted(column: GoodStatistics, contract: Mapping[str, Any], scalar: bool) 
 
 
 def water_level(total: float, top: tuple[float, ...], cap: float) -> tuple[float, int]:
-    """s with sum of min(cap, s mid_i) = 1, and how many agents are capped.
+    """Solve sum of min(cap, s mid_i) = 1, and return s and the number of capped agents.
 
     Args:
-        total: the sum of all middles.
-        top: the largest middles, descending: at least one more than can be capped, or all there are.
-        cap: < 1, and so that there is an s.
+        total: the sum of all midpoints.
+        top: the largest midpoints in descending order: all of them, or more than can be capped.
+        cap: a number below 1 for which a solution exists.
     """
     capped = 0
     while True:
         scale = (1.0 - capped * cap) / (total - math.fsum(top[:capped]))
-        # Not sharply: where all agents but one are capped the last one may have just the cap.
+        # Allow for rounding: if all other agents are capped, the last weight may equal the cap exactly.
         if capped == len(top) or scale * top[capped] <= cap * (1.0 + 1e-12):
             return scale, capped
         capped += 1
 
 
 def echoed(ends: tuple[float, float], weight: float, scalar: bool) -> float:
-    """max of |1-G| + G w/(1-w); for matrices both terms may be largest at the same time."""
+    """Return the maximum of |1-G| + G w/(1-w). For matrices the two terms are maximised separately."""
     echo = weight / (1.0 - weight)
     if scalar:
         return max(abs(1.0 - g) + g * echo for g in ends)
     return max(abs(1.0 - g) for g in ends) + ends[1] * echo
 
 
-# name -> (column, public rules, whether k is a number rather than a matrix) -> choice.
+# Each function takes the statistics, the public rules, and whether curvature is a scalar or a matrix.
 VARIANTS = {"anchored": anchored, "weighted": weighted, "plain": plain}

@@ -1,59 +1,57 @@
-"""Weights, price scale and certificate of a summary contract, from what one convergecast tells every agent.
+"""The weights, price scale and certificate of a summary contract, computed from one convergecast.
 
-Let k range over the eigenvalues of (-Hess v_i)^{-1} for private goods, of -Hess v_i for public goods, which
-lie in [lo_i, hi_i]; mid_i is the middle, c_i = (hi_i - lo_i) / (hi_i + lo_i), and G = k / (w_i delta).
+Let k range over the eigenvalues of (-Hess v_i)^{-1} for private goods, or of -Hess v_i for public goods. They
+lie in [lo_i, hi_i], with midpoint mid_i. Let c_i = (hi_i - lo_i) / (hi_i + lo_i) and G = k / (w_i delta).
 
-**The norm.** An error of y_i counts relative to w_i, one of q_i^j relative to kappa w_j, one of n_i^j
-relative to the sum over r behind j of w_r kappa^d(i,r); the largest of them all is the size of an error. In
-this norm the rows n and q of the joint best response beta have Lipschitz constant 1/kappa, and the row y_i
-one of kappa^(D-1) L_i at most, D the diameter of the tree, with
+**The norm.** Divide an error in y_i by w_i, one in q_i^j by kappa w_j, and one in n_i^j by the sum over r
+behind j of w_r kappa^d(i,r). The norm is the largest quotient. In this norm the rows n and q of the joint
+best response beta have Lipschitz constant 1/kappa. The constant of row y_i is at most kappa^(D-1) L_i, where
+D is the tree's diameter and
 
     anchored           L_i = max over G of |1-G| (1-w_i) / (1 - w_i + w_i G)   <=  max |1-G|
     plain, weighted    L_i = max over G of |1-G| + G w_i/(1-w_i).
 
-The largest are at the ends of the interval. L = max_i L_i < 1 certifies: with kappa = L^(-1/D) every row has
-at most the constant L^(1/D), so a round brings all messages nearer to the Nash message by that factor, and
-beta^(D+1) is constant if L = 0. At kappa = 1 every row has at most the constant 1: the residual
-|beta(m) - m| never grows from one round to the next.
+The maxima are at the ends of the interval. If L = max_i L_i < 1, then with kappa = L^(-1/D) each round
+shrinks the distance to the Nash message by the factor L^(1/D). If L = 0, beta^(D+1) is constant. At kappa = 1
+every constant is at most 1, so the residual |beta(m) - m| never grows.
 
-**Choice.** Anchored: delta = sum of all mid_j, w_i = mid_i / delta. Then G lies in [1-c_i, 1+c_i] and
-L <= max c_i: only each agent's own condition number matters. Weighted: w_i = min(cap, s mid_i), with s such
-that they sum to 1, delta = max hi_i/w_i so that G <= 1. Plain: w_i = 1/N, delta = 1.02 N max hi / 2.
+**Choice of parameters.** Anchored: delta = sum of mid_j and w_i = mid_i / delta. Then G lies in [1-c_i,
+1+c_i] and L <= max c_i, so only each agent's own condition number matters. Weighted: w_i = min(cap, s mid_i),
+with s such that the weights sum to 1, and delta = max hi_i/w_i, so that G <= 1. Plain: w_i = 1/N and delta =
+1.02 N max hi / 2.
 
-**From the residual to the allocation.** Let all residuals be at most r in the norm at kappa = 1. Unroll
-n_i^j = B_i^j + residual along the tree: A_i is the sum of all other demands but for an E_i with
-|E_i| <= r (D-1), as each demand passes at most D-1 residuals on its way. Write u_i for y_i less its value
-at equilibrium and U for the sum of all u_i. Between here and the equilibrium the best response has a mean
-slope that belongs to some k_i in [lo_i, hi_i], so that exactly
+**From the residual to the allocation.** Let all residuals be at most r in the norm at kappa = 1. Expand n_i^j
+= B_i^j + residual along the tree. Each demand passes at most D-1 residuals, so A_i equals the sum of the
+other demands up to an error |E_i| <= r (D-1). Let u_i be y_i minus its equilibrium value, and U the sum of
+all u_i. By the mean value theorem, for some k_i in [lo_i, hi_i],
 
     u_i = (w_i - k_i/delta) (U + E_i) + R_i,     |R_i| <= (1 - w_i + w_i G_i) w_i r,
 
-R_i for the residuals of y_i and of its echo. Summed over i, U cancels but for a factor sum k_i / delta, hence
-with m = max |1-G| over all agents
+where R_i comes from the residuals of y_i and its echo. Summing over i leaves U with the coefficient sum k_i /
+delta. With m = max |1-G| over all agents,
 
     |U| <= r (m (D-1) + 1 + m) / (sum lo_i / delta)
     private:  |x_i - x_i*| <= (k_i/delta) (|U| + |E_i|) + (1 - w_i + w_i G_i) w_i r
     public:   |x_i - x_i*| <= |U| + |E_i|.
 
-The factor of r is ``SummaryParameters.amplification``. It contains neither N nor L. Likewise all messages are then
-within r (m (|U| + |E_i|)/r + 1 + m + D) of the equilibrium in the norm (``SummaryParameters.distance``; |u_i| as above,
-and n_i^j adds up the demands behind j and at most D residuals), and messages within R of it give
-allocations within 2 w_i R (private) or R (public) of the optimum (``SummaryParameters.sensitivity``): for dynamics that
-remember. With K > 1 goods and utilities that are not separable k_i is a symmetric matrix, and all of this
-holds with Euclidean norms of the K numbers: the mean of the slopes is the slope that belongs to some matrix
-with eigenvalues in the same interval.
+The coefficient of r is ``SummaryParameters.amplification``. It contains neither N nor L. Dynamics with memory
+need two more constants. ``distance``: all messages are within r (m (|U| + |E_i|)/r + 1 + m + D) of the
+equilibrium, because n_i^j adds the demands behind j and at most D residuals. ``sensitivity``: messages within
+R of the equilibrium give allocations within 2 w_i R (private) or R (public) of the optimum.
 
-**Floors and ceilings.** A share at a bound does not answer to prices: k may be 0, and L = 1. Rows still have
-at most the constant 1, so residuals never grow. The argument above holds with k_i in [0, hi_i] and m = max(1,
-|1-G|), but for its division by sum lo_i / delta. That is not needed for allocations: with K = sum k_i / delta
+For K > 1 non-separable goods, k_i is a symmetric matrix with eigenvalues in the same interval, and all bounds
+hold with Euclidean norms over goods.
 
-    |U| K <= r (m (D-1) + 1 + m),  and so  (k_i/delta) |U| <= r (m (D-1) + 1 + m),
+**Floors and ceilings.** A share at a bound does not respond to prices, so k may be 0 and L = 1. Residuals
+still never grow. The argument above holds with k_i in [0, hi_i] and m = max(1, |1-G|), except for the
+division by sum lo_i / delta. Allocations do not need that division. With K = sum k_i / delta >= k_i / delta,
 
-for k_i / delta is a part of K; if K = 0 then k_i is. Hence all are at rest only where the allocation is as
-accurate as was asked for. They do come to rest if somebody is strictly between its bounds at the optimum: its
-k_i is then bounded from below on every bounded set of messages, its row has a constant below 1, and every
-other row adds up demands among which its is, at most D rounds old. The factor depends on how far from its
-bounds it is, and is not told.
+    |U| K <= r (m (D-1) + 1 + m),  and so  (k_i/delta) |U| <= r (m (D-1) + 1 + m).
+
+Hence the allocation has the requested accuracy whenever all agents have converged. They do converge if some
+agent is strictly between its bounds at the optimum. Its k_i is then bounded from below on every bounded set
+of messages, so its row has a constant below 1, and every other row depends on its demand within D rounds. The
+rate depends on that agent's distance from its bounds and is not reported.
 """
 
 from __future__ import annotations
@@ -78,14 +76,14 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Contribution:
-    """What one agent says about itself in the convergecast: ranges of k, K + 1 columns if K > 1.
+    """The curvature ranges that one agent contributes to the convergecast.
 
-    Column k is about good k alone; the last one, if there is more than one good, is about all goods
-    together, for the case that some utility is not separable.
+    There is one column per good. With several goods, an extra column covers all goods together; it is used if
+    any utility is not separable.
 
     Attributes:
-        low, high: shape (columns,), > 0.
-        separable: whether this agent's utility is.
+        low, high: positive bounds, shape (columns,).
+        separable: whether this agent's utility is separable.
     """
 
     low: Vector
@@ -94,12 +92,12 @@ class Contribution:
 
     @property
     def sums(self) -> tuple[float, ...]:
-        """To be added up."""
+        """The values to sum over all agents: the lower and upper bounds."""
         return (*self.low.tolist(), *self.high.tolist())
 
     @property
     def maxima(self) -> tuple[float, ...]:
-        """To be maximised: is not separable, hi, -lo, c."""
+        """The values to maximise over all agents: a flag for non-separable utilities, hi, -lo and c."""
         ratio = (self.high - self.low) / (self.high + self.low)
         return (
             float(not self.separable),
@@ -110,12 +108,12 @@ class Contribution:
 
     @property
     def middles(self) -> tuple[float, ...]:
-        """mid, whose largest values are wanted."""
+        """The midpoints of the ranges. The convergecast collects the largest ones."""
         return tuple((0.5 * (self.low + self.high)).tolist())
 
 
 def contribution_of(utility: Utility, rules: Mapping[str, Any]) -> Contribution:
-    """The range of k that an agent contributes: of -Hess v for public goods, of its inverse for private ones.
+    """Return an agent's eigenvalue ranges: of -Hess v for public goods, of its inverse for private goods.
 
     Raises:
         ValueError: for a curvature outside (1/eta, eta), or an unknown choice of parameters.
@@ -138,11 +136,11 @@ def contribution_of(utility: Utility, rules: Mapping[str, Any]) -> Contribution:
 
 
 def contribution(low: Vector, high: Vector, separable: bool) -> Contribution:
-    """What an agent contributes.
+    """Build a ``Contribution`` from bounds per good.
 
     Args:
-        low, high: bounds on k for each good, shape (K,), 0 < low <= high.
-        separable: whether the utility is, so that the bounds are for each good on its own.
+        low, high: bounds on k for each good, shape (K,), with 0 < low <= high.
+        separable: whether the utility is separable, so that each good has independent bounds.
     """
     if low.size > 1:
         low, high = np.append(low, low.min()), np.append(high, high.max())
@@ -151,21 +149,20 @@ def contribution(low: Vector, high: Vector, separable: bool) -> Contribution:
 
 @dataclass(frozen=True, slots=True)
 class SummaryParameters:
-    """The fixed numbers of a summary contract, for one agent.
+    """The parameters of one agent's summary contract. Only ``weight``, ``rest`` and ``norm`` vary by agent.
 
     Attributes:
         weight, rest: w_i and 1 - w_i, shape (K,).
-        delta: the price scale, shape (K,), the same at every agent.
-        stretch: N/(N-1) for plain, 1 otherwise; see ``EchoContract``.
-        norm: the weights of y_i and of n_i^j for every neighbour j in the norm at kappa = 1, shape (K,) each.
-        by_good: whether every good is a mechanism of its own, because all utilities are separable.
-        limit: a bound on L, the same at every agent.
-        amplification: by which an allocation can be off for residuals of 1, the same at every agent.
-        distance: by which messages can be off for residuals of 1, in the norm, the same at every agent.
-        sensitivity: by which an allocation can be off for messages off by 1, the same at every agent.
-        largest: the largest weight of all, over goods.
-        bounded: whether shares have floors or ceilings, so that ``limit`` is 1 at best and ``distance``
-        infinite.
+        delta: the price scale, shape (K,).
+        stretch: N/(N-1) for the plain variant, otherwise 1; see ``EchoContract``.
+        norm: the weights of y_i and of each n_i^j in the norm at kappa = 1, shape (K,) each.
+        by_good: whether all utilities are separable, so that goods are treated independently.
+        limit: an upper bound on L.
+        amplification: the largest allocation error per unit of residual.
+        distance: the largest message error per unit of residual.
+        sensitivity: the largest allocation error per unit of message error.
+        largest: the largest weight over all agents and goods.
+        bounded: whether shares have floors or ceilings. If so, ``limit`` >= 1 and ``distance`` is infinite.
     """
 
     weight: Vector
@@ -183,26 +180,27 @@ class SummaryParameters:
 
     @property
     def guaranteed(self) -> bool:
-        """Whether an allocation at rest is proved accurate, and play comes to rest."""
+        """Whether convergence and the accuracy of the final allocation are proved."""
         return self.limit < 1.0 or (self.bounded and self.limit == 1.0)
 
     def bound(self, diameter: int) -> float:
-        """The factor a round in the norm with kappa = L^(-1/D), if L < 1; else L, which is no factor."""
+        """Return the contraction factor per round, L^(1/D). If L >= 1 there is none, and L is returned."""
         return self.limit ** (1.0 / diameter) if self.limit < 1.0 else self.limit
 
 
 def terms(
     tree: ConvergecastResult, own: Contribution, contract: Mapping[str, Any], public: bool
 ) -> SummaryParameters:
-    """Weights, price scale and certificate; the numbers that must be are the same bits at every agent.
+    """Compute the weights, price scale and certificate. Shared values are bit-identical at every agent.
 
     Args:
-        tree: of a convergecast of all agents' ``Contribution``.
-        own: this agent's.
-        contract: the public rules; keys ``variant``, ``cap`` for weighted, ``delta`` to set it by hand.
+        tree: the result of a convergecast of all agents' contributions.
+        own: this agent's contribution.
+        contract: the public rules, with ``variant`` and optionally ``cap`` and ``delta``.
         public: whether the goods are public.
+
     Raises:
-        ValueError: for an unknown variant, or one that has no weights for so many agents or this environment.
+        ValueError: if the variant is unknown, or does not support this environment or number of agents.
     """
     variant = contract["variant"]
     if variant not in VARIANTS:
@@ -248,7 +246,7 @@ def terms(
 
 
 def stacked(agreed: Sequence[SummaryParameters]) -> SummaryParameters:
-    """The terms of n agents as those of one, with weights of shape (n, K) and without a norm."""
+    """Stack the parameters of n agents into one instance, with weights of shape (n, K) and no norm."""
     weight, rest = np.stack([one.weight for one in agreed]), np.stack([one.rest for one in agreed])
     return replace(agreed[0], weight=weight, rest=rest, norm=(np.empty(0), {}))
 
@@ -256,11 +254,10 @@ def stacked(agreed: Sequence[SummaryParameters]) -> SummaryParameters:
 def foreseen(
     everybody: Sequence[Contribution], contract: Mapping[str, Any], public: bool
 ) -> SummaryParameters:
-    """The terms of the first of some agents, as far as they are equal at all: for whoever knows everybody.
+    """Compute ``terms`` centrally from all contributions. Only the values that all agents share are valid.
 
-    Args: ``everybody``: all agents' contributions; the others as for ``terms``.
     Raises:
-        ValueError: as ``terms``.
+        ValueError: see ``terms``.
     """
     middles = list(zip(*(one.middles for one in everybody), strict=True))
     tree = ConvergecastResult(
@@ -270,7 +267,7 @@ def foreseen(
             tuple(sorted(column, reverse=True)[: most_capped(contract.get("cap", CAP))]) for column in middles
         ),
         agents=len(everybody),
-        # What is said of the tree itself has no influence on what is asked for.
+        # Placeholders: the tree's shape does not affect the price scale or the certificate.
         depth=1,
         diameter=2,
         root="",
@@ -309,7 +306,7 @@ def _column(tree: ConvergecastResult, own: Contribution, k: int) -> GoodStatisti
 def _reach(
     column: GoodStatistics, chosen: VariantParameters, diameter: int, public: bool
 ) -> tuple[float, float]:
-    """Amplification and distance; see the top of this module."""
+    """Return the amplification and distance that the module docstring derives."""
     delta, spread = chosen.delta * chosen.stretch, chosen.spread
     demands = (spread * diameter + 1.0) / (column.low_sum / delta) + diameter - 1  # (|U| + |E_i|) / r
     distance = spread * demands + 1.0 + spread + diameter
@@ -321,7 +318,7 @@ def _reach(
 def _bounded_reach(
     column: GoodStatistics, chosen: VariantParameters, diameter: int, public: bool
 ) -> tuple[float, float]:
-    """The same where shares have floors and ceilings."""
+    """Return the amplification and distance when shares have floors or ceilings."""
     delta, spread = chosen.delta * chosen.stretch, max(1.0, chosen.spread)
     amplification = (
         spread * diameter + 1.0 + column.high_max / delta * (diameter - 1) + chosen.largest * (1.0 + spread)
