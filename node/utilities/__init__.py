@@ -1,7 +1,7 @@
-"""What an agent wants: valuations v_i, strictly concave, with known bounds on their curvature.
+"""Utility functions v_i: strictly concave, with known bounds on their curvature.
 
-One family a module; ``build`` makes the one that an agent's part describes. A valuation never leaves its
-agent. Shapes are (K,) throughout.
+``build`` creates a utility from its description in an agent's configuration. An agent never sends its utility
+to other agents. All vectors have shape (K,).
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ __all__ = [
     "build",
 ]
 
-# family -> what its spec has beside the name of the family.
+# The parameters that each utility family requires.
 FAMILIES = {
     "quadratic": ("theta", "sigma"),
     "quadratic-form": ("hessian", "sigma"),
@@ -45,15 +45,16 @@ FAMILIES = {
 
 
 def build(spec: Mapping[str, Any]) -> Utility:
-    """Make the utility that an agent's part describes.
+    """Create a utility from its description.
 
     Args:
-        spec: ``family`` and what belongs to it, as ``vicinal.topologies.valuations`` makes them: theta,
-            sigma, low, high, centre and width are K numbers each, hessian is K rows of K numbers; class is
-            ``module:Class``, goods is K, and parameters are the class's arguments by name. With ``floor`` and
-            ``ceiling``, K numbers each, or one of them, shares are bounded.
+        spec: ``family`` and its parameters, as ``vicinal.topologies.valuations`` produces them. theta, sigma,
+            low, high, centre and width have K numbers each, and hessian is K x K. A custom utility has class
+            (``module:Class``), goods (K) and parameters (keyword arguments). The optional ``floor`` and
+            ``ceiling`` have K numbers each.
+
     Raises:
-        ValueError: for an unknown family, and parameters that are missing or out of range.
+        ValueError: for an unknown family, or parameters that are missing or out of range.
     """
     if "floor" in spec or "ceiling" in spec:
         return _bounded(spec)

@@ -1,4 +1,4 @@
-"""A valuation of shares with a floor and a ceiling: consumption is not negative, a battery is in between."""
+"""Utilities with a floor and a ceiling on the share, such as the charging limits of a battery."""
 
 from __future__ import annotations
 
@@ -16,13 +16,14 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class BoundedUtility:
-    """v(x) for x between two bounds, good by good; outside nothing is wanted.
+    """A utility whose demand for each good is restricted to an interval.
 
     Attributes:
-        inner: v, separable over goods: only then is a demand the unbounded one, cut off.
-        low, high: shape (K,), low <= high; -inf and inf for none.
+        inner: the unrestricted utility v. It must be separable, or clipping its demand would not be optimal.
+        low, high: the bounds, shape (K,), with low <= high. A missing bound is infinite.
+
     Raises:
-        ValueError: if v is not separable, or bounds do not fit.
+        ValueError: if v is not separable or the bounds are invalid.
     """
 
     inner: Utility
@@ -43,37 +44,37 @@ class BoundedUtility:
 
     @property
     def goods(self) -> int:
-        """K."""
+        """The number of goods, K."""
         return self.inner.goods
 
     @property
     def separable(self) -> bool:
-        """It is."""
+        """Always true, because bounds require a separable utility."""
         return True
 
     @property
     def curvature(self) -> tuple[Vector, Vector]:
-        """That of v between the bounds. At one of them demand does not answer to prices at all."""
+        """The curvature bounds of the inner utility. At a floor or ceiling, demand ignores the price."""
         return self.inner.curvature
 
     def value(self, x: Vector) -> float:
-        """v(x), for x a hair outside as well."""
+        """Return v(x), even if x is slightly outside the bounds."""
         return self.inner.value(x)
 
     def gradient(self, x: Vector) -> Vector:
-        """grad v(x), without what a bound adds to it."""
+        """Return grad v(x), without the multipliers of the bounds."""
         return self.inner.gradient(x)
 
     def demand(self, price: Vector, ridge: Vector | float = 0.0) -> Vector:
-        """The x between the bounds that maximises v(x) - price.x - sum_k ridge_k x_k^2 / 2."""
+        """Return the x within the bounds that maximises v(x) - price.x - sum_k ridge_k x_k^2 / 2."""
         return np.clip(self.inner.demand(price, ridge), self.low, self.high)
 
     def allows(self, x: Vector) -> bool:
-        """Whether x is between the bounds, but for rounding."""
+        """Return whether x is within the bounds, up to rounding."""
         ends = np.abs([self.low, self.high])
         hair = 1e-12 * (np.where(np.isfinite(ends), ends, 0.0).max(axis=0) + np.abs(x))
         return bool(((x >= self.low - hair) & (x <= self.high + hair)).all())
 
     def bound(self, x: Vector) -> NDArray[np.bool_]:
-        """Which numbers of a demand are at a bound."""
+        """Return a mask of the entries of x that are at or beyond a bound."""
         return (x <= self.low) | (x >= self.high)

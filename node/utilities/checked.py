@@ -1,4 +1,4 @@
-"""Holding a gradient against the curvature bounds that its utility declares, wherever it is evaluated.
+"""Run-time verification that a gradient respects the curvature bounds that its utility declares.
 
 Between two points x and y, grad v(y) - grad v(x) = H (y - x) with H the mean of the Hessian along the way
 (mean value theorem). If the eigenvalues of -Hess v lie within [lowest, highest] everywhere, so do those of
@@ -6,10 +6,9 @@ Between two points x and y, grad v(y) - grad v(x) = H (y - x) with H the mean of
 
     -(grad v(y) - grad v(x)).(y - x) / |y - x|^2 >= lowest,    |grad v(y) - grad v(x)| / |y - x| <= highest,
 
-and good by good if v is separable: finite differences are no approximation here, and only the inaccuracy of
-the gradients has to be allowed for. That is a quarter of what is promised of their inverse, for each of the
-two, beside rounding; divided by the distance it becomes the tolerance on the curvature. A violation
-smaller than that, or between the evaluated points and nowhere else, is not seen.
+and the same holds per good if v is separable. These inequalities are exact, so the check allows only for the
+error of the two gradients: rounding plus a quarter of the inversion tolerance each, divided by the distance.
+Smaller violations, and those that average out between evaluated points, go undetected.
 """
 
 from __future__ import annotations
@@ -25,18 +24,18 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Vector
     from vicinal.node.utilities.inversion import Gradient
 
-# How far the points around a given one are, relative to max(1, |x|): near enough to be about that point, far
-# enough for a tolerance on the curvature of about 4e-9 (1 + |gradient|).
+# The probe distance, relative to max(1, |x|). It is small enough to be local, and large enough to measure the
+# curvature to about 4e-9 (1 + |gradient|).
 NEAR = 2.0**-13
 
 
 class GradientChecker:
-    """Looks over the shoulder of whoever evaluates a gradient; remembers the last point and no other.
+    """A gradient wrapper that checks the curvature between each evaluated point and the previous one.
 
     Args:
-        gradient: the gradient, shape (K,), of x, shape (K,).
-        curvature: (lowest, highest), shape (K,), as declared.
-        separable: whether the bounds are good by good.
+        gradient: the gradient function, from shape (K,) to shape (K,).
+        curvature: the declared (lowest, highest), shape (K,) each.
+        separable: whether the bounds apply to each good separately.
     """
 
     def __init__(self, gradient: Gradient, curvature: tuple[Vector, Vector], separable: bool) -> None:
@@ -44,7 +43,7 @@ class GradientChecker:
         self._last: tuple[Vector, Vector] | None = None
 
     def gradient(self, x: Vector) -> Vector:
-        """The gradient at x, held against the one evaluated before.
+        """Return the gradient at x, after comparing it with the gradient at the previous point.
 
         Raises:
             CurvatureLeft: if the curvature between the two is outside the declared bounds.
@@ -56,7 +55,7 @@ class GradientChecker:
         return g
 
     def around(self, x: Vector) -> Vector:
-        """The gradient at x, once the curvature at x has been looked at from all sides.
+        """Return the gradient at x, after probing the curvature in all directions around x.
 
         Raises:
             CurvatureLeft: if it is outside the declared bounds.
@@ -67,7 +66,8 @@ class GradientChecker:
             return g
         values, vectors = np.linalg.eigh(-differences(self.gradient, x, g, NEAR))
         lowest, highest = float(self._curvature[0].min()), float(self._curvature[1].max())
-        # Each column of that Hessian is a mean along another way, so it only says where to look.
+        # Each column of this Hessian averages over a different segment, so its eigenvalues prove nothing. Its
+        # eigenvectors only suggest directions to test.
         for value, direction in ((values[0], vectors[:, 0]), (values[-1], vectors[:, -1])):
             if not lowest <= value <= highest:
                 self._last = x, g

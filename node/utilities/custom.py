@@ -1,7 +1,7 @@
-"""A utility of the user's own: a class with value, gradient and curvature bounds, made to fulfil ``Utility``.
+"""An adapter that turns a user's class with value, gradient and curvature bounds into a ``Utility``.
 
-Whatever it returns is checked, its gradient is inverted, and its curvature is watched at every point
-where that happens. docs/utilities.md says how to write one.
+The adapter validates all return values, inverts the gradient numerically, and checks the curvature at every
+point that the inversion visits. See docs/utilities.md.
 """
 
 from __future__ import annotations
@@ -22,29 +22,31 @@ if TYPE_CHECKING:
 
     from vicinal.node.protocol.numbers import Matrix, Vector
 
-# Distance over which values are held against gradients: small, so that a wrong gradient shows.
+# The step over which value differences are compared with gradients. A small step exposes a wrong gradient.
 _PROBE = 2.0**-6
 
 
 class UserUtility(Protocol):
-    """What a user's class must have. Arguments are fresh float64 arrays of shape (K,).
+    """The interface of a user-defined utility. Arguments are fresh float64 arrays of shape (K,).
 
-    It may also have: ``goods`` (K, if it makes sense for one number of goods only), ``separable`` (False if
-    it is left out and K > 1), ``hessian(x)`` of shape (K, K), which saves evaluations of the gradient, and
-    ``demand(price, ridge)``, which is where the search for the best response then starts.
+    Optional members: ``goods`` (K, if the class supports only one number of goods), ``separable`` (False by
+    default if K > 1), ``hessian(x)`` of shape (K, K), which saves gradient evaluations, and ``demand(price,
+    ridge)``, which gives the starting point of the numerical inversion.
     """
 
     @property
     def curvature(self) -> tuple[ArrayLike, ArrayLike]:
-        """(lowest, highest): numbers or one per good, positive; for every x, the eigenvalues of -Hess v lie
-        between them, or -v'' of each good, if v is separable."""
+        """Positive bounds (lowest, highest) on the eigenvalues of -Hess v at every x.
+
+        Each is one number or one per good. If v is separable, they bound -v'' of each good.
+        """
 
     def value(self, x: Vector) -> float:
-        """v(x), for any x in R^K."""
+        """Return v(x) for any x in R^K."""
         ...
 
     def gradient(self, x: Vector) -> ArrayLike:
-        """grad v(x), shape (K,), computed to about twelve digits."""
+        """Return grad v(x), shape (K,), accurate to about twelve digits."""
         ...
 
 
@@ -53,14 +55,15 @@ _NO_PRICE, _SMALL_PRICE = 1e-100, 1e-3
 
 
 class Custom:
-    """A user's utility, wrapped.
+    """A ``Utility`` that wraps and validates a user's class.
 
     Args:
         user: an instance of the user's class.
         goods: K >= 1.
-        name: of the class, for errors.
+        name: the class name for error messages.
+
     Raises:
-        ValueError: naming what of the class is missing or wrong.
+        ValueError: if a required member is missing or invalid.
     """
 
     def __init__(self, user: UserUtility, goods: int, name: str) -> None:
@@ -89,7 +92,7 @@ class Custom:
         try:
             user = made(**arguments)
         except Exception as error:
-            # The user's code: whatever it raises is the reason.
+            # The user's constructor may raise any exception; report it as the cause.
             raise ValueError(
                 f"{name}: {type(error).__name__}: {error}; expected a class that accepts the "
                 f"arguments {', '.join(parameters) or '(none)'}"
@@ -97,10 +100,10 @@ class Custom:
         return cls(user, goods, name)
 
     def value(self, x: Vector) -> float:
-        """v(x).
+        """Return v(x).
 
         Raises:
-            NotFinite: if it is no finite number.
+            NotFinite: if the value is not a finite number.
         """
         value = np.asarray(self._call("value", x.copy()), dtype=np.float64)
         if value.size != 1 or not np.isfinite(value).all():
@@ -108,7 +111,7 @@ class Custom:
         return float(value.reshape(()))
 
     def gradient(self, x: Vector) -> Vector:
-        """grad v(x), shape (K,).
+        """Return grad v(x), shape (K,).
 
         Raises:
             NotFinite: naming the good, if it is not K finite numbers.
@@ -116,7 +119,7 @@ class Custom:
         return self._vector("gradient", self._call("gradient", x.copy()), x)
 
     def demand(self, price: Vector, ridge: Vector | float = 0.0) -> Vector:
-        """The x with grad v(x) - ridge x = price, to 1e-12 (1 + |price|) or to rounding.
+        """Solve grad v(x) - ridge x = price for x, to within 1e-12 (1 + |price|) or rounding.
 
         Raises:
             CurvatureLeft: if the declared bounds do not hold where the gradient is evaluated.
@@ -129,7 +132,8 @@ class Custom:
         lowest, highest = self.curvature
         aim, noise = accuracy, 0.0
         if np.abs(price).max() < _SMALL_PRICE:
-            # The promised accuracy is absolute here, which is too coarse if all marginal values are small.
+            # At small prices the default accuracy is absolute, which is too coarse if marginal values are
+            # small too.
             size = float((np.abs(price) + np.abs(self.gradient(start)) + lowest * np.abs(start)).max())
             if _NO_PRICE < size < _SMALL_PRICE:
                 aim, noise = accuracy * size, float(accuracy.max())
@@ -139,7 +143,7 @@ class Custom:
             bounds = float(lowest[0]), float(highest[0])
             x = invert(watch.gradient, price, ridge, bounds, start, aim, noise, hessian=self._hessian)
         g = watch.around(x)
-        # Once more, at the very point: a utility that only claims to be separable is not solved by now.
+        # Recheck the final point. This catches a utility that wrongly claims to be separable.
         residual = g - ridge * x - price
         rounding = ROUNDING * (np.abs(g) + np.abs(price) + (highest + ridge) * np.abs(x).sum())
         allowed = np.maximum(accuracy, rounding)
@@ -148,12 +152,12 @@ class Custom:
         return x
 
     def probe(self) -> None:
-        """Try the utility out at 0 and around it, so that what is plainly wrong is known before a run.
+        """Evaluate the utility at and near 0 to find obvious errors before a run.
 
         For concave v, v(y) - v(x) lies between grad v(y).(y-x) and grad v(x).(y-x).
 
         Raises:
-            UtilityError: for anything that is not as promised.
+            UtilityError: if the utility violates its interface.
         """
         x = np.zeros(self.goods)
         g = GradientChecker(self.gradient, self.curvature, self.separable).around(x)
@@ -174,7 +178,7 @@ class Custom:
         self.demand(g)
 
     def _start(self, price: Vector, ridge: Vector) -> Vector:
-        """Where to begin: at what the class proposes, or at 0."""
+        """Return the starting point of the inversion: the user's ``demand`` if defined, otherwise 0."""
         if not self._proposes:
             return np.zeros(self.goods)
         return self._vector("demand", self._call("demand", price.copy(), ridge.copy()), price)
@@ -190,12 +194,12 @@ class Custom:
         return np.asarray(0.5 * (h + h.T))
 
     def _call(self, method: str, *arguments: Vector) -> Any:
-        # What overflows is found by its result, and need not be printed besides.
+        # Suppress NumPy's warnings, because callers detect overflow from the result.
         with np.errstate(all="ignore"):
             return getattr(self._user, method)(*arguments)
 
     def _vector(self, method: str, result: Any, argument: Vector) -> Vector:
-        """What a method returned, as a float64 array of shape (K,) of its own."""
+        """Validate the result of a user's method and copy it to a float64 array of shape (K,)."""
         v = np.array(result, dtype=np.float64)
         if v.size != self.goods or v.ndim > 1:
             raise NotFinite(
@@ -228,7 +232,7 @@ def _bounds(user: UserUtility, goods: int, separable: bool, name: str) -> tuple[
 
 
 def _argument(value: Any) -> Any:
-    """A list of numbers as an array, everything else as it stands."""
+    """Convert a list of numbers to an array, and return any other value unchanged."""
     if not isinstance(value, list | tuple) or not value:
         return value
     plain = all(isinstance(item, int | float) and not isinstance(item, bool) for item in value)

@@ -1,4 +1,4 @@
-"""What can be wrong with a utility while it is used; the driver adds the agent and the round."""
+"""Errors raised while a utility is evaluated. The driver adds the agent and the round to the message."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 
 class UtilityError(Exception):
-    """A utility does not do what it promised. The fault is with whoever wrote or parametrised it."""
+    """A utility violates its interface because of its code or its parameters."""
 
 
 class NotFinite(UtilityError):
@@ -19,13 +19,13 @@ class NotFinite(UtilityError):
 
 
 class CurvatureLeft(UtilityError):
-    """The curvature of a utility has left the bounds that it declares.
+    """The curvature of a utility is outside its declared bounds.
 
     Attributes:
-        good: index of the good whose amount changed most between the two points.
-        x: where, shape (K,): the point evaluated last.
-        seen: the curvature -v'' seen on the way to it, along the line between two evaluated points.
-        declared: (lowest, highest), as declared.
+        good: the index of the good whose amount changed most between the last two evaluated points.
+        x: the last evaluated point, shape (K,).
+        seen: the curvature -v'' measured between those two points.
+        declared: the declared (lowest, highest).
     """
 
     def __init__(
@@ -39,15 +39,15 @@ class CurvatureLeft(UtilityError):
 
 
 class NotInverted(UtilityError):
-    """grad v(x) - ridge x = price could not be solved to the promised accuracy.
+    """The equation grad v(x) - ridge x = price could not be solved to the required accuracy.
 
     Attributes:
-        price: the price in question, shape (K,).
-        residual: the |grad v(x) - ridge x - price| left, for the good that is worst off.
+        price: the price, shape (K,).
+        residual: the remaining |grad v(x) - ridge x - price| of the least accurate good.
     """
 
     def __init__(self, price: Vector, x: Vector, residual: Vector, allowed: Vector) -> None:
-        # The one that is furthest from what is allowed, or no number at all.
+        # Report the good that exceeds its tolerance most. NaN counts as the worst.
         k = int(np.argmax(np.nan_to_num(np.abs(residual) / allowed, nan=np.inf)))
         self.price, self.residual = price, float(abs(residual[k]))
         super().__init__(
@@ -58,6 +58,6 @@ class NotInverted(UtilityError):
 
 
 def shown(x: Vector) -> str:
-    """Numbers of an error message: one as such, several in brackets."""
+    """Format a vector for an error message, without brackets if it has one entry."""
     texts = [f"{value:.9g}" for value in x.tolist()]
     return texts[0] if len(texts) == 1 else f"[{', '.join(texts)}]"

@@ -1,11 +1,10 @@
-"""Solving grad v(x) - ridge x = price for any strictly concave v with known curvature bounds.
+"""Numerical solution of grad v(x) - ridge x = price for a strictly concave v with known curvature bounds.
 
     x = argmax v(x) - price.x - sum_k ridge_k x_k^2 / 2
 
-Accuracy: |grad v(x) - ridge x - price| <= 1e-12 (1 + |price|) (spec of chapter 4, section 1). Where the
-numbers involved are so large that double precision cannot give that, the best x that it can give is
-returned if its residual is explained by rounding, and ``NotInverted`` raised otherwise. Nothing depends on
-calls made before: the same price gives the same bits, in a first run and in a replay.
+The solution satisfies |grad v(x) - ridge x - price| <= 1e-12 (1 + |price|). If double precision cannot
+achieve that, the best x is returned provided that rounding explains its residual; otherwise ``NotInverted``
+is raised. The solvers keep no state, so a replay gives the same bits.
 """
 
 from __future__ import annotations
@@ -27,20 +26,20 @@ if TYPE_CHECKING:
 
 TOLERANCE = 1e-12
 EPS = float(np.finfo(np.float64).eps)
-# By how much a gradient that is computed with care may be off, relative to the largest number that enters
-# it: a handful of operations, each exact to half a unit in the last place, and the same for the residual.
+# The rounding error of a carefully computed gradient, relative to its largest term. It allows half an ulp for
+# each of a few operations in the gradient and the residual.
 ROUNDING = 16 * EPS
-# Halving alone takes 60 steps from the bracket that bounds with highest/lowest = 10^6 leave down to the
-# accuracy asked for, and at least every third step halves.
+# The iteration limit. Bisection needs 60 steps if the curvature bounds differ by a factor of 10^6, and at
+# least every third step is a halving.
 LIMIT = 200
-# Length of a finite difference, relative to max(1, |x|): the square root of the rounding unit. Where
-# curvatures differ by less than 10^6 between directions, its rounding (eps / STEP) and its truncation (STEP)
-# leave a Hessian with which all of 3,600 random cases were solved; steps 16 times as long missed four.
+# The finite-difference step, relative to max(1, |x|). It is sqrt(eps), which balances rounding and
+# truncation. It solved all of 3,600 random cases with condition numbers below 10^6; a step 16 times as long
+# failed on four.
 STEP = 2.0**-26
 
 
 def goal(price: Vector) -> Vector:
-    """The accuracy promised for each good, shape (K,)."""
+    """Return the tolerance on the residual of each good, shape (K,)."""
     return TOLERANCE * (1.0 + np.abs(price))
 
 
@@ -54,29 +53,29 @@ def invert_separable(
     accuracy: Vector,
     noise: float = 0.0,
 ) -> Vector:
-    """Solve gradient_k(x_k) - ridge_k x_k = price_k for every good k, all goods at once.
+    """Solve gradient_k(x_k) - ridge_k x_k = price_k for all goods k at once.
 
-    A secant method inside a bracket. With r the residual at the start, the curvature bounds put the root
-    between x + r/(highest + ridge) and x + r/(lowest + ridge). A step that leaves the bracket is replaced by
-    halving it, and so is every third one if the residual has not halved since. Goods that are done stand
-    still.
+    This is a bracketed secant method. If r is the initial residual, the root lies between x + r/(highest +
+    ridge) and x + r/(lowest + ridge). Bisection replaces a step that leaves the bracket, and every third step
+    unless the residual has halved. Goods that have converged are left unchanged.
 
     Args:
-        gradient: called with x, shape (K,); its component k depends on x_k alone.
-        price, ridge: shape (K,); ridge >= 0.
-        curvature: (lowest, highest) of the gradient's negative slope, shape (K,), positive.
-        start: where to begin, shape (K,).
-        accuracy: residual at which to stop, shape (K,); 0 asks for the best there is.
-        noise: residual that the gradient's own inaccuracy explains, beside rounding.
+        gradient: a function of x, shape (K,), whose component k depends only on x_k.
+        price, ridge: shape (K,), with ridge >= 0.
+        curvature: positive bounds (lowest, highest) on the gradient's negative slope, shape (K,).
+        start: the initial guess, shape (K,).
+        accuracy: the residual at which to stop, shape (K,). With 0 the solver goes as far as it can.
+        noise: the residual allowed for the gradient's inaccuracy, in addition to rounding.
+
     Raises:
-        NotInverted: if what is left is explained neither by ``accuracy`` nor by rounding nor by ``noise``.
+        NotInverted: if the final residual exceeds both ``accuracy`` and rounding plus ``noise``.
     """
     low, high = curvature[0] + ridge, curvature[1] + ridge
     x = start
     g = gradient(x)
     r = g - ridge * x - price
     visited = [(x, g, r)]
-    far = x + r / low * (1.0 + STEP)  # beyond the root, rounding included
+    far = x + r / low * (1.0 + STEP)  # beyond the root even after rounding
     below, above = np.minimum(x, far), np.maximum(x, far)
     slope, earlier = np.sqrt(low * high), r
     for step in range(1, LIMIT + 1):
@@ -94,7 +93,7 @@ def invert_separable(
         if done.any() or not moves.all():
             moves &= ~done
             if not moves.any():
-                break  # between neighbouring doubles there is nothing left to halve
+                break  # every open bracket has shrunk to adjacent floats
             new = np.where(moves, new, x)
         g = gradient(new)
         r_new = g - ridge * new - price
@@ -103,7 +102,7 @@ def invert_separable(
         x, r = new, r_new
         visited.append((x, g, r))
         below, above = np.where(r > 0, x, below), np.where(r < 0, x, above)
-    # For each good the best that was seen, and what rounding may have to do with what is left of it.
+    # Take the best point visited for each good, and accept it if rounding explains its residual.
     points, gradients, residuals = (np.array(rows) for rows in zip(*visited, strict=True))
     chosen = np.argmin(np.abs(residuals), axis=0), np.arange(price.size)
     x, g = points[chosen], gradients[chosen]
@@ -112,7 +111,7 @@ def invert_separable(
 
 
 def _granted(price: Vector, x: Vector, residual: Vector, allowed: Vector) -> Vector:
-    """x, if its residual is finite and allowed.
+    """Return x if its residual is finite and at most ``allowed``.
 
     Raises:
         NotInverted: otherwise.
@@ -133,23 +132,24 @@ def invert(
     noise: float = 0.0,
     hessian: Hessian | None = None,
 ) -> Vector:
-    """Solve gradient(x) - ridge x = price for goods that depend on each other.
+    """Solve gradient(x) - ridge x = price for a non-separable utility.
 
-    Damped Newton on the concave objective F(x) = v(x) - price.x - ridge.x^2/2. Armijo's condition, that F
-    grow in proportion to step and slope, is read off slopes alone: near the solution differences of values
-    are rounding, slopes are not. Let s(t) be the slope of F after the part t of the Newton step d, and the
-    curvatures of F within [low, high]. Up to the crest F gains at least s(0)^2 / (2 high |d|^2), beyond it it
-    loses at most s(t)^2 / (2 low |d|^2). So s(t) >= -1/2 sqrt(low/high) s(0) leaves a gain of three quarters
-    of the former. Otherwise the crest lies before t, and t goes where the line through s(0) and s(t) puts it.
+    This is a damped Newton method on the concave objective F(x) = v(x) - price.x - ridge.x^2/2. Armijo's
+    condition is tested with slopes only, because differences of values drown in rounding near the solution.
+    Let s(t) be the slope of F at the fraction t of the Newton step d, and let F have curvatures in [low,
+    high]. Up to its maximum along d, F gains at least s(0)^2 / (2 high |d|^2). Beyond it, F loses at most
+    s(t)^2 / (2 low |d|^2). So s(t) >= -1/2 sqrt(low/high) s(0) keeps three quarters of the gain. Otherwise t
+    is reduced to the root of the line through s(0) and s(t).
+
+    The arguments not listed here are as for ``invert_separable``.
 
     Args:
-        hessian: of v, shape (K, K), as a function of x, used for as long as its steps halve the residual;
-            None: finite differences of the gradient. It decides how many steps are taken, not how exact
-            the result is.
-        curvature: bounds on the eigenvalues of -Hess v, positive.
-        others: as ``invert_separable``.
+        hessian: returns Hess v(x), shape (K, K). Finite differences replace it if it is None or a step fails
+            to halve the residual. It affects only the speed, not the accuracy.
+        curvature: positive bounds on the eigenvalues of -Hess v.
+
     Raises:
-        NotInverted: likewise.
+        NotInverted: if the required accuracy is not reached.
     """
     lowest, highest = curvature
     low, high = lowest + float(ridge.min()), highest + float(ridge.max())
@@ -171,7 +171,7 @@ def invert(
             return x
         h = hessian(x) if hessian is not None else differences(gradient, x, r + ridge * x + price)
         if not np.isfinite(h).all():
-            break  # overflow: no number is near the solution
+            break  # overflow: the solution is not representable
         d = np.linalg.solve(bounded(-h, lowest, highest) + np.diag(ridge), r)
         slope, t = float(r @ d), 1.0
         for _ in range(LIMIT):
@@ -182,21 +182,21 @@ def invert(
                 break
             t *= slope / (slope - reached)
         if hessian is not None and np.abs(r_new).max() > 0.5 * np.abs(r).max():
-            hessian = None  # a right one does better, once near; differences of a gradient are right
+            hessian = None  # the given Hessian may be wrong, so switch to finite differences
         x, r = new, r_new
         if np.abs(r).max() < least.max():
             best, least, enough, without_progress = x, np.abs(r), allowed, 0
         else:
             without_progress += 1
-        # Far from the solution a step may well raise the largest residual; where all of it is rounding, no
-        # step lowers it.
+        # Stop only if progress has ceased at the level of rounding. Far from the solution, a good step may
+        # increase the largest residual.
         if without_progress >= 3 and (least <= np.maximum(accuracy, enough)).all():
             break
     return _granted(price, best, least, np.maximum(accuracy, enough))
 
 
 def differences(gradient: Gradient, x: Vector, g: Vector, step: float = STEP) -> Matrix:
-    """The Hessian at x from forward differences of the gradient, made symmetric; shape (K, K).
+    """Estimate the symmetric Hessian at x from forward differences of the gradient, shape (K, K).
 
     Args:
         g: the gradient at x.
@@ -211,6 +211,6 @@ def differences(gradient: Gradient, x: Vector, g: Vector, step: float = STEP) ->
 
 
 def bounded(a: Matrix, lowest: float, highest: float) -> Matrix:
-    """The symmetric matrix with the eigenvalues of ``a`` brought within the bounds."""
+    """Return the symmetric matrix ``a`` with its eigenvalues clipped to [lowest, highest]."""
     values, vectors = np.linalg.eigh(a)
     return np.asarray((vectors * np.clip(values, lowest, highest)) @ vectors.T)

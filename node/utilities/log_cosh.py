@@ -1,11 +1,11 @@
-"""A utility that is steep around a target and flatter away from it, separable over goods.
+"""A separable utility whose curvature is highest at a target amount and lower away from it.
 
     v(x) = sum_k sigma x - low x^2/2 - (high - low) w^2 log cosh((x - m) / w)
     v'   = sigma - low x - (high - low) w tanh((x - m) / w)
     -v'' = low + (high - low) / cosh((x - m) / w)^2          in (low, high], = high at x = m
 
-With m the amount that is best if it costs sigma - low m, w the width of the region in which leaving m hurts
-most. For low = high it is a quadratic.
+The centre m is the demand at the price sigma - low m, and w is the width of the region of high
+curvature. For low = high it is a quadratic.
 """
 
 from __future__ import annotations
@@ -22,13 +22,13 @@ from vicinal.node.utilities.inversion import ROUNDING, goal
 if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Vector
 
-# Newton's steps go up to the solution from one side and double their digits; a dozen at most were seen.
+# The limit on Newton steps. Convergence is monotone and quadratic; at most a dozen steps have been observed.
 _STEPS = 100
 
 
 @dataclass(frozen=True, slots=True)
 class LogCosh:
-    """The utility of the module's first lines; all attributes have shape (K,).
+    """The log-cosh utility defined in the module docstring. All attributes have shape (K,).
 
     Attributes:
         low, high: bounds of -v'', 0 < low <= high.
@@ -58,21 +58,21 @@ class LogCosh:
 
     @property
     def goods(self) -> int:
-        """K."""
+        """The number of goods, K."""
         return self.low.size
 
     @property
     def separable(self) -> bool:
-        """It is."""
+        """Always true, because the utility is a sum over goods."""
         return True
 
     @property
     def curvature(self) -> tuple[Vector, Vector]:
-        """(low, high); both are attained, low in the limit."""
+        """The tight bounds (low, high) on -v''. The lower one is approached far from the centre."""
         return self.low, self.high
 
     def value(self, x: Vector) -> float:
-        """v(x), summed exactly over goods. log cosh neither overflows nor loses digits near 0."""
+        """Return v(x), summed exactly over goods. The formulas avoid overflow, and cancellation near 0."""
         u = np.abs((x - self.centre) / self.width)
         near = np.log1p(2.0 * np.square(np.sinh(0.5 * np.minimum(u, 1.0))))  # cosh u = 1 + 2 sinh(u/2)^2
         log_cosh = np.where(u < 1.0, near, u + np.log1p(np.exp(-2.0 * u)) - math.log(2.0))
@@ -80,18 +80,18 @@ class LogCosh:
         return math.fsum(((self.sigma - 0.5 * self.low * x) * x - bend).tolist())
 
     def gradient(self, x: Vector) -> Vector:
-        """sigma - low x - (high - low) w tanh((x - m) / w)."""
+        """Return v'(x) = sigma - low x - (high - low) w tanh((x - m) / w)."""
         bend = (self.high - self.low) * self.width * np.tanh((x - self.centre) / self.width)
         return np.asarray(self.sigma - self.low * x - bend)
 
     def demand(self, price: Vector, ridge: Vector | float = 0.0) -> Vector:
-        """The x with v'(x) - ridge x = price for every good, to 1e-12 (1 + |price|) or to rounding.
+        """Solve v'(x) - ridge x = price for every good, to within 1e-12 (1 + |price|) or rounding.
 
         Raises:
             NotInverted: if it cannot be found, because a number overflows.
         """
         ridges = np.broadcast_to(np.asarray(ridge, dtype=np.float64), price.shape)
-        # K is small as a rule, and then Python's numbers are twenty times as fast as arrays.
+        # K is usually small, and then Python floats are twenty times as fast as arrays.
         x = np.array(
             [
                 _solve(*numbers)
@@ -120,11 +120,11 @@ class LogCosh:
 def _solve(
     price: float, ridge: float, low: float, high: float, sigma: float, centre: float, width: float
 ) -> float:
-    """x for one good.
+    """Return the demand for one good.
 
-    With u = (x - m)/w the equation is alpha u + tanh u = beta; odd, so beta >= 0 will do. Its left side is
-    concave for u >= 0 and at most (1 + alpha) u and alpha u + 1, which bounds u from below. From below,
-    Newton's steps on a concave increasing function rise and never pass the root.
+    With u = (x - m)/w the equation is alpha u + tanh u = beta. It is odd in u, so assume beta >= 0. For u >=
+    0 the left side is at most (1 + alpha) u and alpha u + 1, which gives a lower bound on u. The left side is
+    concave and increasing, so Newton's method rises from there without overshooting.
     """
     slope, gap = low + ridge, high - low
     if gap == 0.0:
@@ -139,6 +139,6 @@ def _solve(
             break
         u += rise
     x = centre + width * math.copysign(u, beta)
-    # One more step in x itself: where |m| is large beside x, the line above has cost digits.
+    # A final Newton step in x recovers the digits lost above when |m| is much larger than |x|.
     t = math.tanh((x - centre) / width)
     return x + (sigma - price - slope * x - gap * width * t) / (slope + gap * (1.0 - t * t))

@@ -1,4 +1,4 @@
-"""The valuations of many agents at once, for programs that compute with arrays over agents."""
+"""Evaluation of many agents' utilities at once, for vectorised protocols."""
 
 from __future__ import annotations
 
@@ -17,26 +17,26 @@ if TYPE_CHECKING:
 
 
 class UtilityBatch:
-    """Valuations of n agents, K goods each: answers are those of each agent's own, bit for bit.
+    """The utilities of n agents over K goods. Results are bit-identical to evaluating each separately.
 
-    Quadratic ones are computed as arrays, all others agent by agent.
+    Quadratic utilities are evaluated as arrays, and all others one agent at a time.
 
     Args:
-        utilities: agent -> its own, of equally many goods.
+        utilities: agent -> its utility. All must have the same number of goods.
     """
 
     def __init__(self, utilities: Mapping[AgentId, Utility]) -> None:
         numbered = list(enumerate(utilities.items()))
         quadratic = [(k, v) for k, (_, v) in numbered if type(v) is Quadratic]
         self._others = [(k, i, v) for k, (i, v) in numbered if type(v) is not Quadratic]
-        # Most networks have one family, and then nothing needs to be picked out.
+        # If all utilities are quadratic, as is usual, a slice avoids the cost of indexing.
         self._rows = np.array([i for i, _ in quadratic]) if self._others else np.s_[:]
         shape = (len(quadratic), numbered[0][1][1].goods)
         self._theta = np.array([v.theta for _, v in quadratic]).reshape(shape)
         self._sigma = np.array([v.sigma for _, v in quadratic]).reshape(shape)
 
     def gradient(self, x: Matrix) -> Matrix:
-        """grad v_i(x_i) for every agent i, shape (n, K)."""
+        """Return grad v_i(x_i) for every agent i, shape (n, K)."""
         found = np.empty_like(x)
         if self._theta.size:
             found[self._rows] = 2.0 * self._theta * x[self._rows] + self._sigma
@@ -44,7 +44,7 @@ class UtilityBatch:
         return found
 
     def demand(self, price: Matrix, ridge: Matrix | Vector | float = 0.0) -> Matrix:
-        """``Utility.demand`` of every agent at its own price and ridge, shape (n, K)."""
+        """Return ``Utility.demand`` of every agent at its own price and ridge, shape (n, K)."""
         found = np.empty_like(price)
         ridges = np.broadcast_to(ridge, price.shape)
         if self._theta.size:

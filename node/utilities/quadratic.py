@@ -1,4 +1,4 @@
-"""Quadratics: separable over goods, as in the thesis' simulations, or with interdependent goods."""
+"""Quadratic utilities, either separable as in the thesis' simulations or with interdependent goods."""
 
 from __future__ import annotations
 
@@ -11,14 +11,13 @@ import numpy as np
 if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Matrix, Vector
 
-# Entries of a Hessian that differ by this part of the largest one differ by the rounding of whoever worked
-# them out.
+# A Hessian's asymmetry up to this fraction of its largest entry is treated as rounding.
 ROUNDED = 16 * float(np.finfo(np.float64).eps)
 
 
 @dataclass(frozen=True, slots=True)
 class Quadratic:
-    """v(x) = sum_k theta_k x_k^2 + sigma_k x_k (thesis section 5.2).
+    """The separable utility v(x) = sum_k theta_k x_k^2 + sigma_k x_k (thesis section 5.2).
 
     Attributes:
         theta: shape (K,), < 0; half the second derivative.
@@ -40,45 +39,45 @@ class Quadratic:
 
     @property
     def goods(self) -> int:
-        """K."""
+        """The number of goods, K."""
         return self.theta.size
 
     @property
     def separable(self) -> bool:
-        """It is."""
+        """Always true, because the utility is a sum over goods."""
         return True
 
     @property
     def curvature(self) -> tuple[Vector, Vector]:
-        """-v'' = -2 theta exactly, so both bounds are equal."""
+        """The bounds on -v'', which both equal -2 theta."""
         return -2.0 * self.theta, -2.0 * self.theta
 
     def value(self, x: Vector) -> float:
-        """v(x), summed exactly over goods."""
+        """Return v(x), summed exactly over goods."""
         return math.fsum(((self.theta * x + self.sigma) * x).tolist())
 
     def gradient(self, x: Vector) -> Vector:
-        """2 theta x + sigma."""
+        """Return the marginal values 2 theta x + sigma."""
         return 2.0 * self.theta * x + self.sigma
 
     def demand(self, price: Vector, ridge: Vector | float = 0.0) -> Vector:
-        """(price - sigma) / (2 theta - ridge)."""
+        """Return the demand (price - sigma) / (2 theta - ridge)."""
         return (price - self.sigma) / (2.0 * self.theta - ridge)
 
 
 @dataclass(frozen=True, slots=True)
 class QuadraticForm:
-    """v(x) = x'Hx/2 + sigma'x.
+    """The utility v(x) = x'Hx/2 + sigma'x.
 
     Attributes:
-        hessian: H, shape (K, K), symmetric but for rounding, which is evened out; all eigenvalues negative.
-        sigma: shape (K,); marginal value of the first unit of each good.
+        hessian: H, shape (K, K), negative definite. Asymmetry due to rounding is averaged out.
+        sigma: the marginal values at x = 0, shape (K,).
     """
 
     hessian: Matrix
     sigma: Vector
     _eigenvalues: Vector = field(init=False, repr=False, compare=False)
-    # The last ridge and the inverse that belongs to it: a contract asks with one and the same.
+    # Caches the inverse for the last ridge, because a contract always uses the same ridge.
     _factor: list[tuple[bytes, Matrix, Matrix]] = field(
         init=False, repr=False, compare=False, default_factory=list
     )
@@ -106,7 +105,7 @@ class QuadraticForm:
 
     @property
     def goods(self) -> int:
-        """K."""
+        """The number of goods, K."""
         return self.sigma.size
 
     @property
@@ -116,24 +115,24 @@ class QuadraticForm:
 
     @property
     def curvature(self) -> tuple[Vector, Vector]:
-        """Smallest and largest eigenvalue of -H, for all goods; if H is diagonal, each good's own."""
+        """The extreme eigenvalues of -H, repeated for all goods. For a diagonal H, each good's entry."""
         if self.separable:
             own = -np.diag(self.hessian)
             return own, own
         return np.full(self.goods, self._eigenvalues[0]), np.full(self.goods, self._eigenvalues[-1])
 
     def value(self, x: Vector) -> float:
-        """v(x), summed exactly."""
+        """Return v(x), summed exactly."""
         return math.fsum(
             [*(0.5 * self.hessian * np.outer(x, x)).ravel().tolist(), *(self.sigma * x).tolist()]
         )
 
     def gradient(self, x: Vector) -> Vector:
-        """H x + sigma."""
+        """Return the marginal values H x + sigma."""
         return np.asarray(_times(self.hessian, x) + self.sigma)
 
     def demand(self, price: Vector, ridge: Vector | float = 0.0) -> Vector:
-        """(H - diag(ridge))^{-1} (price - sigma), refined once, so that its residual is rounding."""
+        """Return (H - diag(ridge))^{-1} (price - sigma), refined once to reduce the residual to rounding."""
         key = np.asarray(ridge, dtype=np.float64).tobytes()
         if not self._factor or self._factor[0][0] != key:
             matrix = self.hessian - np.diag(np.broadcast_to(ridge, self.sigma.shape))
@@ -145,5 +144,5 @@ class QuadraticForm:
 
 
 def _times(matrix: Matrix, x: Vector) -> Vector:
-    """The product, summed in an order that no linear algebra library chooses."""
+    """Multiply a matrix by a vector without BLAS, so that the order of summation is fixed."""
     return np.asarray((matrix * x).sum(axis=1))

@@ -1,4 +1,4 @@
-"""The interface of a valuation: what a mechanism may ask of it."""
+"""The interface through which mechanisms evaluate a utility."""
 
 from __future__ import annotations
 
@@ -21,19 +21,21 @@ class Utility(Protocol):
 
     @property
     def curvature(self) -> tuple[Vector, Vector]:
-        """Bounds (lowest, highest) on the eigenvalues of -Hess v, both positive, shape (K,): for each good
-        on its own if v is separable, else the same for all goods."""
+        """Positive bounds (lowest, highest) on the eigenvalues of -Hess v, shape (K,) each.
+
+        If v is separable, each good has its own bounds. Otherwise they are equal for all goods.
+        """
 
     def value(self, x: Vector) -> float:
-        """v(x) in money, for an allocation x of shape (K,)."""
+        """Return v(x) in money, for an allocation x of shape (K,)."""
         ...
 
     def gradient(self, x: Vector) -> Vector:
-        """grad v(x), money per unit, shape (K,)."""
+        """Return grad v(x) in money per unit, shape (K,)."""
         ...
 
     def demand(self, price: Vector, ridge: Vector | float = 0.0) -> Vector:
-        """The x that maximises v(x) - price.x - sum_k ridge_k x_k^2 / 2, shape (K,). Not clipped.
+        """Return the x that maximises v(x) - price.x - sum_k ridge_k x_k^2 / 2, shape (K,), without clipping.
 
         With ridge = 0 it is (grad v)^{-1}(price).
 
