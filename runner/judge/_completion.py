@@ -1,4 +1,4 @@
-"""Fill in the optional fields that a user's protocol leaves out of its result, and check the declared ones."""
+"""Fill in the optional fields of agents' results, and check the declared ones."""
 
 from __future__ import annotations
 
@@ -38,7 +38,8 @@ def complete_reports(mechanism: Mechanism, reports: Reports, graph: nx.DiGraph) 
     for agent, report in finished.items():
         if not isinstance(report["result"], dict):
             raise UserError(
-                f"mechanism {mechanism.name}: agent {agent} returned {report['result']!r}; expected an AgentResult"
+                f"mechanism {mechanism.name}: agent {agent} returned {report['result']!r}; "
+                "expected an AgentResult"
             )
     if all(_is_complete(mechanism, report["result"]) for report in finished.values()):
         return reports
@@ -64,7 +65,7 @@ def require_outcome(mechanism: Mechanism, results: Results) -> None:
         for agent, result in results.items():
             if column.name not in result:
                 raise UserError(
-                    f"mechanism {mechanism.name}: the result of agent {agent} has no field {column.name!r}, only "
+                    f"mechanism {mechanism.name}: agent {agent}'s result has no field {column.name!r}, only "
                     f"{', '.join(result)}; add the field or change the mechanism's `outcome`"
                 )
 

@@ -132,7 +132,7 @@ def gather(
             if (report["result"] or {}).get("stopped") is not None:
                 # `vicinal record` may have been given a different scenario from the one that the agents ran.
                 raise RunFailed(
-                    f'agent {i} ran asynchronously, but the scenario that judges it has synchrony.mode = "rounds"; '
+                    f'agent {i} ran asynchronously, but the given scenario has synchrony.mode = "rounds"; '
                     "expected the scenario that the agents run"
                 )
     parts = components_of(standing, loaded.graph.edges, free=free)

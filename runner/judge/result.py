@@ -261,7 +261,7 @@ def judge(
     for name in sorted(numbers.keys() & dir(Result)):
         if name in ("checks", "passed") or numbers[name] != getattr(result, name):
             raise UserError(
-                f"mechanism {family.name}: judge() returns {name!r}, which Result.{name} would hide; rename it"
+                f"mechanism {family.name}: judge() returns {name!r}, which Result reserves; rename it"
             )
     return result
 

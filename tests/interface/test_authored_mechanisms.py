@@ -139,7 +139,8 @@ def test_every_bundled_mechanism_declares_an_outcome_that_its_results_fill(name,
 
 def test_all_exported_names_exist_and_those_for_agents_import_nothing_heavy():
     assert all(getattr(vicinal.mechanisms, name) is not None for name in vicinal.mechanisms.__all__)
-    code = f"import sys, tests.interface.authored; print([m for m in sys.modules if m.startswith({plugins.HEAVY})])"
+    code = "import sys, tests.interface.authored; "
+    code += f"print([m for m in sys.modules if m.startswith({plugins.HEAVY})])"
     assert subprocess.check_output([sys.executable, "-c", code], cwd=ROOT, text=True) == "[]\n"
 
 

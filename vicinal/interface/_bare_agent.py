@@ -43,7 +43,8 @@ def run_agent(config: AgentConfig, resume: Any = None) -> Protocol:
         value = json.loads(json.dumps(plain(returned), allow_nan=False, default=lambda array: array.tolist()))
     except (AttributeError, TypeError, ValueError):
         raise ValueError(
-            f"the protocol returned {returned!r}; expected finite numbers, arrays, text, lists, dicts or a dataclass"
+            f"the protocol returned {returned!r}; "
+            "expected finite numbers, arrays, text, lists, dicts or a dataclass"
         ) from None
     if isinstance(returned, AgentResult):
         return ReturnValue(value, satisfied=returned.satisfied, stalled=returned.stalled)

@@ -37,7 +37,7 @@ class BareProtocolSection(Section):
 
 
 class BareProtocol(Mechanism):
-    """Run any protocol function. Its return values are reported, but there is no reference to judge them by."""
+    """Run any protocol function. Its return values are reported without a verdict."""
 
     section = BareProtocolSection
     protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.interface._bare_agent:run_agent"}

@@ -1,4 +1,4 @@
-"""The default evaluation of a run, for mechanisms that declare their outcome and do not judge it themselves."""
+"""The default evaluation of a run, for mechanisms that declare their outcome and have no judge."""
 
 from __future__ import annotations
 
@@ -23,7 +23,6 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, Protocol
     from vicinal.runner.judge.recorded_run import RecordedRun
     from vicinal.runner.judge.result import Result
-    from vicinal.runner.record.parquet import Record
 
 REPLAY = "replay"
 # A replay on another machine may round differently.
@@ -31,12 +30,12 @@ REPLAY_TOLERANCE = 1e-9
 
 
 def collect_columns(outcome: OutcomeSpec, run: FinishedRun) -> dict[str, Any]:
-    """Return the outcome's columns by their keys, and the last value of each recorded measurement."""
+    """Return the outcome's columns by their keys, and the names of the recorded measurements."""
     numbers: dict[str, Any] = {
         column.key: {agent: _to_lists(result[column.name]) for agent, result in run.results.items()}
         for column in outcome.columns
     }
-    return numbers | {"last_recorded": {} if run.record is None else _read_last_values(run.record)}
+    return numbers | {"recorded_names": [] if run.record is None else list(run.record.measurements)}
 
 
 def _to_lists(value: Any) -> Any:
@@ -83,7 +82,7 @@ def list_checks(result: Result) -> Iterator[Check]:
 
 def list_quantities(outcome: OutcomeSpec, result: Result) -> Iterator[Quantity]:
     """Yield a quantity for each numeric column of the outcome and for each recorded measurement."""
-    recorded = dict(result.numbers.get("last_recorded", {}))
+    recorded = dict.fromkeys(result.numbers.get("recorded_names", ()))
     for column in outcome.columns:
         values = {agent: flatten(value) for agent, value in result.numbers.get(column.key, {}).items()}
         numeric = {agent: row for agent, row in values.items() if row is not None}
@@ -96,8 +95,8 @@ def list_quantities(outcome: OutcomeSpec, result: Result) -> Iterator[Quantity]:
         else:
             unit = "money" if column == outcome.payment else "as returned"
             yield Quantity(column.name, column.key, column.name.capitalize(), unit, numeric, each="entry")
-    for name, last in recorded.items():
-        yield Quantity(name, name, name.replace("_", " ").capitalize(), "as recorded", last, each="entry")
+    for name in recorded:
+        yield Quantity(name, name, name.replace("_", " ").capitalize(), "as recorded", each="entry")
 
 
 def flatten(value: Any) -> list[float] | None:
@@ -108,11 +107,6 @@ def flatten(value: Any) -> list[float] | None:
         return None
     rows = [flatten(item) for item in value]
     return None if None in rows else [x for row in rows for x in row or ()]
-
-
-def _read_last_values(record: Record) -> dict[str, dict[str, list[float]]]:
-    """Return measurement -> agent -> the last values recorded."""
-    return {name: record.latest_vectors(name) for name in record.measurements}
 
 
 def replay(game: Game, protocol: Callable[[AgentConfig], Protocol] = protocol_of) -> Mapping[str, Any]:

@@ -17,7 +17,7 @@ def name_object(target: object) -> str:
     module, name = getattr(target, "__module__", ""), getattr(target, "__qualname__", "")
     if getattr(sys.modules.get(module), name, None) is not target:
         raise ValueError(
-            f"{name or repr(target)} cannot be imported by name; expected a function or class that is defined "
+            f"{name or repr(target)} cannot be imported by name; expected a function or class defined "
             "at the top level of a module"
         )
     return f"{module}:{name}"

@@ -35,7 +35,7 @@ class PrivateInputsSection(Section):
 
 
 class PrivateInputs(Environment):
-    """Give each agent its input as ``config.private["value"]``. A ``DirectMechanism`` supplies the utilities."""
+    """Give each agent its input as ``config.private["value"]``. A ``DirectMechanism`` defines utilities."""
 
     kind = PRIVATE_INPUTS
     section = PrivateInputsSection

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import copy
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeVar, cast
 
@@ -59,7 +60,7 @@ class DirectMechanism(Mechanism, Generic[T]):
 
     Implement ``protocol`` and ``utility``, and ``optimum`` to have efficiency checked. The scenario gives the
     inputs in ``environment.values``, where they are validated against ``T``: a number, a list, a dict or a
-    ``TypedDict``. Annotated class attributes, such as ``reserve: float = 0.0``, become keys of ``[mechanism]``.
+    ``TypedDict``. Annotated attributes, such as ``reserve: float = 0.0``, become keys of ``[mechanism]``.
 
     Agents import the subclass, so its module must not import pydantic, networkx or pyarrow at the top.
     """
@@ -116,10 +117,22 @@ def _run_agent(config: AgentConfig, resume: None = None, strategy: Strategy | No
             raise ValueError(f"{config.rules['mechanism']} supports only the strategies scale and exaggerate")
         private = mechanism.misreport(private, strategy.size)
     routes = yield from survey(config.agent)
-    result = yield from mechanism.protocol(config.agent, private, routes)
+    result, rounds = yield from _count_rounds(mechanism.protocol(config.agent, private, routes))
     if not isinstance(result, AgentResult):
         raise TypeError(f"protocol() returned {result!r}; expected an Allocation or another AgentResult")
-    return result
+    return replace(result, agents=len(routes.agents), diameter=routes.diameter, play_rounds=rounds)
+
+
+def _count_rounds(protocol: Protocol) -> Generator[Say, Heard, tuple[object, int]]:
+    """Run a protocol, and return its result and its number of rounds."""
+    rounds = 0
+    try:
+        say = next(protocol)
+        while True:
+            rounds += 1
+            say = protocol.send((yield say))
+    except StopIteration as stop:
+        return stop.value, rounds
 
 
 def _scale(value: object, factor: float) -> object:
