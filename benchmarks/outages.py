@@ -116,7 +116,7 @@ async def down(k: int) -> dict[str, Any]:
 
     def watch(agent: str, info: Mapping[str, Any]) -> None:
         screen.update(agent, info)
-        text = screen.facts().get("seem to be down", "")
+        text = screen.facts().get("suspected down", "")
         for victim in (KILLED, FROZEN):
             if victim in text and "began" in clocks and (late := time.monotonic() - clocks["began"] - at) > 0:
                 named.setdefault(victim, late)

@@ -80,7 +80,7 @@ def _played(
         assert process.stderr is not None
         for line in process.stderr:
             print(f"    {line.rstrip()}", file=sys.stderr)
-            if lose and line.startswith("playing"):
+            if lose and line.startswith("running"):
                 machines.kill(lose)
                 print(f"    machine {lose} is lost", file=sys.stderr)
                 lose = None

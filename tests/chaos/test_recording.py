@@ -50,7 +50,7 @@ async def test_record_is_complete_although_agents_and_twice_the_broker_were_kill
         result = await live.result()
     assert result.restarts == 3
     assert rows(tmp_path / "run") == expected
-    assert sum("is started again" in text for text in live.warnings) == 5
+    assert sum("is restarting" in text for text in live.warnings) == 5
     assert not [text for text in live.warnings if "record" in text]
 
 
@@ -75,4 +75,4 @@ async def test_record_is_complete_although_the_recorder_was_killed(spy: Spy, tmp
         os.kill(recorder, signal.SIGKILL)
         await live.result()
     assert rows(tmp_path / "run") == expected
-    assert live.warnings == ["the recorder was killed by signal 9 and is started again"]
+    assert live.warnings == ["the recorder was killed by signal 9 and is restarting"]

@@ -108,7 +108,7 @@ def hold(made):
 
 
 def wait_for_play(played):
-    until(lambda: "playing: 7 agents" in (played.out / "result").read_text(), played.process)
+    until(lambda: "running: 7 agents" in (played.out / "result").read_text(), played.process)
 
 
 def signal_child(namespace, pod, name):

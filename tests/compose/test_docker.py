@@ -156,7 +156,7 @@ def test_a_killed_agent_comes_back_and_the_result_is_the_same(play, tmp_path):
         override(project, **{"agent-a06": {"environment": {held.GATE: "/gate/round"}, "volumes": [mount]}})
 
     played = play(hold)
-    until(lambda: "\nplaying: 7 agents" in played.said, played.process)
+    until(lambda: "\nrunning: 7 agents" in played.said, played.process)
     agent = played.container("agent-a01")
     # All that runs in there but for its init, which then ends as if it had been killed itself.
     subprocess.run(["docker", "exec", agent, "sh", "-c", "kill -KILL -1"], capture_output=True, timeout=WAIT)
@@ -186,7 +186,7 @@ def test_a_broker_that_a_fault_kills_comes_back_and_the_result_is_the_same(play,
     )
     played = play(overrides=[events(*kinds)])
     assert played.process.wait(WAIT) == 0, played.said
-    assert "the broker was killed and is started again" in played.said
+    assert "the broker was killed and is restarting" in played.said
     (run_dir,) = (played.out / "runs").iterdir()
     found = json.loads((run_dir / "result.json").read_text())
     expected = run(TREE, virtual=True, plot=False, out=tmp_path / "virtual").as_dict()

@@ -66,9 +66,9 @@ async def test_an_agent_that_cannot_go_on_ends_the_run(deployment):
     deployment.up("agent-a01")
     deployment.up("agent-a02")
     assert deployment.processes["recorder"].wait(WAIT) == 1
-    assert "plays by other rules" in deployment.err("recorder").splitlines()[-1]
+    assert "uses rules that differ" in deployment.err("recorder").splitlines()[-1]
     (run_dir,) = (deployment.project.out / "runs").iterdir()
-    assert "plays by other rules" in json.loads((run_dir / "failed.json").read_text())["error"]
+    assert "uses rules that differ" in json.loads((run_dir / "failed.json").read_text())["error"]
     # The agent itself has left with a code that Docker shows, and one line.
     failed = deployment.processes["agent-a02"]
     assert failed.wait(WAIT) == 1
@@ -118,7 +118,7 @@ def test_a_run_that_does_not_begin_is_given_up(broker, tmp_path, capsys):
     access, out = broker.folder("recorder") / "secrets" / "recorder.json", str(tmp_path / "run")
     asked = ["record", str(TREE), "--set=topology.agents=3", "--access", str(access), "--out", out]
     assert cli.main([*asked, "--quiet", "--patience", "0.1"]) == 1
-    assert "no progress for 0.1 s: no agent has been heard of" in capsys.readouterr().err
+    assert "no progress for 0.1 s: no agent has reported" in capsys.readouterr().err
 
 
 def test_a_recorder_without_a_broker_or_with_a_file_of_something_else(compose, tmp_path, capsys):

@@ -135,7 +135,7 @@ def test_faults_of_messages_cannot_be_made_inside_tls(emptied, vicinal_run):
     guest = guest_of(emptied)
     code, said = vicinal_run("--broker", url_of(guest), "--ca", guest.ca, "--set=faults.loss=0.1")
     assert code == 2
-    assert "inside TLS nobody can tell them apart" in said
+    assert "the proxy cannot read TLS traffic" in said
 
 
 # --- with a certificate -----------------------------------------------------------------------------------

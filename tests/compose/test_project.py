@@ -33,7 +33,7 @@ KINDS = {
     "one connection per host": (("broker.connections=host",), {"hosts": 2}),
     "guest with a password": ((), {"guest": "password"}),
     "guest with a certificate": ((), {"guest": "certificate"}),
-    "started again": (RESTARTING, {}),
+    "restarted": (RESTARTING, {}),
     "with a page": ((), {"page": True}),
     "built from a checkout": ((), {"checkout": "../$HOME/vicinal"}),
     "images of a registry": ((), {"images": "registry.example/team/vicinal"}),
@@ -384,7 +384,7 @@ def test_a_folder_that_cannot_be_made(refused, tmp_path):
     [
         ('{kind="leave", at=1, agents=["a01"]}', "faults.event[0]: a permanent leave"),
         ('{kind="crash", at=1, agents=["a01"], down="forever"}', "faults.event[0]: a permanent crash"),
-        ('{kind="join", at=1, agents=["a01"]}', "expected one process an agent, without --hosts"),
+        ('{kind="join", at=1, agents=["a01"]}', "expected one process per agent, so omit --hosts"),
     ],
 )
 def test_faults_that_containers_cannot_have(refused, event, said):

@@ -109,7 +109,7 @@ def test_a_failure_ends_the_run_and_the_first_one_counts(heard):
 
 def test_an_agent_with_other_rules_than_the_scenario_s_ends_the_run(heard):
     heard.status(LEAF, UP, digest="0" * 16)
-    assert f"agent {LEAF} plays by other rules" in str(heard.watch.failure)
+    assert f"agent {LEAF} uses rules that differ" in str(heard.watch.failure)
 
 
 def test_new_rounds_are_progress_and_old_ones_are_not(heard):
@@ -132,8 +132,8 @@ def test_who_waits_for_whom_is_told(heard):
 def test_agents_never_heard_of_are_named(heard):
     for agent in AGENTS[:-1]:
         heard.report(agent, "progress")
-    assert heard.watch.stuck() == f"nothing was ever heard of agent {AGENTS[-1]}"
-    assert Heard().watch.stuck() == "no agent has been heard of"
+    assert heard.watch.stuck() == f"no report was received from agent {AGENTS[-1]}"
+    assert Heard().watch.stuck() == "no agent has reported"
 
 
 def test_the_dead_are_those_whose_connection_was_lost_before_a_result(heard):

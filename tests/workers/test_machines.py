@@ -54,7 +54,7 @@ def played(machines, pool, folder, strike):
     """A run over a server on each machine that is struck while everybody plays; what it printed."""
     arguments = "binary-tree-31", "--listen", "workers", "--set", "recovery.restart=true"
     process = vicinal(machines, pool, folder, *arguments)
-    said = next(line for line in process.stderr if line.startswith("playing"))
+    said = next(line for line in process.stderr if line.startswith("running"))
     strike()  # 391 rounds of 40 ms are left
     out, err = process.communicate()
     assert process.returncode == 0, said + err
