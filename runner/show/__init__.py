@@ -1,1 +1,1 @@
-"""Results for people: tables, progress, figures and the page."""
+"""Presentation of runs: terminal tables, progress displays, figures and the web page."""

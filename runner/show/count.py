@@ -1,5 +1,4 @@
-"""How much of a long piece of work is done: a bar in the terminal, or a line now and then where there is
-none."""
+"""Progress display for long tasks: a bar on a terminal, periodic lines otherwise."""
 
 from __future__ import annotations
 
@@ -22,19 +21,19 @@ if TYPE_CHECKING:
 
     from rich.console import Console
 
-# Without a terminal, seconds from one line to the next.
+# Seconds between progress lines when the output is not a terminal.
 LINE_EVERY = 10.0
 
 
 class ProgressCounter:
-    """A context manager.
+    """Context manager that shows how many steps of a task are complete.
 
     Args:
-        console: where to; give one on stderr, so that stdout holds results only.
-        what: is being done.
-        total: how many pieces there are; None: nobody knows, and only the time is shown.
-        quiet: whether to say nothing.
-        clock: seconds, monotonic; for tests.
+        console: output console. Use stderr, so that stdout contains only results.
+        what: description of the task.
+        total: number of steps. If None, only the elapsed time is shown.
+        quiet: suppress all output.
+        clock: monotonic clock in seconds, replaceable in tests.
     """
 
     def __init__(
@@ -58,7 +57,7 @@ class ProgressCounter:
             TimeElapsedColumn(),
             console=console,
             transient=True,
-            redirect_stdout=False,  # results go where the user sends them
+            redirect_stdout=False,  # leave stdout alone: it carries the results
             disable=quiet or not console.is_terminal,
         )
         self._task = self._bar.add_task(what, total=total, more="")
@@ -73,10 +72,10 @@ class ProgressCounter:
         self._bar.stop()
 
     def advance(self, more: str = "") -> None:
-        """One piece is done.
+        """Count one completed step.
 
         Args:
-            more: what else there is to say of all so far.
+            more: status text to show next to the count.
         """
         self._done, self._more = self._done + 1, more
         self._bar.update(self._task, advance=1, more=more)
@@ -92,7 +91,7 @@ class ProgressCounter:
 
     @contextlib.contextmanager
     def aside(self) -> Iterator[None]:
-        """While somebody writes to the same terminal."""
+        """Hide the bar while other code writes to the terminal."""
         self._bar.stop()
         try:
             yield

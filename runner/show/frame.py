@@ -1,4 +1,4 @@
-"""What a run came to as a table for pandas, polars or whatever else reads Arrow."""
+"""Conversion of a result to a pandas, polars or Arrow table."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.result import Result
 
 Library = Literal["pandas", "polars", "pyarrow"]
-LIBRARIES: tuple[Library, ...] = ("pandas", "polars", "pyarrow")  # the last one is always there
+LIBRARIES: tuple[Library, ...] = ("pandas", "polars", "pyarrow")  # pyarrow is always installed
 
 
 def framed(result: Result, library: Library | None, of: Literal["agent", "link"]) -> Any:
@@ -31,7 +31,7 @@ def framed(result: Result, library: Library | None, of: Literal["agent", "link"]
 
 
 def columns_of(result: Result, of: Literal["agent", "link"] = "agent") -> dict[str, list[Any]]:
-    """Column -> a value a row, None where there is none; rows in the order of the graph that was run."""
+    """Return the table as column name -> values, in the graph's node order, with None for gaps."""
     columns: dict[str, dict[str, float]] = {}
     for quantity in result.quantities:
         if quantity.of != of:

@@ -1,4 +1,4 @@
-"""The result of a run as a notebook shows it."""
+"""HTML rendering of a result for notebooks."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _SIGNS = {None: "", True: "✓", False: "✗"}
 
 
 def html_of(result: Result) -> str:
-    """The verdict, what was promised and found, and up to ``AGENT_LIMIT`` agents. Every text is escaped."""
+    """Render the verdict, the checks and a table of at most ``AGENT_LIMIT`` agents as escaped HTML."""
     verdict = "All checks passed." if result.passed else f"Checks failed: {result.verdict}"
     parts = [f"<p><strong>{escape(result.scenario or result.mechanism)}</strong>: {escape(verdict)}</p>"]
     parts += [f"<p>Notice: {escape(notice)}</p>" for notice in result.notices]
@@ -35,7 +35,7 @@ def html_of(result: Result) -> str:
 
 
 def _table(rows: Iterable[Iterable[Any]]) -> str:
-    """The first row, and every other with one cell, is a heading."""
+    """Render an HTML table. The first row and all single-cell rows become headings."""
     lines = []
     for k, row in enumerate(rows):
         cells = [_text(cell) for cell in row]

@@ -1,4 +1,4 @@
-"""Where to draw the agents of a graph of any size: once, before anybody looks."""
+"""Static graph layout for figures and the page, for graphs of any size."""
 
 from __future__ import annotations
 
@@ -17,22 +17,24 @@ if TYPE_CHECKING:
     Places = NDArray[np.float64]
     Pairs = NDArray[np.int64]
 
-# Full majorisation takes n^2 a sweep: 0.3 s here. Beyond, only edges and distances to some pivots count.
+# Full stress majorisation costs O(n^2) per iteration, about 0.3 s in total at this size. Larger graphs use
+# only the edges and the distances to a set of pivot nodes.
 EXACT = 120
 PIVOTS, SWEEPS = 60, 80
-# Half of the agents within this part of the largest distance from the middle is a dense core.
+# A layout has a dense core if its median radius is below SKEWED times the largest. It is then blended with a
+# uniform layout, which gets the weight EVENED.
 SKEWED, EVENED = 0.4, 0.8
 
 
 def place(graph: nx.DiGraph, agents: Sequence[str]) -> Places:
-    """Positions, shape (N, 2), within [-1, 1].
+    """Return deterministic node positions in [-1, 1], with shape (N, 2).
 
-    A tree is drawn radially from its centre, a ring as a circle; any other graph so that distances on the
-    screen resemble hop distances. Deterministic.
+    Trees are drawn radially. Rings and disconnected graphs are drawn on a circle. In other graphs, distances
+    in the drawing approximate hop distances.
 
     Args:
-        graph: with these agents; directions do not matter.
-        agents: whose places are wanted, in this order; on a circle if the graph among them falls apart.
+        graph: a graph that contains the agents. Edge directions are ignored.
+        agents: the agents to place, in output order.
     """
     plain = graph.subgraph(agents).to_undirected()
     n = len(agents)
@@ -60,7 +62,7 @@ def _ring(ring: Any, agents: Sequence[str]) -> Places:
 
 
 def _radial(tree: Any, agents: Sequence[str]) -> Places:
-    """The centre in the middle, every level on a circle, every subtree in a wedge as wide as its leaves."""
+    """Lay out a tree with one circle per level, giving each subtree an angle proportional to its leaves."""
     root = min(nx.center(tree))
     children = {agent: sorted(found) for agent, found in nx.bfs_successors(tree, root)}
     levels = nx.single_source_shortest_path_length(tree, root)
@@ -81,7 +83,7 @@ def _radial(tree: Any, agents: Sequence[str]) -> Places:
 
 
 def _pivoted(plain: Any, agents: Sequence[str], number: dict[str, int]) -> Places:
-    """Sparse stress: weights 1/d^2 on edges and on distances to pivots that lie far from one another."""
+    """Compute a sparse stress layout, with weights 1/d^2 on edges and on distances to well-spread pivots."""
     n, pivots, hops = len(agents), [0], []
     nearest = np.full(n, np.inf)
     while True:
@@ -92,14 +94,14 @@ def _pivoted(plain: Any, agents: Sequence[str], number: dict[str, int]) -> Place
             break
         pivots.append(int(nearest.argmax()))
     distances = np.array(hops).T  # (n, pivots)
-    # Classical scaling from the pivots alone is where the sweeps start.
+    # Initialise with classical multidimensional scaling on the pivot distances.
     squared = distances**2
     centred = squared - squared.mean(0) - squared.mean(1, keepdims=True) + squared.mean()
     _, _, axes = np.linalg.svd(centred, full_matrices=False)
     places = -0.5 * centred @ axes[:2].T
     spread = np.linalg.norm(places - places.mean(0), axis=1).mean() or 1.0
     places = places / spread * distances.mean() / 2
-    # Those of the same distances would lie on one point for ever.
+    # Add jitter, or nodes with identical pivot distances would never separate.
     places += 0.05 * np.random.default_rng(0).standard_normal(places.shape)
 
     edges = np.array([(number[a], number[b]) for a, b in plain.edges], np.int64)
@@ -116,17 +118,17 @@ def _pivoted(plain: Any, agents: Sequence[str], number: dict[str, int]) -> Place
         length = np.maximum(np.linalg.norm(gap, axis=1), 1e-9)
         aim = places[second] + gap * (wanted / length)[:, None]
         moved = np.column_stack([np.bincount(first, weight * aim[:, k], n) for k in (0, 1)]) / total[:, None]
-        places = 0.5 * (places + moved)  # all at once: undamped, two neighbours would swap for ever
+        places = 0.5 * (places + moved)  # damping keeps neighbours from swapping in every iteration
     return np.asarray(places)
 
 
 def _fitted(places: Places) -> Places:
-    """Scaled into [-1, 1], about the origin."""
+    """Centre the positions on the origin and scale them into [-1, 1]."""
     places = places - np.median(places, axis=0)
     radius = np.linalg.norm(places, axis=1)
     if np.median(radius) < SKEWED * radius.max():
-        # A dense core and a few far out would leave most of the screen empty: all keep their direction and
-        # their order from the middle, and come to lie as densely everywhere.
+        # A dense core with a few outliers would leave most of the screen empty. Even out the density, keeping
+        # each node's angle and its rank by distance from the centre.
         even = np.sqrt(radius.argsort().argsort() / len(radius))
         wanted = EVENED * even + (1 - EVENED) * radius / radius.max()
         places = places * (wanted / np.maximum(radius, 1e-9))[:, None]

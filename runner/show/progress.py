@@ -1,4 +1,4 @@
-"""What a run is doing while it runs: one panel in the terminal, or a line per phase where there is none."""
+"""Live progress of a run: an updating panel on a terminal, or one line per phase otherwise."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from rich.console import Console
 
 STARTING, SURVEY, AGREEING, PLAYING, STOPPING = "starting", "discovery", "agreeing", "running", "stopping"
-# In this order; the network is in the earliest phase in which any agent is.
+# The phases in order. The run's phase is that of its slowest agent.
 PHASES = (STARTING, SURVEY, AGREEING, PLAYING, STOPPING)
 _PHASE_OF_KIND = {
     "": STARTING,
@@ -29,46 +29,45 @@ _PHASE_OF_KIND = {
     "maximum": AGREEING,
     "roles": AGREEING,
 }
-# A redraw costs about a millisecond, and some more for many agents; the eye asks for no more.
-REDRAWS = 10  # a second
-AGENT_COST = 2e-6  # seconds of a redraw an agent
-# Rounds per second are measured over so many seconds.
+# Limit the redraw rate: a redraw takes about a millisecond, and longer with many agents.
+REDRAWS = 10  # per second
+AGENT_COST = 2e-6  # redraw time per agent, in seconds
+# Window in seconds for measuring rounds per second.
 PACE_OVER = 2.0
-# Without a terminal, seconds from one line on who seems to be down to the next, and how many are named in it.
+# Minimum seconds between lines about suspected agents when the output is not a terminal.
 DOWN_PAUSE = 1.0
-# And from one line on the rounds to the next, where they are asked for.
+# Seconds between periodic progress lines, if those are enabled.
 LINE_EVERY = 3.0
 _NAMED = 5
 BOUND = "contraction_bound"
-# Which of what is recorded with the bound are parameters; with several goods there is "delta.0" and so on.
+# The parameters shown with the contraction bound. With several goods they are named "delta.0" and so on.
 PARAMETERS = ("xi", "delta", "L")
-# What is spoken in free mode while the set-up keeps rounds and the work waits for it.
+# In asynchronous mode, setup still runs in rounds, and its message kind is wrapped like this.
 _SET_UP = re.compile(r"waiting\+rounds\((.*)\)\Z")
 
 
 def _phase(kind: str) -> str:
-    """The phase in which this protocol is spoken."""
+    """Return the phase that a message kind belongs to."""
     waiting = _SET_UP.match(kind)
     return _PHASE_OF_KIND.get(waiting[1] if waiting else kind, PLAYING)
 
 
 class Progress:
-    """Shows phase, rounds, largest residual and certificate of a run. A context manager.
+    """Context manager that shows a run's phase, round, largest residual and contraction bound.
 
-    ``update`` is cheap and may be called at any rate; the panel is drawn at most ten times a second, and only
-    on a terminal. Elsewhere a plain line is written when the phase changes and, once a second at most, when
-    others seem to be down than before; and nothing at all if ``quiet``.
+    ``update`` is cheap and may be called at any rate. On a terminal, a panel is redrawn at most ten times per
+    second. Otherwise a line is printed when the phase changes and, at most once per second, when the set of
+    suspected agents changes.
 
     Args:
-        console: where to; give one on stderr, so that stdout holds results only.
-        agents: ids of the agents of the run.
-        total: rounds after which the run ends at the latest, or None if it has no limit.
-        quiet: whether to say nothing.
-        every: without a terminal, seconds from one line on how far the run is to the next; None: no such
-            lines.
-        together: of agents that one process steps all at once, what they do instead of connecting; they
-            report one after another, and what is shown is how they stand when all have.
-        clock: seconds, monotonic; for tests.
+        console: output console. Use stderr, so that stdout contains only results.
+        agents: the ids of the run's agents.
+        total: the round limit, or None.
+        quiet: suppress all output.
+        every: seconds between progress lines when not on a terminal. None disables these lines.
+        together: text that replaces "connected" when one process steps all agents. The display is then
+            updated only after every agent has reported.
+        clock: monotonic clock in seconds, replaceable in tests.
     """
 
     def __init__(
@@ -90,7 +89,7 @@ class Progress:
         self._every, self._line_at = every, clock()
         self._rounds: dict[str, int] = dict.fromkeys(agents, -1)  # -1: not connected yet
         self._phases: dict[str, str] = dict.fromkeys(agents, STARTING)
-        # How many agents are in each: an update must not look at all agents.
+        # Agent counts per round and per phase, so that an update need not scan all agents.
         self._in_round = Counter(self._rounds.values())
         self._in_phase = Counter(self._phases.values())
         self._residuals: dict[str, float] = {}
@@ -98,7 +97,8 @@ class Progress:
         self._dropped: dict[str, Counter[str]] = {}
         self._restarted: dict[str, Counter[str]] = {}
         self._suspects: dict[str, Mapping[str, str]] = {}
-        # Who seems to be down and by the word of how many, who was said to be, and when that was.
+        # The number of neighbours that suspect each agent, the suspects last printed, and the time of that
+        # line.
         self._doubted: Counter[str] = Counter()
         self._said_down: frozenset[str] = frozenset()
         self._said_at = -DOWN_PAUSE
@@ -124,20 +124,20 @@ class Progress:
             self._live.stop()
 
     def update(self, agent: str, info: Mapping[str, Any]) -> None:
-        """Take in where an agent stands.
+        """Process an agent's progress report.
 
         Args:
-            agent: one of the agents of the run; others are ignored.
-            info: ``round`` (int), ``kind`` (which protocol is spoken, "" before the first round), ``record``
-                (newest measurements by name); optional ``state`` (joining, playing, lingering, gone),
-                ``rejected`` (dropped messages by kind), ``restarted_by`` (neighbour -> how often its word
-                made the agent start again), ``suspects`` (neighbour -> suspect or down) and
-                ``absent`` (neighbours that it plays without -> why).
+            agent: the agent's id. Unknown agents are ignored.
+            info: contains ``round``, ``kind`` (the current message kind, "" before the first round) and
+                ``record`` (the latest measurements). Optional keys are ``state`` (joining, playing, lingering
+                or gone), ``rejected`` (dropped messages by kind), ``restarted_by`` (neighbour -> number of
+                epoch restarts it caused), ``suspects`` (neighbour -> suspect or down) and ``absent``
+                (excluded neighbour -> reason).
         """
         if agent not in self._rounds:
             return
         if self._together is not None:
-            if agent in self._reported:  # a new turn: all have reported in the last one
+            if agent in self._reported:  # a second report means that the previous pass is complete
                 self._reported.clear()
                 self._changed()
             self._reported.add(agent)
@@ -164,14 +164,14 @@ class Progress:
             self._changed()
 
     def finished(self, agent: str) -> None:
-        """An agent has given its result; whom it doubted matters to it no more."""
+        """Mark an agent as finished and clear its list of suspected neighbours."""
         if agent in self._rounds:
             self._enter(agent, STOPPING)
             self._doubt(agent, {})
             self._changed()
 
     def note(self, who: str, text: str) -> None:
-        """Show a remark about somebody (the recorder, a host) until the next one; "" removes it."""
+        """Show a status note for a process such as the recorder or a host. An empty text removes it."""
         if text:
             self._notes[who] = text
             if self._live is None:
@@ -181,7 +181,7 @@ class Progress:
         self._changed()
 
     def facts(self) -> dict[str, str]:
-        """What is shown, by title: the content of the panel without its looks."""
+        """Return the contents of the panel as label -> text."""
         count = len(self._rounds)
         low, high = min(self._in_round, default=-1), max(self._in_round, default=-1)
         connected, done = count - self._in_round[-1], self._in_phase[STOPPING]
@@ -232,7 +232,7 @@ class Progress:
 
     def _changed(self) -> None:
         phase = next((phase for phase in PHASES if self._in_phase[phase]), STARTING)
-        # Reports of different agents are not of the same moment: a phase once reached is not taken back.
+        # Agents report at different times, so never move back to an earlier phase.
         if PHASES.index(phase) > PHASES.index(self.phase):
             self.phase = phase
             self._say_phase()
@@ -256,21 +256,21 @@ class Progress:
         self._say_pace(f"; contraction bound {bound}" if bound else "")
 
     def _say_pace(self, more: str = "") -> None:
-        """One line on how far all are."""
+        """Print one progress line."""
         self._line_at = self._clock()
         count, seconds = len(self._rounds), self._line_at - self._began
         agents = f"{count} agents, round {self._slowest}"
         if self._every is not None and self.phase == STARTING:
             agents = f"{count - self._in_round[-1]} of {count} agents"
         line = f"{self.phase}: {agents}, {seconds:.1f} s"
-        # Agents that stop report their result, and no newer residual.
+        # Omit the residual while stopping: finished agents no longer update it.
         if self._every is not None and self._residuals and self.phase != STOPPING:
             line += f", largest residual {max(self._residuals.values()):.2e}"
         self._say(line + more)
 
     def _say_down(self, now: float) -> None:
         if self._every is not None and self.phase == STARTING:
-            return  # containers start one after another: whoever has not come yet is not down
+            return  # containers start one by one, so a missing agent is not down yet
         down = self._doubted.keys()
         if down == self._said_down:
             return
@@ -297,7 +297,7 @@ class Progress:
 
 
 def _accused(by_agent: Mapping[str, Mapping[str, Any]]) -> dict[str, list[str]]:
-    """Who is named by whom."""
+    """Invert the mapping: return, for each reported agent, the agents that reported it."""
     named: dict[str, list[str]] = {}
     for agent, others in by_agent.items():
         for other in others:
@@ -306,12 +306,12 @@ def _accused(by_agent: Mapping[str, Mapping[str, Any]]) -> dict[str, list[str]]:
 
 
 def _more(others: Collection[str]) -> str:
-    """How many there are beyond those that are named."""
+    """Return the suffix " and N more" for a truncated list of agents, or ""."""
     return f" and {len(others) - _NAMED} more" if len(others) > _NAMED else ""
 
 
 def _move(counter: Counter[Any], before: Any, after: Any) -> None:
-    """One of those that were ``before`` is ``after`` now; what nobody is is no longer there."""
+    """Move one count from ``before`` to ``after``, deleting a key whose count reaches 0."""
     if before != after:
         counter[before] -= 1
         if not counter[before]:

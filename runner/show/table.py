@@ -21,15 +21,15 @@ if TYPE_CHECKING:
 
 AGENT_LIMIT = 40
 NARROWEST = 60  # columns
-SHORTEST = 40  # bytes; the header of a message has more
+SHORTEST = 40  # bytes; less than the header of any message
 _OF_ALL_LIVES = "agent restarts; counts may miss the last 0.2 s before each kill"
 PLOT = "convergence.png"
-_PARTS = 8  # of a network that fell apart, a line each
+_PARTS = 8  # maximum number of connected components to list
 
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """One fact: its name, its value, what to hold it against, and whether it holds (None: no judgement)."""
+    """A row of the result table. ``holds`` is True for pass, False for fail and None for information."""
 
     name: str
     value: str
@@ -38,7 +38,7 @@ class Row:
 
 
 def bytes_text(count: float) -> str:
-    """1234567 as ``1.2 MB``; units of a thousand."""
+    """Format a byte count in decimal units, for example 1234567 as ``1.2 MB``."""
     for unit in ("B", "kB", "MB", "GB"):
         if count < 999.5:
             return f"{count:.0f} {unit}" if unit == "B" or count >= 99.95 else f"{count:.1f} {unit}"
@@ -47,7 +47,7 @@ def bytes_text(count: float) -> str:
 
 
 def seconds_text(seconds: float) -> str:
-    """0.0123 as ``12 ms``, 4.32 as ``4.3 s``, 200 as ``3 min 20 s``."""
+    """Format a duration, for example as ``12 ms``, ``4.3 s`` or ``3 min 20 s``."""
     if seconds < 0.9995:
         return f"{seconds * 1000:.0f} ms" if seconds >= 0.01 else f"{seconds * 1000:.1f} ms"
     if seconds < 99.95:
@@ -59,20 +59,20 @@ def seconds_text(seconds: float) -> str:
 def print_result(
     result: Result, console: Console, *, agents: bool = False, called: Path | None = None
 ) -> None:
-    """Print what a run came to, and where its record and its plot are.
+    """Print the result table and the paths of the record and the plot.
 
     Args:
-        result: the facts.
-        console: where to; decides on colours, width and whether signs beyond ASCII can be shown.
-        agents: whether to add a line for every agent, if there are at most ``AGENT_LIMIT``.
-        called: where the reader finds the run's directory, if it is called otherwise there.
+        result: the run's result.
+        console: output console, which determines colours, width and whether to use only ASCII.
+        agents: add one row per agent, if there are at most ``AGENT_LIMIT``.
+        called: the path to print for the run directory, if the user sees it under a different path.
     """
     plain = console.options.ascii_only
-    # Below that rich would cut numbers off without a sign of it; the terminal may break lines instead.
+    # On a narrower console rich would silently truncate numbers. Let the terminal wrap lines instead.
     console.width = max(console.width, NARROWEST)
     for title, rows in groups(result):
         table = Table(box=None, show_header=False, pad_edge=False, padding=(0, 2, 0, 0))
-        # The same widths in every group: the groups then read as one table.
+        # Use the same column widths in all groups, so that they look like one table.
         for width in (2, 17, 14):
             table.add_column(min_width=width, no_wrap=True)
         table.add_column(style="dim")
@@ -91,12 +91,12 @@ def print_result(
         there = called if called is not None else Path(result.run_dir)
         drawn = (Path(result.run_dir) / PLOT).exists()
         line = f"\nrecord: {there}" + (f"   plot: {there / PLOT}" if drawn else "")
-        # A path must stay in one piece: it is there to be copied.
+        # Do not wrap paths, so that users can copy them.
         console.print(line, soft_wrap=True, highlight=False, markup=False)
 
 
 def titled(title: str, console: Console) -> Table:
-    """An empty table of numbers, as commands print them."""
+    """Create an empty table in the style shared by all commands."""
     plain = console.options.ascii_only
     return Table(
         title=title,
@@ -108,7 +108,7 @@ def titled(title: str, console: Console) -> Table:
 
 
 def agent_rows(result: Result) -> Table | None:
-    """What every agent came to, beside what it should; None for more than ``AGENT_LIMIT`` agents."""
+    """Return a table of each agent's final values and target, or None above ``AGENT_LIMIT`` agents."""
     if result.agents > AGENT_LIMIT:
         return None
     table = Table(box=box.SIMPLE_HEAD, pad_edge=False)
@@ -119,7 +119,7 @@ def agent_rows(result: Result) -> Table | None:
             continue
         table.add_column(quantity.name, justify="right")
         columns.append(quantity.values)
-        if quantity.targets and not columns[1:]:  # of prices and the like they are in result.json
+        if quantity.targets and not columns[1:]:  # show targets only for the first quantity
             table.add_column(quantity.target.removeprefix("the "), justify="right")
             columns.append(quantity.targets)
     for agent in sorted({agent for column in columns for agent in column}):
@@ -128,7 +128,7 @@ def agent_rows(result: Result) -> Table | None:
 
 
 def groups(result: Result) -> Iterator[tuple[str, list[Row]]]:
-    """The parts of the table: a title and its rows each."""
+    """Yield the title and rows of each section of the result table."""
     yield f"{result.scenario}: network", _network(result)
     parts: dict[str, list[Row]] = {}
     for law in result.checks:
@@ -147,7 +147,7 @@ def groups(result: Result) -> Iterator[tuple[str, list[Row]]]:
 
 
 def _row(law: Check) -> Row:
-    """A law as a line of the table; no sign where there is no verdict."""
+    """Convert a check to a table row. Only passed and failed checks get a mark."""
     holds = {"pass": True, "fail": False}.get(law.verdict)
     remark = law.reason if law.flaw is None else f"{law.flaw}; {law.reason}"
     return Row(law.name, law.text or law.verdict, remark, holds)
@@ -161,7 +161,7 @@ def _network(result: Result) -> list[Row]:
     unit = "tick" if free else "round"
     a_second = result.rounds / result.seconds if result.seconds > 0 else 0.0
     each = result.bytes / max(1, result.messages)
-    # No message is that short: agents of a host have talked without any.
+    # An average below the header size means that most messages stayed inside a host and were never encoded.
     sizes = (
         f"{bytes_text(each)} per message"
         if each >= SHORTEST
@@ -202,7 +202,7 @@ def _network(result: Result) -> list[Row]:
 
 
 def _members(result: Result) -> list[Row]:
-    """Agents that left, died or joined late, and the parts of the network; usually no rows."""
+    """Return rows on agents that left, died or joined late, and on the resulting components."""
     rows = []
     for name, what in (("left", result.left), ("died", result.died), ("joined late", result.joined)):
         if what:

@@ -1,1 +1,1 @@
-"""Figures of recorded runs: ``vicinal plot``, and the picture that every run leaves in its directory."""
+"""Figures of recorded runs: ``vicinal plot`` and the overview saved in each run directory."""

@@ -1,4 +1,4 @@
-"""What all figures share: palette, line styles, the page and its file, labels at the ends of curves."""
+"""Shared plotting helpers: palette, line styles, figure files and labels at the ends of curves."""
 
 from __future__ import annotations
 
@@ -23,8 +23,8 @@ if TYPE_CHECKING:
 
     from rich.console import Console
 
-# Okabe and Ito's palette: told apart with every common form of colour blindness. Lines that are told apart by
-# their colour differ in their dashes as well: grey prints show these.
+# The Okabe-Ito palette is distinguishable under all common forms of colour blindness. Lines also differ in
+# dash pattern, so that figures work in greyscale.
 BLUE, ORANGE, GREEN, PURPLE = "#0072B2", "#D55E00", "#009E73", "#CC79A7"
 PALETTE = (BLUE, ORANGE, GREEN, "#000000", PURPLE, "#56B4E9", "#E69F00")
 DASHES: tuple[Any, ...] = (
@@ -38,8 +38,8 @@ DASHES: tuple[Any, ...] = (
 )
 MARKERS = "os^Dv>P"
 GREY, FAINT = "#666666", "#e6e6e6"
-SHADES = "cividis"  # from dark to light evenly: an order of lines that grey keeps
-WIDTH = 8.6  # inches of a figure
+SHADES = "cividis"  # lightness rises evenly, so the order of lines survives in greyscale
+WIDTH = 8.6  # default figure width in inches
 FONT = 9.5  # points
 STYLE: Mapping[str, Any] = {
     "font.size": FONT,
@@ -50,31 +50,31 @@ STYLE: Mapping[str, Any] = {
     "axes.titlesize": FONT + 1,
     "xtick.direction": "out",
     "ytick.direction": "out",
-    "svg.hashsalt": "vicinal",  # the same figure is the same file
-    "pdf.fonttype": 42,  # publishers refuse matplotlib's own choice, letters as programs
+    "svg.hashsalt": "vicinal",  # makes SVG output reproducible
+    "pdf.fonttype": 42,  # TrueType; publishers reject matplotlib's default Type 3 fonts
 }
 FORMATS = ("png", "svg", "pdf")
 COLUMNS: Mapping[str, float] = {
     "column": 3.5,
     "page": 7.16,
-}  # inches; those of the IEEE, others differ little
+}  # IEEE widths in inches; other publishers use similar ones
 _WIDTHS = (2.0, 40.0)  # inches
 _SIZES = (4.0, 40.0)  # points
 _DPI = 160
-_NARROW = 4.0  # inches of axes
-_SHORT = 16  # letters
+_NARROW = 4.0  # axes below this width in inches count as narrow
+_SHORT = 16  # characters per label line on narrow axes
 _UNDATED: Mapping[str, Any] = {"svg": {"Date": None}, "pdf": {"CreationDate": None}}
-# Formulas in letters that go with the text's.
+# The mathtext font that matches each text font.
 _FORMULAS: Mapping[str, str] = {"serif": "stix", "times": "stix", "times new roman": "stix", "cmr10": "cm"}
 
 
 class PlotUnavailable(Exception):
-    """There is no plot to be had; the text says why and what to do."""
+    """Raised when a plot cannot be drawn. The message gives the cause and the remedy."""
 
 
 @dataclass(frozen=True, slots=True)
 class Label:
-    """The name of a curve, to be written beside its end (x, y)."""
+    """A curve's label, placed next to its end point (x, y)."""
 
     x: float
     y: float
@@ -84,13 +84,13 @@ class Label:
 
 @dataclass(frozen=True, slots=True)
 class FigureStyle:
-    """How a figure fits the page that it is for.
+    """The size and typography of a figure.
 
     Attributes:
-        width: in inches.
-        font: a family of letters, as matplotlib finds it; None: its usual one.
-        size: of the letters, in points.
-        headline: whether the figure has a title, which a caption may say better.
+        width: figure width in inches.
+        font: font family, or None for matplotlib's default.
+        size: font size in points.
+        headline: whether to draw a title above the figure.
     """
 
     width: float = WIDTH
@@ -100,17 +100,17 @@ class FigureStyle:
 
     @property
     def height(self) -> float:
-        """What becomes of an inch of height: narrow figures are lower, but less so than narrower."""
+        """The scale factor for panel heights, which shrink with the square root of the width."""
         return math.sqrt(self.width / WIDTH)
 
     @property
     def dpi(self) -> int:
-        """Dots an inch: a narrow figure has as many as a wide one."""
+        """The resolution, raised for narrow figures so that they keep the default width in pixels."""
         return round(_DPI * max(1.0, WIDTH / self.width))
 
     @property
     def style(self) -> dict[str, Any]:
-        """Matplotlib's parameters."""
+        """The matplotlib rcParams for this style."""
         found = {**STYLE, "font.size": self.size, "axes.titlesize": self.size + 1}
         if self.font is not None:
             found["font.family"] = self.font
@@ -126,16 +126,17 @@ def look_of(
     headline: bool = True,
     option: str = "",
 ) -> FigureStyle:
-    """A look from what a user says.
+    """Validate the user's options and return a figure style.
 
     Args:
-        width: inches, or a key of ``COLUMNS``.
-        font: a family of letters.
-        size: in points.
-        headline: whether there is to be one.
-        option: what stands before the names of options, for messages.
+        width: width in inches, or a key of ``COLUMNS``.
+        font: font family.
+        size: font size in points.
+        headline: whether to draw a title.
+        option: prefix for option names in error messages, such as ``--``.
+
     Raises:
-        UserError: for a width that is none, a font that is not installed, letters that nobody can read.
+        UserError: if the width or font size is invalid, or the font is not installed.
         PlotUnavailable: if matplotlib is not installed.
     """
     inches = WIDTH if width is None else COLUMNS.get(str(width))
@@ -166,7 +167,7 @@ def look_of(
 
 
 def drawable(errors: Console) -> bool:
-    """Whether matplotlib is installed, which is said before hours of work and not after them."""
+    """Return whether matplotlib is installed, and warn if not. Call this before starting long work."""
     try:
         matplotlib_or_say()
     except PlotUnavailable as error:
@@ -176,10 +177,10 @@ def drawable(errors: Console) -> bool:
 
 
 def matplotlib_or_say() -> Any:
-    """The module.
+    """Import and return matplotlib.
 
     Raises:
-        PlotUnavailable: if it is not installed, with what to do.
+        PlotUnavailable: with installation instructions, if matplotlib is missing.
     """
     try:
         return importlib.import_module("matplotlib")
@@ -194,13 +195,14 @@ def page(
     style: Mapping[str, Any] = STYLE,
     dpi: int = _DPI,
 ) -> Iterator[Any]:
-    """A figure, written to the path when the block is left in good order: complete or not there.
+    """Yield a new figure, and save it atomically if the block exits without an exception.
 
     Args:
-        path: its suffix chooses the format.
+        path: output file; the suffix selects the format.
         inches: width and height.
-        style: matplotlib's parameters.
-        dpi: of a PNG.
+        style: matplotlib rcParams.
+        dpi: resolution for PNG output.
+
     Raises:
         PlotUnavailable: if matplotlib is not installed.
         OSError: if the file cannot be written.
@@ -213,14 +215,14 @@ def page(
 
 
 def blank(inches: tuple[float, float]) -> Any:
-    """An empty figure of its own instead of pyplot's: no global state, no window, half the import time."""
+    """Create an empty figure without pyplot, which has global state and doubles the import time."""
     figure = importlib.import_module("matplotlib.figure").Figure(figsize=inches, layout="constrained")
     importlib.import_module("matplotlib.backends.backend_agg").FigureCanvasAgg(figure)
     return figure
 
 
 def save(figure: Any, path: str | os.PathLike[str], dpi: int = _DPI) -> None:
-    """Write a figure: the file is complete or not there, and the same figure is the same file.
+    """Save a figure atomically, without a timestamp so that the file is reproducible.
 
     Raises:
         OSError: if it cannot be written.
@@ -231,7 +233,7 @@ def save(figure: Any, path: str | os.PathLike[str], dpi: int = _DPI) -> None:
 
 
 def power(value: float) -> str:
-    """2.9e-09 as a paper writes it."""
+    """Format a number in scientific notation as mathtext."""
     if value == 0:
         return "0"
     digits, exponent = f"{value:.1e}".split("e")
@@ -240,49 +242,49 @@ def power(value: float) -> str:
 
 
 def halo() -> Any:
-    """White around letters: they stay legible where a curve is near."""
+    """Return a white outline effect that keeps text legible over curves."""
     effects = importlib.import_module("matplotlib.patheffects")
     return effects.withStroke(linewidth=2.2, foreground="white")
 
 
 def shades(count: int) -> Any:
-    """(count, 4) colours from dark to light; the lightest fifth is left out, it is lost on white."""
+    """Return ``count`` RGBA colours from dark to light, omitting those too light to see on white."""
     return importlib.import_module("matplotlib").colormaps[SHADES](np.linspace(0.0, 0.78, max(count, 1)))
 
 
 def narrow(axes: Any) -> bool:
-    """Whether there is no room for asides, as in a column of a page."""
+    """Return whether the axes are too narrow for annotations, as in a single-column figure."""
     return inches_of(axes)[0] < _NARROW
 
 
 def inches_of(axes: Any) -> tuple[float, float]:
-    """Width and height of axes, as they are before the figure makes room for what stands around them."""
+    """Return the width and height of the axes in inches, before the layout is adjusted for labels."""
     size = axes.get_window_extent()
     return float(size.width / axes.figure.dpi), float(size.height / axes.figure.dpi)
 
 
 def _brief(text: str) -> str:
-    """The name of a curve on short lines; what follows it stays if it is short, too."""
+    """Wrap the first line of a label for narrow axes, and keep the rest only if it is short."""
     name, _, more = text.partition("\n")
     return textwrap.fill(name.rstrip(","), _SHORT) + (f"\n{more}" if 0 < len(more) <= _SHORT else "")
 
 
 def name_axis(axes: Any, text: str, inches: float) -> None:
-    """Write what the vertical axis shows, its unit on a line of its own if there is no room for both."""
+    """Label the y axis, moving the unit to a second line if the label does not fit."""
     size = importlib.import_module("matplotlib").rcParams["font.size"]
-    long = 0.55 * size / 72 * len(text) > inches  # a letter is about half as wide as high
+    long = 0.55 * size / 72 * len(text) > inches  # a character is about half as wide as it is high
     axes.set_ylabel(text.replace(" (", "\n(") if long else text)
 
 
 def label_ends(axes: Any, labels: Sequence[Label], inches: float) -> None:
-    """Write each curve's name right of its end, apart from one another.
+    """Place each label to the right of its curve, avoiding overlaps.
 
     Args:
-        axes: with its limits as they will be.
-        labels: in any order.
+        axes: the axes, with their final limits.
+        labels: the labels, in any order.
         inches: height of the axes.
     """
-    axes.get_ylim()  # settles limits that follow the data
+    axes.get_ylim()  # triggers pending autoscaling
     if narrow(axes):
         labels = [replace(label, text=_brief(label.text)) for label in labels]
     labels = sorted(labels, key=lambda label: label.y)
@@ -290,7 +292,7 @@ def label_ends(axes: Any, labels: Sequence[Label], inches: float) -> None:
     heights = axes.transAxes.inverted().transform(points)[:, 1]
     line = 1.3 * importlib.import_module("matplotlib").rcParams["font.size"] / 72  # inches
     half = np.array([line / inches / 2 * (1 + label.text.count("\n")) for label in labels])
-    for _ in range(200):  # neighbours that overlap push each other away; a handful of sweeps settle it
+    for _ in range(200):  # push overlapping labels apart; this usually converges in a few iterations
         heights = np.clip(heights, half - 0.04, 1.04 - half)
         overlap = np.maximum(half[1:] + half[:-1] - np.diff(heights), 0.0) / 2
         heights[1:] += overlap

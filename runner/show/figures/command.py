@@ -27,7 +27,7 @@ EXAMPLES = """examples:
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """The arguments of ``vicinal plot``."""
+    """Add the arguments of ``vicinal plot`` to the parser."""
     parser.add_argument("runs", metavar="RUN", nargs="+", type=Path, help="a run directory")
     parser.add_argument(
         "--what",
@@ -63,11 +63,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def main(arguments: argparse.Namespace) -> int:
-    """Read the runs, draw, say where the figure is.
+    """Plot the runs and print the path of the figure.
 
     Raises:
-        UserError: for a run that cannot be read, a metric that is not known, a file that cannot be written;
-            if matplotlib is missing.
+        UserError: if a run is unreadable, a quantity is unknown, the file cannot be written or matplotlib is
+            missing.
     """
     from vicinal.runner.show.figures import figure, graph
     from vicinal.runner.show.figures.canvas import PlotUnavailable, look_of
@@ -105,10 +105,10 @@ def main(arguments: argparse.Namespace) -> int:
 
 
 def _format(arguments: argparse.Namespace) -> str:
-    """One of ``FORMATS``, as the option and the file's name say.
+    """Return the output format selected by ``--format`` or the suffix of ``--out``.
 
     Raises:
-        UserError: if it is neither, or they contradict each other.
+        UserError: if the format is unsupported or the two options disagree.
     """
     from vicinal.interface.nearest import did_you_mean
 
@@ -125,7 +125,7 @@ def _format(arguments: argparse.Namespace) -> str:
 
 
 def _split(given: list[str] | None) -> list[str]:
-    """The names of an option that takes lists and may be repeated; each once, in the order given."""
+    """Flatten a repeatable, comma-separated option into a list without duplicates, keeping the order."""
     return list(
         dict.fromkeys(name.strip() for text in given or () for name in text.split(",") if name.strip())
     )

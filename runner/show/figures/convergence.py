@@ -1,4 +1,4 @@
-"""How far a run is from the right outcome: over its rounds, and over the messages that it took."""
+"""Convergence plots: the error of a run against rounds or against the number of messages."""
 
 from __future__ import annotations
 
@@ -38,13 +38,13 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.result import Result
     from vicinal.runner.show.figures.run import Run
 
-# A distance that falls by less than this factor in all is legible on a linear axis, down to 0.
+# Use a linear axis starting at 0 if the error spans less than this factor.
 _WIDE = 100.0
 
 
 @dataclass(frozen=True, slots=True)
 class DistanceCurve:
-    """A distance over the rounds, its name and its look."""
+    """An error curve with its label and line style."""
 
     errors: Errors
     text: str
@@ -54,11 +54,11 @@ class DistanceCurve:
 
 
 def distance(run: Run) -> Errors:
-    """How far the agents are from their answer; empty if the record does not say.
+    """Return the error of the run's first quantity in each recorded round (empty without data).
 
-    Of the run's first quantity: its own value if that is a distance, else the largest difference from its
-    targets, relative to the largest of them where the quantity says so; where it has none, but is to be the
-    same at all agents of a part of the network, the largest difference between two of them.
+    If the quantity is itself a distance, its value is the error. If agents must agree on it (``together``),
+    the error is the largest difference within a connected component. Otherwise it is the largest deviation
+    from the targets, divided by the largest target if the quantity is ``relative``.
     """
     return _distance(run, run.quantities[0]) if run.quantities else Errors(np.empty(0, np.int64), np.empty(0))
 
@@ -78,7 +78,7 @@ def _distance(run: Run, quantity: Quantity) -> Errors:
 
 
 def _spread(result: Result, estimates: Any, agents: Sequence[str]) -> Any:
-    """(R,): the largest difference between two estimates within a part of the network."""
+    """Return, for each round, the largest difference between two estimates in the same component."""
     parts = [part.agents for part in result.components] or [tuple(agents)]
     spreads = np.full((len(estimates), len(parts)), np.nan)
     for k, part in enumerate(parts):
@@ -91,10 +91,10 @@ def _spread(result: Result, estimates: Any, agents: Sequence[str]) -> Any:
 
 
 def draw_convergence(axes: Any, run: Run, inches: float) -> None:
-    """Draw the errors of one run, with the accuracy that was promised."""
+    """Draw the error curves of one run and a line at its tolerance."""
     labels: list[Label] = []
     curves = list(_curves(run))
-    # The first decides: others may be rounding errors.
+    # Choose the scale from the first non-zero curve; the others may contain only rounding noise.
     _scale(axes, [curve.errors for curve in curves if (curve.errors.values > 0).any()][:1])
     for curve in curves:
         x, y = _shown(axes, curve.errors)
@@ -123,10 +123,10 @@ def draw_convergence_of(axes: Any, runs: Sequence[Run], inches: float) -> None:
 
 
 def draw_messages(axes: Any, runs: Sequence[Run], inches: float) -> None:
-    """Draw the largest error over the messages that all agents together had received by then.
+    """Plot the largest error against the cumulative number of messages received by all agents.
 
-    In rounds every link carries one message a round, so this is exact; free-running agents are taken to
-    receive evenly over their ticks. Of a run that began anew it is the last epoch's.
+    The count is exact in synchronous mode, where each link carries one message per round. In asynchronous
+    mode, messages are assumed to be spread evenly over the ticks. Only the last epoch is drawn.
     """
     every = [distance(run) for run in runs]
     _scale(axes, every)
@@ -148,14 +148,14 @@ def draw_messages(axes: Any, runs: Sequence[Run], inches: float) -> None:
 
 
 def _scale(axes: Any, every: Sequence[Errors]) -> None:
-    """A logarithmic axis where a distance shrinks by factors, which counts and most probabilities do not."""
+    """Use a logarithmic y axis if an error spans a wide range and is not an integer count."""
     known = [errors.values[errors.values > 0] for errors in every]
     if any(y.size and y.max() > _WIDE * y.min() and (y % 1.0).any() for y in known):
         axes.set_yscale("log")
 
 
 def _shown(axes: Any, errors: Errors) -> tuple[Any, Any]:
-    """Rounds and values that the axis can show."""
+    """Return the rounds and values that can be plotted: positive ones on a log axis, else finite ones."""
     known = errors.values > 0 if axes.get_yscale() == "log" else np.isfinite(errors.values)
     return errors.rounds[known], errors.values[known]
 
@@ -165,16 +165,16 @@ def _messages_a_round(run: Run) -> float:
         return run.result.messages / run.result.rounds
     there = {agent for part in run.result.components for agent in part.agents} or set(run.loaded.agents)
     graph = run.loaded.graph
-    # On a graph of one direction those who are heard answer with pulses, so links count both ways.
+    # Count directed links in both directions too, because control pulses travel the opposite way.
     links = {pair for a, b in graph.edges for pair in ((a, b), (b, a))}
     return float(sum(a in there and b in there for a, b in links))
 
 
 def comparable(runs: Sequence[Run]) -> None:
-    """Whether the errors of these runs are of one kind.
+    """Check that the errors of these runs can share an axis.
 
     Raises:
-        UserError: if some are of estimates and some of allocations, or a record shows no errors.
+        UserError: if the runs measure different kinds of error, or a run recorded none.
     """
     for run in runs:
         if not np.isfinite(distance(run).values).any():
@@ -191,7 +191,7 @@ def comparable(runs: Sequence[Run]) -> None:
 
 
 def _curves(run: Run) -> Iterator[DistanceCurve]:
-    """What one run shows. The widest first: what hides behind stays visible."""
+    """Yield the error curves of one run, thickest first so that overlapping curves stay visible."""
     colours, first = iter((ORANGE, PURPLE, ORANGE, GREEN)), run.quantities[0]
     rate = None
     if run.result.synchrony != "free" and first.relative and first.targets:
@@ -202,11 +202,12 @@ def _curves(run: Run) -> Iterator[DistanceCurve]:
     )
     for quantity in run.quantities[1:]:
         if quantity.money:
-            if not run.partly:  # the taxes of some do not say whether those of all balance
+            if not run.partly:  # budget balance needs the taxes of all agents
                 yield DistanceCurve(
                     tax_balance(run.record), "|sum of taxes| / sum |taxes|", GREEN, 1.3, DASHES[1]
                 )
-        elif quantity.log and not (run.partly and quantity.distance):  # somebody else's may be the largest
+        # With a partial record, skip distances whose maximum could belong to an unrecorded agent.
+        elif quantity.log and not (run.partly and quantity.distance):
             text = quantity.distance or f"largest {quantity.name}\n({quantity.unit})"
             yield DistanceCurve(_distance(run, quantity), text, PURPLE, 1.3, DASHES[3])
         elif quantity.targets and quantity.distance:
@@ -214,8 +215,10 @@ def _curves(run: Run) -> Iterator[DistanceCurve]:
 
 
 def _certified(axes: Any, run: Run) -> list[Label]:
-    """The slope of the certified contraction, from the first error on; a tick is no round, so none in free
-    mode."""
+    """Draw the contraction bound as a line from the first non-zero error, and return its label.
+
+    The bound applies per round, so nothing is drawn in asynchronous mode.
+    """
     bound = run.result.numbers.get("contraction_bound")
     errors = distance(run)
     if run.result.synchrony == "free" or not (bound and 0 < bound < 1 and (errors.values > 0).any()):
@@ -231,7 +234,7 @@ def _certified(axes: Any, run: Run) -> list[Label]:
 def _promise(axes: Any, run: Run, x: float) -> None:
     tolerance = run.result.numbers.get("tolerance")
     if not tolerance:
-        return  # exact, or judged by a range
+        return  # the result must be exact or lie in a range, so there is no tolerance to draw
     promised = run.result.numbers.get("guaranteed", True)
     word = "tolerance" if promised else "tolerance (not guaranteed)"
     axes.axhline(tolerance, color="black", linewidth=1.0, linestyle=(0, (5, 3)))
@@ -242,13 +245,13 @@ def _promise(axes: Any, run: Run, x: float) -> None:
 
 
 def _promises(axes: Any, runs: Sequence[Run]) -> None:
-    """The accuracy promised, if it is the same in all runs."""
+    """Draw the tolerance if all runs have the same one."""
     if len({run.result.numbers.get("tolerance") for run in runs}) == 1:
         _promise(axes, runs[0], 0)
 
 
 def _what(run: Run) -> str:
-    """What ``distance`` is of such a run."""
+    """Return the axis label for the error that ``distance`` computes."""
     return run.quantities[0].distance if run.quantities else "nothing"
 
 

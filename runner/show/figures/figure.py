@@ -1,4 +1,4 @@
-"""A figure: panels below one another, of one run or of several."""
+"""Assembly of figures from vertically stacked panels, for one run or several."""
 
 from __future__ import annotations
 
@@ -29,28 +29,28 @@ if TYPE_CHECKING:
     from vicinal.runner.show.figures.run import Run
     from vicinal.runner.show.figures.series import Series
 
-# What every run has; the others are those of its quantities (``Quantity.key``).
+# Panel names accepted for every run. The other names come from ``Quantity.key``.
 ALWAYS = ("convergence", "messages", "graph")
-MOST_RUNS = 28  # looks of lines that differ
+MOST_RUNS = 28  # number of distinguishable line styles
 MOST_GRAPHS = 4
 MOST_PANELS = 40
-MOST_GOODS = 3  # that the overview shows one by one
-_TALL, _FLAT = 4.1, 2.3  # inches of a panel
-_SIDE, _BESIDE_BAR = 5.4, 0.86  # inches of a graph; what a scale of colours leaves of the width
-_HEAD = 0.5  # inches above all panels
+MOST_GOODS = 3  # the overview omits the per-good panels if there are more goods
+_TALL, _FLAT = 4.1, 2.3  # panel heights in inches
+_SIDE, _BESIDE_BAR = 5.4, 0.86  # graph size in inches; fraction of the width left by the colour bar
+_HEAD = 0.5  # height of the title in inches
 USUAL = FigureStyle()
 
 
 @dataclass(frozen=True, slots=True)
 class Panel:
-    """One of a figure's.
+    """One panel of a figure.
 
     Attributes:
-        title: what it shows; empty if the figure's title says so.
-        inches: its height.
-        rounds: whether its horizontal axis counts rounds.
-        draw: fills axes of so many inches.
-        curves: whether it may be lower than that, as no drawing of a graph can be.
+        title: the panel's title, or empty if the figure's title is enough.
+        inches: the panel's height.
+        rounds: whether the x axis shows rounds.
+        draw: callback that takes the axes and their height in inches.
+        curves: whether the height may be scaled. False for graph drawings.
     """
 
     title: str
@@ -61,12 +61,12 @@ class Panel:
 
 
 def overview(run: Run) -> tuple[str, ...]:
-    """What the picture shows that a run leaves in its directory."""
+    """Return the names of the panels to draw by default for a single run."""
     if not len(run.record) or not run.quantities:
         return ("graph",)
     first = run.quantities[0]
     if max((each.rounds.size for each in called(run, first.key)), default=2) < 2:
-        return ("graph",)  # everybody had its share at once: there is no way to it
+        return ("graph",)  # the result was computed in one step
     several = max((len(x) for x in (*first.targets.values(), *first.values.values())), default=1) > MOST_GOODS
     links = [quantity.key for quantity in run.quantities if quantity.of == "link" and quantity.values]
     return ("convergence", *(() if several else (first.key,)), *links[:1])
@@ -81,16 +81,17 @@ def draw(
     nodes: str = graph.USUAL,
     look: FigureStyle = USUAL,
 ) -> None:
-    """Draw a figure; the suffix of ``path`` chooses the format. The file is either complete or not there.
+    """Draw a figure and save it atomically. The suffix of ``path`` selects the format.
 
     Args:
-        runs: one, or several to be compared: at least one.
-        what: names out of ``ALWAYS``, and keys of the runs' quantities, a panel each, or one for each good.
-        agents: only these agents' lines; empty: all.
-        nodes: the values on the nodes of a graph, one of ``graph.VALUES``.
-        look: how it fits its page.
+        runs: one run, or several to compare.
+        what: names from ``ALWAYS`` or keys of quantities. Each gives one panel, or one per good.
+        agents: the agents to plot; empty means all.
+        nodes: key of the quantity shown on the nodes of a graph.
+        look: size and fonts.
+
     Raises:
-        UserError: for what is not known, or what the runs have nothing of.
+        UserError: if a name is unknown or the runs have no data for it.
         PlotUnavailable: if matplotlib is not installed.
         OSError: if the file cannot be written.
     """
@@ -106,13 +107,13 @@ def drawn(
     nodes: str = graph.USUAL,
     look: FigureStyle = USUAL,
 ) -> Any:
-    """As ``draw``, a figure of matplotlib that is not on file yet."""
+    """Return the matplotlib figure without saving it. See ``draw`` for the arguments."""
     panels = _all_panels(runs, what, agents, nodes, look.width)
     if len(panels) > MOST_PANELS:
         raise UserError(f"{len(panels)} panels; expected at most {MOST_PANELS}: leave out some of --what")
     if len(panels) == 1 and panels[0].rounds:
         panels = [replace(panels[0], inches=max(panels[0].inches, _TALL))]
-    # A graph keeps its shape, curves do not need theirs.
+    # Scale only the panels with curves; a graph drawing must keep its aspect ratio.
     heights = [panel.inches * (look.height if panel.curves else 1.0) for panel in panels]
     with matplotlib_or_say().rc_context(look.style):
         figure = blank((look.width, (_HEAD if look.headline else 0.1) + sum(heights) + 0.35 * len(panels)))
@@ -130,10 +131,10 @@ def drawn(
 def draw_on(
     axes: Any, runs: Sequence[Run], what: str, *, agents: Sequence[str] = (), nodes: str = graph.USUAL
 ) -> None:
-    """Draw one panel on axes that somebody else has made, in the style and the size that they have.
+    """Draw one panel on the caller's axes, keeping their style and size.
 
     Raises:
-        UserError: as ``draw``; and if it takes several panels, because there are several goods.
+        UserError: as in ``draw``, or if the quantity needs several panels (one per good).
     """
     width, height = inches_of(axes)
     panels = _all_panels(runs, [what], agents, nodes, min(width, height / _BESIDE_BAR))
@@ -168,7 +169,10 @@ def _fill(
 
 
 def _legend(where: Any, every: Sequence[Any], names: Sequence[str], **place: Any) -> None:
-    """The runs' names as they are: matplotlib leaves out those with _ in front and reads $ as a formula."""
+    """Add a legend with the run names verbatim.
+
+    By default matplotlib hides labels that start with ``_`` and parses ``$`` as mathtext.
+    """
     handles: list[Any] = next((found for axes in every if (found := axes.get_legend_handles_labels()[0])), [])
     if not handles:
         return
@@ -180,9 +184,11 @@ def _legend(where: Any, every: Sequence[Any], names: Sequence[str], **place: Any
 
 
 def draw_overview(run: Run, path: str | os.PathLike[str]) -> None:
-    """Draw the picture that a run leaves in its directory.
+    """Save the default figure of a run.
 
-    Raises: as ``draw``; also PlotUnavailable if the record holds nothing to draw.
+    Raises:
+        PlotUnavailable: if matplotlib is missing or the run has nothing to draw.
+        OSError: if the file cannot be written.
     """
     try:
         draw([run], overview(run), path)
@@ -191,10 +197,10 @@ def draw_overview(run: Run, path: str | os.PathLike[str]) -> None:
 
 
 def known(name: str, runs: Sequence[Run] = ()) -> None:
-    """Whether some run has such a quantity.
+    """Check that ``name`` is a valid panel for at least one of the runs.
 
     Raises:
-        UserError: if not, with the one that was meant.
+        UserError: if it is not, suggesting the closest name.
     """
     every = dict.fromkeys([*ALWAYS, *(quantity.key for run in runs for quantity in run.quantities)])
     if name not in every:
@@ -280,7 +286,7 @@ def _headline(run: Run) -> str:
 
 
 def _rounds(every: Sequence[Any], runs: Sequence[Run]) -> None:
-    """Give all panels over rounds the same horizontal axis; of one run, shade what came before play."""
+    """Give the panels a common round axis. For a single run, also shade the setup phase."""
     if not every:
         return
     units = sorted({run.unit for run in runs})
@@ -302,7 +308,7 @@ def _rounds(every: Sequence[Any], runs: Sequence[Run]) -> None:
 
 
 def _phases(axes: Any, run: Run, end: int) -> None:
-    """Say where play starts and where all stopped."""
+    """Annotate the end of the setup phase and the round in which the agents stopped."""
     play, free = run.play, run.result.synchrony == "free"
     stop = f"all stop in round {run.result.stopped_in_round}" + (" of the stopping rule" if free else "")
     if not run.ended:
@@ -311,7 +317,7 @@ def _phases(axes: Any, run: Run, end: int) -> None:
     if axes.get_title(loc="left"):
         axes.set_title(axes.get_title(loc="left"), pad=17)
     labels = [(end, stop, "right")]
-    if play <= 0.7 * end:  # else one would be written over the other
+    if play <= 0.7 * end:  # otherwise the two labels would overlap
         labels.append((play, f"setup ends in {run.unit} {play}", "left" if play <= 0.45 * end else "right"))
     for x, text, side in labels:
         axes.annotate(

@@ -1,4 +1,4 @@
-"""The communication graph with a value on every agent."""
+"""Drawing of the communication graph, with nodes coloured by each agent's final value."""
 
 from __future__ import annotations
 
@@ -19,23 +19,24 @@ if TYPE_CHECKING:
 
     from vicinal.runner.show.figures.run import Run
 
-USUAL = "allocations"  # what a graph shows unless it is told
-NAMED = 40  # agents up to which all have their id on the page
-_ROOM = 17.0  # points across, from which a number fits into a disc
-_LARGEST, _SMALLEST = 30.0, 2.2  # points across
-_GAP, _MARGIN = 0.25, 0.17  # between two graphs, and about all, in widths of one
-_FAR = 20  # times the median size; from there on a linear scale would show one colour
+USUAL = "allocations"  # the quantity shown on the nodes by default
+NAMED = 40  # label every node in graphs with at most this many agents
+_ROOM = 17.0  # smallest node diameter, in points, that fits a number
+_LARGEST, _SMALLEST = 30.0, 2.2  # node diameters in points
+_GAP, _MARGIN = 0.25, 0.17  # gap between graphs and outer margin, as fractions of a graph's width
+_FAR = 20  # use a logarithmic colour scale if a value exceeds this multiple of the median
 _EDGE = "#9a9a9a"
-_MOST_CLEAR = 1500  # edges up to which a page shows them one by one
+_MOST_CLEAR = 1500  # fade the edges if there are more than this
 
 
 def final_values(run: Run, what: str) -> tuple[str, dict[str, float]]:
-    """What is written on the agents, after its name: the first number of a quantity.
+    """Return a quantity's label and the first entry of each agent's final value.
 
     Args:
-        what: its key; the run's first quantity takes the place of the usual one.
+        what: the quantity's key. If the run lacks the default (``USUAL``), its first quantity is used.
+
     Raises:
-        UserError: if it is none that agents have a final value of.
+        UserError: if the agents have no final values for this key.
     """
     known = {q.key: q for q in run.quantities if q.of == "agent" and q.values}
     if not known:
@@ -51,13 +52,13 @@ def final_values(run: Run, what: str) -> tuple[str, dict[str, float]]:
 
 @dataclass(frozen=True, slots=True)
 class GraphLayout:
-    """Graphs side by side, each in a square of side 1.
+    """The layout of graphs drawn side by side, each in a unit square.
 
     Attributes:
-        runs: whose they are.
-        what: the values' name and unit.
-        values: of each run, agent -> number.
-        spots: of each run, shape (N, 2), in the order of the graph's nodes.
+        runs: one run per graph.
+        what: name and unit of the node values.
+        values: for each run, agent -> value.
+        spots: for each run, the node positions, shape (N, 2), in the graph's node order.
     """
 
     runs: Sequence[Run]
@@ -67,18 +68,18 @@ class GraphLayout:
 
     @property
     def size(self) -> tuple[float, float]:
-        """Width and height of all, margins and titles included."""
+        """The total width and height, including margins and titles."""
         tall = max(float(np.ptp(spots[:, 1])) for spots in self.spots)
         return len(self.runs) + (len(self.runs) - 1) * _GAP + _MARGIN, tall + _MARGIN + self.head
 
     @property
     def head(self) -> float:
-        """Height of the titles: one graph needs none."""
+        """The height reserved for titles, which is 0 for a single graph."""
         return 0.1 if len(self.runs) > 1 else 0.0
 
 
 def place(runs: Sequence[Run], what: str) -> GraphLayout:
-    """Put the agents of every run's graph on the page.
+    """Compute the node positions and values for the graph of each run.
 
     Args:
         runs: at least one.
@@ -95,12 +96,12 @@ def place(runs: Sequence[Run], what: str) -> GraphLayout:
 
 
 def draw_graphs(axes: Any, placed: GraphLayout, inches: float) -> None:
-    """Draw the graphs with one scale of colours.
+    """Draw the graphs with a shared colour scale.
 
     Args:
-        axes: will show nothing else.
-        placed: the graphs.
-        inches: a side of the square of each.
+        axes: axes used only for the graphs.
+        placed: the layout from ``place``.
+        inches: side length of each graph's square.
     """
     norm, shades = _norm(placed.values), importlib.import_module("matplotlib").colormaps[SHADES]
     for k, run in enumerate(placed.runs):
@@ -134,7 +135,7 @@ def _draw(axes: Any, run: Run, spots: Any, shade: dict[str, Any], inches: float)
     at, size = dict(zip(graph, spots, strict=True)), _size(spots, inches)
     lines = [(at[a], at[b]) for a, b in graph.edges if directed or a < b]
     thin = 0.9 if len(graph) <= EXACT else 0.35
-    faint = min(1.0, max(0.12, _MOST_CLEAR / max(1, len(lines))))  # many cover one another
+    faint = min(1.0, max(0.12, _MOST_CLEAR / max(1, len(lines))))  # fade edges in dense graphs
     axes.add_collection(
         collections.LineCollection(lines, colors=_EDGE, linewidths=thin, alpha=faint, zorder=1)
     )
@@ -152,7 +153,7 @@ def _draw(axes: Any, run: Run, spots: Any, shade: dict[str, Any], inches: float)
 
 
 def _norm(values: Sequence[dict[str, float]]) -> Any:
-    """The scale of colours; logarithmic beyond the usual size if a few values are far larger."""
+    """Return the colour normalisation: linear, or logarithmic above the median if there are outliers."""
     colors = importlib.import_module("matplotlib.colors")
     every = np.array([x for each in values for x in each.values()] or [0.0])
     low, high = float(every.min()), float(every.max())
@@ -163,24 +164,24 @@ def _norm(values: Sequence[dict[str, float]]) -> Any:
 
 
 def _fitted(spots: Any) -> Any:
-    """In a square of side 1 about the origin."""
+    """Scale the positions into a unit square centred on the origin."""
     low, high = spots.min(0), spots.max(0)
     return (spots - (low + high) / 2) / (float((high - low).max()) or 1.0)
 
 
 def _size(spots: Any, inches: float) -> float:
-    """Points across a disc, such that most neighbours on the page do not touch."""
+    """Return a node diameter, in points, at which most nodes do not overlap."""
     if len(spots) > 2000:
         return _SMALLEST
     gaps = np.linalg.norm(spots[:, None] - spots[None], axis=2)
     np.fill_diagonal(gaps, np.inf)
     near = float(np.quantile(gaps.min(axis=1), 0.1)) * inches * 72
-    room = 0.9 * _MARGIN * inches * 72  # so that those at the edge are whole
+    room = 0.9 * _MARGIN * inches * 72  # keeps nodes at the border from being clipped
     return float(np.clip(0.8 * near, _SMALLEST, min(_LARGEST, room)))
 
 
 def _write(axes: Any, at: Any, values: dict[str, float], shade: Callable[[float], Any], size: float) -> None:
-    """Numbers into the discs and ids below; if there is no room, the largest and the smallest alone."""
+    """Label the nodes with values and ids. If there is no room, label only the minimum and maximum."""
     if len(at) <= NAMED and size >= _ROOM:
         points = {"textcoords": "offset points", "ha": "center"}
         for i, spot in at.items():
@@ -214,13 +215,13 @@ def _write(axes: Any, at: Any, values: dict[str, float], shade: Callable[[float]
 
 
 def _short(value: float) -> str:
-    """At most five characters where they say enough."""
+    """Format a value compactly, to fit inside a node."""
     text = f"{value:.2f}" if abs(value) < 100 else f"{value:.3g}"
     return "0" if value == 0 else text.replace("-", "−")
 
 
 def _arrows(axes: Any, graph: Any, at: Any, size: float) -> None:
-    """Heads of single directions: i -> j, i listens to j."""
+    """Draw arrowheads on one-way edges. An arrow i -> j means that i receives messages from j."""
     for a, b in graph.edges:
         if not graph.has_edge(b, a):
             axes.annotate(

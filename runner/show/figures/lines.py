@@ -1,4 +1,4 @@
-"""A quantity over the rounds: a line an agent, or for many agents how they are spread; or a line a run."""
+"""Line plots of a quantity against rounds: one line per agent, quantile bands, or one line per run."""
 
 from __future__ import annotations
 
@@ -25,9 +25,9 @@ if TYPE_CHECKING:
 
     from vicinal.runner.show.figures.series import Series
 
-FEW = len(PALETTE)  # lines that get a name each
-MANY = 60  # lines that are drawn one by one
-# Of the agents, in words: what is drawn of more of them.
+FEW = len(PALETTE)  # up to this many lines are labelled individually
+MANY = 60  # more lines than this are replaced by quantile bands
+# The quantiles drawn for more than MANY agents, with their labels.
 SPREAD = (
     (1.0, "largest"),
     (0.9, "90th percentile"),
@@ -36,16 +36,16 @@ SPREAD = (
     (0.0, "smallest"),
 )
 _DARK, _PALE = "#08306b", "#9ecae1"
-_ALIKE = 1e-3  # of the largest; closer together ends are not told apart on a page
-_OVERSHOOT = 10  # times the end; from there on a linear axis would show the first rounds only
+_ALIKE = 1e-3  # lines that end closer than this fraction of the largest value share one label
+_OVERSHOOT = 10  # use a symlog axis if the peak exceeds this multiple of the final values
 
 
 def draw_series(axes: Any, series: Series, inches: float) -> None:
-    """Draw one run's series, with names at the ends of lines."""
+    """Draw a series of one run, with labels at the ends of the lines."""
     _scale(axes, [series])
     rounds, values = series.rounds, series.values
     if series.log:
-        values = np.where(values > 0, values, np.nan)  # what a logarithmic axis can show
+        values = np.where(values > 0, values, np.nan)  # a log axis needs positive values
     if not np.isfinite(values).any():
         axes.set_yscale("linear")
         axes.text(0.5, 0.5, "0 throughout", transform=axes.transAxes, ha="center", color=GREY)
@@ -64,8 +64,7 @@ def draw_series(axes: Any, series: Series, inches: float) -> None:
 
 
 def draw_runs(axes: Any, every: Sequence[Series], inches: float) -> None:
-    """Draw several runs' series: the median over agents and the range between them; of what shrinks, and of
-    loads, the largest."""
+    """Draw the median and range over agents for each run, or the maximum for distances and links."""
     _scale(axes, every)
     largest = every[0].log or every[0].of == "link"
     for k, series in enumerate(every):
@@ -79,16 +78,16 @@ def draw_runs(axes: Any, every: Sequence[Series], inches: float) -> None:
 
 
 def draw_run(axes: Any, k: int, x: Any, y: Any) -> None:
-    """The line of the k-th run, told apart by colour, dashes and markers."""
+    """Draw the line of the k-th run with its own colour, dash pattern and marker."""
     axes.plot(
         x,
         y,
-        label=f"run {k}",  # the figure's legend has the names
+        label=f"run {k}",  # the legend replaces this with the run's name
         color=PALETTE[k % FEW],
         linestyle=DASHES[(k + k // FEW) % len(DASHES)],
         linewidth=1.5,
         marker=MARKERS[k % len(MARKERS)],
-        markevery=(0.03 * (k % 4), 0.12),  # of the axes: evenly, and those of different runs apart
+        markevery=(0.03 * (k % 4), 0.12),  # space markers evenly, with an offset per run
         markersize=4,
     )
 
@@ -112,7 +111,8 @@ def _each(axes: Any, series: Series, values: NDArray[np.float64]) -> list[Label]
         )
         if few or rank in (0, count - 1):
             labels.append(Label(*ends[k], series.names[k], colour if few else "#333333"))
-    labels = [label for label in labels if np.isfinite(label.y)]  # a residual that is 0 throughout has no end
+    # A residual that is always 0 has no point on a log axis to attach a label to.
+    labels = [label for label in labels if np.isfinite(label.y)]
     if count > FEW and len(labels) == 2:
         first, last = labels[0], labels[-1]
         labels = [
@@ -129,7 +129,7 @@ def _end(rounds: Any, line: Any) -> tuple[float, float]:
 
 
 def _spread(axes: Any, rounds: Any, values: Any) -> list[Label]:
-    """The range over all lines, that of eight tenths of them, and the median."""
+    """Draw the median, the 10th to 90th percentile band and the full range. Return their labels."""
     top, upper, middle, lower, bottom = _quantiles(values, [share for share, _ in SPREAD])
     axes.fill_between(rounds, bottom, top, color=_PALE, alpha=0.45, linewidth=0)
     axes.fill_between(rounds, lower, upper, color=_PALE, linewidth=0)
@@ -142,7 +142,7 @@ def _spread(axes: Any, rounds: Any, values: Any) -> list[Label]:
 
 def _quantiles(values: Any, shares: Sequence[float]) -> Any:
     with warnings.catch_warnings():
-        warnings.simplefilter("ignore", RuntimeWarning)  # a round of which nothing is known
+        warnings.simplefilter("ignore", RuntimeWarning)  # a round without data is all NaN
         return np.nanquantile(values, shares, axis=1)
 
 
@@ -157,12 +157,12 @@ def _scale(axes: Any, every: Sequence[Series]) -> None:
 
 
 def shows_targets(series: Series) -> bool:
-    """Whether the lines of one run get marks where they should end: not too many, and known."""
+    """Return whether the series has targets, and few enough distinct ones to mark."""
     return 0 < np.unique(series.targets[np.isfinite(series.targets)]).size <= MANY
 
 
 def _targets(axes: Any, series: Series) -> None:
-    """Marks where the lines should end, at the last round."""
+    """Mark the target values at the last round."""
     if shows_targets(series):
         wanted = np.unique(series.targets[np.isfinite(series.targets)])
         x = np.full(wanted.size, series.rounds[-1])

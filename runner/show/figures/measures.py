@@ -1,4 +1,4 @@
-"""What a record shows of the way to the optimum: distances round by round, and the rate that was observed."""
+"""Convergence measures computed from a record: the error per round and the observed rate."""
 
 from __future__ import annotations
 
@@ -15,19 +15,19 @@ if TYPE_CHECKING:
 
 Vector = NDArray[np.float64]
 
-# The part of an error's decades that is fitted, counted from the smallest error: above the rounding floor,
-# below the transient of the first rounds.
+# The rate is fitted between these fractions of the range of log(error). This excludes the rounding floor at
+# the bottom and the initial transient at the top.
 _FIT_FROM, _FIT_TO = 0.15, 0.75
 _FIT_POINTS = 8
 
 
 @dataclass(frozen=True, slots=True)
 class Errors:
-    """How far the network was from the optimum, round by round.
+    """The distance from the optimum in each recorded round.
 
     Attributes:
-        rounds: (R,) ascending.
-        values: (R,) >= 0, NaN where nothing is known.
+        rounds: round numbers, shape (R,), ascending.
+        values: non-negative distances, shape (R,); NaN where there is no data.
     """
 
     rounds: NDArray[np.int64]
@@ -37,15 +37,15 @@ class Errors:
 def deviations(
     record: Record, name: str, optimal: Mapping[str, Sequence[float]], *, relative: bool = True
 ) -> Errors:
-    """max over agents and goods of |value - optimum|, in every recorded round of play; relative to max
-    |optimum|.
+    """Return the maximum of |value - optimum| over agents and goods in each recorded round.
 
-    The maximum is over the agents that have a row in that round.
+    Only agents with a row in that round count.
 
     Args:
-        record: with ``name``, or ``name.0``, ``name.1``, ...
-        name: ``allocation`` or ``price``.
-        optimal: agent -> what it should be, shape (K,). Agents that it does not name do not count.
+        record: a record with the measurement ``name``, or ``name.0``, ``name.1``, ...
+        name: the measurement, such as ``allocation`` or ``price``.
+        optimal: agent -> target, shape (K,). Agents without a target are ignored.
+        relative: divide by max |optimum|.
     """
     rounds, values, agents = record.goods(name)
     known = [n for n, agent in enumerate(agents) if agent in optimal]
@@ -57,23 +57,21 @@ def deviations(
 
 
 def allocation_errors(record: Record, optimal: Mapping[str, Sequence[float]]) -> Errors:
-    """``deviations`` of allocations: max |x_i - x_i*| over max |x*|."""
+    """Return the relative allocation error per round: max |x_i - x_i*| / max |x*|."""
     return deviations(record, "allocation", optimal)
 
 
 def observed_rate(
     record: Record, optimal_allocation: Mapping[str, Sequence[float]], name: str = "allocation"
 ) -> float | None:
-    """The factor by which the allocation error shrank per round.
+    """Estimate the factor by which the allocation error shrank per round.
 
-    A line is fitted by least squares to the logarithm of ``allocation_errors`` against the round; its slope
-    is the logarithm of the rate. Fitted are the rounds, in one piece after the largest error, in which the
-    logarithm lies between 15 % and 75 % of its range: above, first rounds show a transient of many rates;
-    below, the error may have reached the floor of rounding.
+    The estimate is a least-squares fit of log(error) against the round. It uses the consecutive rounds after
+    the peak in which log(error) falls from 75 % to 15 % of its range. Earlier rounds mix several rates, and
+    later ones may be limited by rounding.
 
     Returns:
-        The rate per round, or None if there are fewer than eight such rounds or the error fell by less than
-        a factor of ten in all.
+        The rate, or None if there are fewer than eight such rounds or the error fell less than tenfold.
     """
     errors = deviations(record, name, optimal_allocation)
     known = errors.values > 0  # false for NaN
@@ -93,7 +91,7 @@ def observed_rate(
 
 
 def largest(deviation: Vector) -> Vector:
-    """max |.| over all axes but the first, NaN where nothing is known."""
+    """Return the largest absolute value over all axes except the first, or NaN if all entries are NaN."""
     axes = tuple(range(1, deviation.ndim))
     known = ~np.isnan(deviation)
     largest = np.where(known, np.abs(deviation), 0.0).max(axis=axes, initial=0.0)
@@ -101,10 +99,10 @@ def largest(deviation: Vector) -> Vector:
 
 
 def tax_balance(record: Record) -> Errors:
-    """|sum of taxes| over sum of |taxes|, in the rounds in which every agent that pays has a tax.
+    """Return the budget imbalance per round: |sum of taxes| / sum of |taxes|.
 
-    A round in which an agent's row is missing says nothing about the budget: NaN. Who has no row at all was
-    gone before.
+    A round in which some agent's tax is missing gives NaN. Agents that never recorded a tax left before this
+    epoch and are ignored.
     """
     rounds, taxes, _ = record.series("tax")
     taxes = taxes[:, ~np.isnan(taxes).all(axis=0)]

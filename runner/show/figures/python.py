@@ -1,4 +1,4 @@
-"""Figures of runs from a program: drawn on its own axes, into a file, or shown by a notebook."""
+"""The Python plotting API, ``vicinal.plot``."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
     from vicinal.runner.show.figures.run import Run
 
-Source = Result | str | Path  # a run: its result, or its directory
+Source = Result | str | Path  # a run, given by its result or its directory
 
 
 def plot(
@@ -36,23 +36,25 @@ def plot(
     font_size: float | None = None,
     headline: bool = True,
 ) -> Any:
-    """Draw a run, or several to compare them; what ``vicinal plot`` draws, too.
+    """Plot a run or compare several runs, as ``vicinal plot`` does.
 
     Args:
-        runs: a result or a run's directory, several of them, or name -> one of them.
-        what: ``convergence``, ``graph``, ``messages``, or what the mechanism measures, as ``allocations``; a
-            panel each. None: convergence, and of one run what belongs to it.
-        ax: axes of matplotlib to draw one panel on, in their style; without them there is a new figure.
-        agents: only these agents' lines.
-        nodes: what stands on the agents of a graph.
-        out: where to write the new figure: .pdf, .svg or .png.
-        width: of the new figure in inches, or ``column`` or ``page`` of a paper in two columns.
-        font, font_size: its letters; None: matplotlib's usual ones, 9.5 points.
-        headline: whether it has a title.
+        runs: a result or a run directory, a sequence of them, or a mapping from legend labels to them.
+        what: the panels: ``convergence``, ``graph``, ``messages`` or a quantity such as ``allocations``. The
+            default is an overview.
+        ax: matplotlib axes on which to draw a single panel. By default a new figure is created.
+        agents: plot only these agents.
+        nodes: the quantity shown on the nodes of a graph.
+        out: file for the new figure (.pdf, .svg or .png).
+        width: width of the new figure in inches, or ``column`` or ``page`` for a two-column paper.
+        font, font_size: font family and size. The default is matplotlib's font at 9.5 points.
+        headline: whether to draw a title.
+
     Returns:
-        ``ax``, or the new figure, which a notebook shows and ``savefig`` writes.
+        ``ax`` if given, otherwise the new figure, which notebooks display inline.
+
     Raises:
-        UserError: for what there is not; if matplotlib is missing.
+        UserError: if a run, quantity or agent does not exist, or matplotlib is missing.
     """
     opened = _opened(runs)
     asked = [what] if isinstance(what, str) else list(what or ())
@@ -75,7 +77,7 @@ def plot(
                 save(drawn, out, look.dpi)
     except PlotUnavailable as error:
         raise UserError(str(error)) from None
-    drawn._repr_png_ = partial(_png, drawn)  # notebooks ask for it; figures of pyplot alone are shown anyway
+    drawn._repr_png_ = partial(_png, drawn)  # notebooks need this to show a figure made without pyplot
     return drawn
 
 
@@ -86,7 +88,7 @@ def _png(drawn: Any) -> bytes:
 
 
 def _opened(runs: Source | Sequence[Source] | Mapping[str, Source]) -> list[Run]:
-    """The runs, with the names that they are given."""
+    """Open the runs. If they are given as a mapping, use its keys as labels."""
     if isinstance(runs, Mapping):
         opened = open_runs([_directory(run) for run in runs.values()])
         return [replace(run, label=str(name)) for run, name in zip(opened, runs, strict=True)]

@@ -1,4 +1,4 @@
-"""A finished run as figures need it: its result, its record and its scenario, read from its directory."""
+"""Loading of a run's result, record and scenario for plotting."""
 
 from __future__ import annotations
 
@@ -25,14 +25,14 @@ if TYPE_CHECKING:
 
 
 class ForwardFilledRecord(record.Record):
-    """The record of a free-running run: who ticks more slowly, or has stopped, keeps what it has."""
+    """A record in which slow or stopped agents keep their last value, for asynchronous runs."""
 
     def series(
         self, name: str, epoch: int | None = None
     ) -> tuple[record.Integers, record.Vector, tuple[str, ...]]:
-        """As ``Record.series``; NaN only before an agent's first row."""
+        """Return ``Record.series`` with gaps forward-filled. NaN remains only before an agent's first row."""
         rounds, values, agents = super().series(name, epoch)
-        # The row in which each agent was last heard of, over the rounds so far.
+        # For each round and agent, the index of the most recent row that has a value.
         last = np.maximum.accumulate(np.where(np.isnan(values), -1, np.arange(rounds.size)[:, None]), axis=0)
         held = np.take_along_axis(values, np.maximum(last, 0), axis=0)
         return rounds, np.where(last >= 0, held, np.nan), agents
@@ -40,15 +40,15 @@ class ForwardFilledRecord(record.Record):
 
 @dataclass(frozen=True)
 class Run:
-    """A finished run.
+    """The data needed to plot a run.
 
     Attributes:
-        label: how it is called in a legend.
-        result: how it ended.
-        record: what was measured; empty if nothing was. Free-running agents that have stopped are taken to
-            stay where they are. It ends where the outcome was found (``Mechanism.counted``).
-        loaded: its scenario, with its graph.
-        ended: whether it came to its end; of one that did not there is only what was recorded.
+        label: the run's name in legends.
+        result: the run's result.
+        record: the measurements, possibly empty. They are forward-filled for asynchronous runs, and end at
+            the round that produced the outcome (``Mechanism.counted``).
+        loaded: the scenario and its graph.
+        ended: whether the run finished. If not, ``result`` is a placeholder.
     """
 
     label: str
@@ -67,42 +67,42 @@ class Run:
 
     @cached_property
     def quantities(self) -> list[Quantity]:
-        """What agents came to; the first one tells how far they were from it."""
+        """The quantities that can be plotted. The first one is used to measure convergence."""
         return self.result.quantities if self.ended else _recorded(self.loaded, self.record)
 
     @property
     def largest(self) -> Component | None:
-        """The largest part of the network that has a result."""
+        """The largest connected component that has a result."""
         return next((part for part in self.result.components if part.stranded is None), None)
 
     @property
     def unit(self) -> str:
-        """What the horizontal axis counts: rounds, or every agent its own ticks."""
+        """The unit of the x axis: rounds, or each agent's own ticks in asynchronous mode."""
         return "tick" if self.result.synchrony == "free" else "round"
 
     @cached_property
     def play(self) -> int:
-        """The first round with an allocation or an estimate: the survey and the agreement are over."""
-        # What a record has beside results may have begun with the survey.
+        """The first round after setup, that is, the first in which a quantity was recorded."""
+        # An unfinished run lists all measurements, and some of those start during discovery.
         known = self.quantities if self.ended else self.quantities[:1]
         every = [self.record.goods(quantity.name)[0] for quantity in known if not quantity.log]
         return int(min((int(rounds[0]) for rounds in every if rounds.size), default=self.result.rounds))
 
     @property
     def partly(self) -> str:
-        """Words for a title, if the record is not of all agents."""
+        """A title suffix stating how many agents were recorded, or "" if all were."""
         kept, agents = len(self.record.agents), self.result.agents
         return f" ({kept:,} of {agents:,} agents are recorded)" if 0 < kept < agents else ""
 
 
 def open_runs(directories: Sequence[Path]) -> list[Run]:
-    """Read runs, with names that tell them apart; also such as go on, or have been cut off.
+    """Load runs, including unfinished ones, and give them distinct labels.
 
-    A run is called like its directory; if that has the name that runs get by themselves and no other run is
-    of its scenario, like the scenario.
+    The label is the directory name. If that name was generated automatically and no other run has the same
+    scenario, the scenario's name is used instead.
 
     Raises:
-        UserError: one line that names the directory and what is the matter with it.
+        UserError: if a directory cannot be loaded, with a one-line reason.
     """
     runs = [_open(directory) for directory in directories]
     scenarios = [run.result.scenario for run in runs]
@@ -136,7 +136,7 @@ def _open(directory: Path) -> Run:
 
 
 def _unfinished(meta: Mapping[str, Any], kept: record.Record, loaded: LoadedScenario) -> Result:
-    """What is known of a run without a result."""
+    """Build a placeholder result for a run that has not finished."""
     rounds = int(kept.round.max()) + 1
     whole = Component(loaded.agents, (), int(kept.epoch.max()), None, rounds, None)
     result = Result.of_play(loaded.family.name, whole, {}, {})
@@ -150,8 +150,10 @@ def _unfinished(meta: Mapping[str, Any], kept: record.Record, loaded: LoadedScen
 
 
 def _recorded(loaded: LoadedScenario, kept: record.Record) -> list[Quantity]:
-    """What agents were to come to, where it can be known without a result, and whatever else they measured;
-    by the names that it has in the record."""
+    """Return a quantity for each measurement of an unfinished run.
+
+    The mechanism's target quantity comes first, if it was recorded and can be computed without a result.
+    """
     aim = loaded.family.target(loaded.game())
     names = kept.measurements
     found = [

@@ -1,4 +1,4 @@
-"""What was measured in a run, by metric: numbers over rounds, a line for each agent or link."""
+"""Time series extracted from a run's record, with one line per agent or link."""
 
 from __future__ import annotations
 
@@ -24,18 +24,18 @@ Vector = NDArray[np.float64]
 
 @dataclass(frozen=True, slots=True)
 class Series:
-    """One quantity over the rounds.
+    """The values of one quantity in each recorded round.
 
     Attributes:
-        title: what it is.
-        axis: the same with its unit, for the axis.
-        rounds: (R,) ascending.
-        values: (R, L), NaN where nothing is known.
-        names: (L,) of the lines: agents or links.
-        targets: (L,) where they should end; NaN where nothing says so.
-        log: whether it is a distance, which shrinks by factors.
-        of: what a line is, ``agent`` or ``link``.
-        target: what a target is, in words.
+        title: the panel title.
+        axis: the y-axis label, including the unit.
+        rounds: round numbers, shape (R,), ascending.
+        values: shape (R, L); NaN where there is no data.
+        names: the agent or link of each of the L lines.
+        targets: the value each line should converge to, shape (L,); NaN if unknown.
+        log: whether the quantity is a distance, plotted on a log axis.
+        of: whether each line is an ``agent`` or a ``link``.
+        target: description of the targets.
     """
 
     title: str
@@ -49,10 +49,10 @@ class Series:
     target: str = "the optimum"
 
     def only(self, names: Sequence[str], where: str) -> Series:
-        """The lines of these agents; links, which are nobody's, stay.
+        """Return the series restricted to these agents. A series of links is returned unchanged.
 
         Raises:
-            UserError: for one of whom nothing was recorded.
+            UserError: if one of the agents was not recorded.
         """
         if self.of != "agent":
             return self
@@ -67,7 +67,7 @@ class Series:
 
 
 def measured(run: Run, quantity: Quantity) -> list[Series]:
-    """A quantity round by round, one series for each of its numbers; none if nothing was recorded of it."""
+    """Return one series per entry of the quantity (such as per good), or [] if it was not recorded."""
     if quantity.read is None:
         rounds, values, names = run.record.goods(quantity.name)
     else:
@@ -100,14 +100,14 @@ def measured(run: Run, quantity: Quantity) -> list[Series]:
 
 
 def called(run: Run, key: str) -> list[Series]:
-    """The series that ``--what`` calls so; none if the run has no such quantity."""
+    """Return the series for a ``--what`` key, or [] if the run has no such quantity."""
     return [
         series for quantity in run.quantities if quantity.key == key for series in measured(run, quantity)
     ]
 
 
 def _known(series: Series) -> Series:
-    """Without the lines of which nothing is known."""
+    """Drop the lines that have no data."""
     keep = np.flatnonzero(~np.isnan(series.values).all(axis=0))
     names = tuple(series.names[k] for k in keep)
     return replace(series, values=series.values[:, keep], names=names, targets=series.targets[keep])

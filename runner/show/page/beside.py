@@ -1,8 +1,8 @@
-"""The page of a run that is about to start, in a process beside it: ``vicinal run --page``.
+"""The page server subprocess of ``vicinal run --page``.
 
-A run in virtual time leaves its own process no time to answer browsers. The socket is made here, so that the
-address is known, and a port that is taken is refused, before the run begins. The process ends with its
-standard input, and so with whoever started it, however that ended.
+A virtual-time run keeps its own process too busy to answer browsers. The parent opens the socket, so the URL
+is known and a port conflict is reported before the run starts. The subprocess exits when its standard input
+closes, so it never outlives the parent.
 """
 
 from __future__ import annotations
@@ -25,18 +25,19 @@ from vicinal.runner.show.page.server import MISSING, address_of, listen, serve
 if TYPE_CHECKING:
     from types import TracebackType
 
-# Seconds between two looks whether the run has begun.
+# Seconds between checks for the start of the run.
 LOOK_EVERY = 0.05
 
 
 class PageProcess:
-    """A context manager.
+    """Context manager that serves the page of a run from a subprocess.
 
     Args:
-        run_dir: of the run, not there yet.
-        port: 0 takes any.
+        run_dir: the run directory, which does not exist yet.
+        port: the port to listen on; 0 selects a free one.
+
     Raises:
-        UserError: if there can be no page.
+        UserError: if the server packages are missing or the port is unavailable.
     """
 
     def __init__(self, run_dir: Path, port: int) -> None:
@@ -52,8 +53,8 @@ class PageProcess:
         return self
 
     def stay(self) -> None:
-        """Until Ctrl-C, and say so."""
-        with contextlib.suppress(KeyboardInterrupt):  # which may follow at once
+        """Print the URL and keep serving until Ctrl-C."""
+        with contextlib.suppress(KeyboardInterrupt):  # Ctrl-C may arrive right after the message
             sys.stderr.write(f"page: {self.url} is served until Ctrl-C\n")
             self._process.wait()
 
@@ -66,7 +67,7 @@ class PageProcess:
 
 
 async def _show(sock: socket.socket, run_dir: Path) -> None:
-    """Serve the run from its beginning until standard input ends."""
+    """Wait for the run to start, then serve it until standard input closes."""
     over = asyncio.Event()
     asyncio.get_running_loop().add_reader(sys.stdin.fileno(), over.set)
     serving = asyncio.create_task(_begun(sock, run_dir), name="page")
@@ -90,7 +91,7 @@ async def _begun(sock: socket.socket, run_dir: Path) -> None:
 
 
 def main(descriptor: str, run_dir: str) -> int:
-    """Serve, as the module says; whoever started this process decides when it ends, and not Ctrl-C."""
+    """Run the server subprocess. It ignores Ctrl-C, because the parent decides when it stops."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     try:
         with socket.socket(fileno=int(descriptor)) as sock:

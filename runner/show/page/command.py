@@ -32,12 +32,12 @@ EXAMPLES = """examples:
   vicinal page --live star-9 -- --hosts 2 --seed 3        # options after -- go to `vicinal run`
 """
 PORT = 8230
-# A directory that is being followed must be there by then.
+# Seconds to wait for a newly started run to create its directory.
 APPEAR = 30.0
 
 
 class _NotBegunError(Exception):
-    """The run that was to be shown ended before there was anything to be seen."""
+    """Raised when a run started with ``--live`` exits before there is anything to show."""
 
     def __init__(self, code: int) -> None:
         super().__init__(f"exit code {code}")
@@ -45,7 +45,7 @@ class _NotBegunError(Exception):
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """The options."""
+    """Add the arguments of ``vicinal page`` to the parser."""
     parser.add_argument(
         "run", nargs="?", metavar="RUN", help="the directory of a run, or a folder of such directories"
     )
@@ -79,7 +79,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def page(arguments: argparse.Namespace, until_signal: UntilSignal) -> int:
-    """Serve until interrupted; that is how it ends, and no failure."""
+    """Serve the page until interrupted. An interrupt is the normal way to stop and returns 0."""
     target, options = _target(arguments)
     _check_port(arguments.port)
     if options is None:
@@ -97,15 +97,15 @@ def page(arguments: argparse.Namespace, until_signal: UntilSignal) -> int:
             work = _list(Path(target), sock) if folder else _page(target, options, sock, arguments)
             asyncio.run(until_signal(work))
         except _NotBegunError as error:
-            return error.code  # the run has said why
+            return error.code  # the run has already printed its error
         except Interrupted:
             pass
     return 0
 
 
 def _target(arguments: argparse.Namespace) -> tuple[str, list[str] | None]:
-    """What is to be shown; and the options of the run that is to be started, None for none."""
-    # With --live everything else belongs to the run that is started.
+    """Return the run or scenario to show, and the options for starting it (None for an existing run)."""
+    # With --live, all positional arguments are passed on to the new run.
     rest = [*([arguments.run] if arguments.run is not None else []), *arguments.options]
     if arguments.live is None:
         if len(rest) != 1:
@@ -121,10 +121,10 @@ def _target(arguments: argparse.Namespace) -> tuple[str, list[str] | None]:
 
 
 def _folder(path: Path, *, listed: bool) -> bool:
-    """Whether a list of runs is to be shown. Asked before anything about ports.
+    """Return whether to show a list of runs. This validates the path before the port is opened.
 
     Raises:
-        UserError: if there is neither a run nor a folder of runs.
+        UserError: if the path is neither a run nor a folder of runs.
     """
     from vicinal.runner.record.directory import read_meta
 
@@ -173,7 +173,7 @@ async def _page(target: str, options: list[str] | None, sock: Any, arguments: ar
 
 
 def newest(path: Path) -> Path:
-    """The directory of the run that began last in a folder of runs; of anything else, that itself."""
+    """Return the newest run if ``path`` is a folder of runs, otherwise ``path`` itself."""
     if (path / "meta.json").exists() or not path.is_dir():
         return path
     from vicinal.runner.show.page.gallery import runs_in
@@ -184,13 +184,14 @@ def newest(path: Path) -> Path:
 def beside(
     arguments: argparse.Namespace, name: str, run: Callable[[], int], say: Callable[[object, int], int]
 ) -> int:
-    """Show a run from before it starts until Ctrl-C, also if it fails.
+    """Execute a run and serve its page until Ctrl-C, even if the run fails.
 
     Args:
-        arguments: those of ``vicinal run``; ``out`` is filled in.
-        name: of the scenario.
-        run: runs it, and returns the exit code.
-        say: says why something went wrong, and returns the code that it is given.
+        arguments: the arguments of ``vicinal run``. ``out`` is set if it is missing.
+        name: the scenario's name.
+        run: executes the run and returns its exit code.
+        say: prints an error and returns the exit code passed to it.
+
     Returns:
         The exit code of the run.
     """
@@ -221,7 +222,7 @@ def _check_port(port: int) -> None:
 async def _started(
     stack: contextlib.AsyncExitStack, scenario: str, options: list[str], *, quiet: bool
 ) -> Path:
-    """Start a run of a scenario in a process of its own; its directory, once it is described."""
+    """Start the scenario in a subprocess and return its run directory once that is ready to read."""
     from vicinal.runner.record.directory import new_run_id
 
     name = str(given.load(scenario).spec.name)
@@ -262,7 +263,7 @@ def _value(options: list[str], name: str) -> str:
 
 
 async def _end(process: asyncio.subprocess.Process) -> None:
-    """End a run that was started here, in order: it ends its agents itself."""
+    """Send SIGTERM to the run's process and wait while it shuts down its agents."""
     if process.returncode is None:
         with contextlib.suppress(ProcessLookupError):
             process.send_signal(signal.SIGTERM)

@@ -1,8 +1,8 @@
-"""Follows a run: its directory, and while it goes on the measurements and statuses at the broker.
+"""Tracking of a run through its directory and, while it is live, through the broker.
 
-What is heard at the broker arrives within a quarter of a second and may have gaps; what is on file has none
-and is a second old. Both fill the same frames, in which a row that is known already changes nothing. When the
-run has ended, its whole record is read once more.
+Telemetry from the broker arrives within a quarter of a second but may have gaps. The files are complete but a
+second old. Both feed the same frames, which ignore duplicate rows. When the run ends, the whole record is
+read again.
 """
 
 from __future__ import annotations
@@ -34,36 +34,36 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.result import Result
     from vicinal.runner.show.page.scene import Scene
 
-# Seconds between two looks at the directory; the recorder writes once a second.
+# Seconds between polls of the directory. The recorder writes once per second.
 LOOK_EVERY = 0.5
-# Seconds between two readings of what is on file while the broker tells the same sooner: the run may need the
-# processor.
+# Seconds between reads of the record while the broker supplies the same data. Reading rarely leaves more CPU
+# time for the run.
 READ_EVERY = 5.0
-# A broker that loses this connection so many times in a row, each within so many seconds, knows somebody else
-# by the same name: the embedded Mosquitto takes the user for the client. One of us has to yield.
+# Stop reconnecting after MOST_LOSSES consecutive connections that each lasted less than LASTING seconds. The
+# embedded Mosquitto uses the user name as client id, so two pages would keep disconnecting each other.
 MOST_LOSSES, LASTING = 5, 5.0
-# An agent's state as the page has it, one character each.
+# One-character codes for the agent states sent to the browser.
 UNKNOWN, JOINING, UP, DONE, GONE, DOWN = "-", "j", "u", "d", "g", "x"
 _STATES = {"join": JOINING, "up": UP, "done": DONE, "gone": GONE, "down": DOWN}
 
 
 class Follower:
-    """One run as far as it is known.
+    """The current state of a run, as shown on the page.
 
     Args:
-        scene: what is fixed.
+        scene: the run's static data.
 
     Attributes:
-        frames: what was measured.
-        states: agent's number -> its state, the newest heard.
-        events: what befell the run, by time.
-        live: whether the run still goes on.
-        outcome: its result, or ``{"failed": text}``; None while it goes on, and if nobody knows.
-        result: the same as an object, if there is one.
-        links: loads and prices of links (``words.links``), once it has ended.
-        version: grows whenever anything but frames has changed.
-        rejected: messages that were dropped, by kind.
-        connected: whether the broker is heard.
+        frames: the downsampled measurements.
+        states: the latest state of each agent, by index.
+        events: faults and restarts in chronological order.
+        live: whether the run is in progress.
+        outcome: the result as JSON data, or ``{"failed": text}``. None if the run has written neither.
+        result: the result as an object, if there is one.
+        links: link loads and prices (``words.links``), available once the run has ended.
+        version: incremented on every change except changes to the frames.
+        rejected: counts of dropped messages by kind.
+        connected: whether the broker connection is up.
     """
 
     def __init__(self, scene: Scene) -> None:
@@ -84,15 +84,15 @@ class Follower:
         self._listening: asyncio.Task[None] | None = None
         self._since, self._losses = 0.0, 0
 
-    # -- a run that is over ----------------------------------------------------------------------------
+    # -- finished runs ---------------------------------------------------------------------------------
 
     def open(self) -> None:
-        """Read what there is.
+        """Load the current contents of the run directory.
 
         Raises:
             UserError: if the record is of another version, or a run that has ended recorded nothing.
         """
-        live = scenes.alive(self.scene.run_dir)  # first, as in _look
+        live = scenes.alive(self.scene.run_dir)  # must precede reading the outcome; see _look
         self._took(scenes.ended(self.scene.run_dir))
         self.live = self.outcome is None and live is not None
         self.frames = self._frames()
@@ -101,12 +101,12 @@ class Follower:
             self._conclude()
 
     def _took(self, outcome: dict[str, Any] | None) -> None:
-        """Know how the run ended."""
+        """Store the run's outcome and derive its result and verdict."""
         self.outcome, self.result = outcome, scenes.outcome_of(self.scene, outcome)
         self._said = words.verdict(self.result, self.scene.legend) if self.result is not None else {}
 
     def _frames(self) -> Frames:
-        """None filled yet."""
+        """Create empty frames for this run."""
         aim = self.scene.aim if self.scene.aim is not None else scenes.aim_of(self.result)
         return Frames(self.scene.agents, aim, scenes.began(self.scene.meta))
 
@@ -127,22 +127,22 @@ class Follower:
         self.events = self._happened()
 
     def fail(self, why: str) -> None:
-        """It cannot be followed any more."""
+        """Stop following the run and show it as failed."""
         self.outcome = {"failed": why}
         self._conclude()
 
     def _conclude(self) -> None:
-        """The run is over: everybody is where the record leaves them."""
+        """Mark the run as no longer live and, if it has a result, all agents as gone."""
         self.live, self.connected = False, False
         finished = self.outcome is not None and "failed" not in self.outcome
         if finished:
             self.states = [GONE] * len(self.states)
         self.version += 1
 
-    # -- a run that goes on ----------------------------------------------------------------------------
+    # -- live runs -------------------------------------------------------------------------------------
 
     async def follow(self) -> None:
-        """Until the run has ended. ``open`` comes first."""
+        """Poll the run until it ends. Call ``open`` first."""
         try:
             while self.live:
                 await asyncio.sleep(LOOK_EVERY)
@@ -151,9 +151,10 @@ class Follower:
             await self._stop_listening()
 
     async def _look(self) -> None:
-        """See what is new in the directory, and whether there is a broker to be heard."""
+        """Load new data from the directory, and connect to the broker once the run announces it."""
         run_dir = self.scene.run_dir
-        # In this order: a run that had not ended before it was asked whether it lives has not lost its end.
+        # Check liveness first. In the other order, a run that ends between the two calls would appear to have
+        # died without a result.
         live = scenes.alive(run_dir)
         outcome = scenes.ended(run_dir)
         if outcome is not None or live is None:
@@ -178,13 +179,13 @@ class Follower:
         if len(complete):
             frames = self._frames()
             self._load(frames, complete)
-            frames.generation += self.frames.generation  # whoever looks fetches them anew
+            frames.generation += self.frames.generation  # makes browsers reload all frames
             self.frames = frames
         self.events = self._happened()
         self._conclude()
 
     def _load(self, frames: Frames, found: record.Record) -> None:
-        """Show the part of a record that leads to the outcome; all of it while nobody knows that."""
+        """Load the record into the frames, up to the round that produced the outcome if that is known."""
         if self.result is not None and self.outcome is not None:
             family = self.scene.loaded.family
             found = family.counted(found, family.upgraded(self.outcome))
@@ -197,20 +198,20 @@ class Follower:
 
     @property
     def _silent(self) -> bool:
-        """Whether this run is whole without a record."""
+        """Whether the run has a result and is not expected to have a record."""
         loaded = self.scene.loaded
         nothing = not loaded.spec.record.every or loaded.family.silent(loaded.contract())
         return self.result is not None and nothing
 
     def _load_end(self, frames: Frames, result: Result) -> None:
-        """Of a run that has no record, show what came out."""
+        """Add the final values as a single frame, for a run without a record."""
         rounds = np.array([max(result.rounds - 1, 0)], np.int64)
         times = np.array([(scenes.began(self.scene.meta) or 0.0) + result.seconds])
         for agent, row in _final_values(result).items():
             frames.add(agent, 0, rounds, times, tuple(row), np.array([list(row.values())]))
 
     def _happened(self) -> list[dict[str, Any]]:
-        """Of the journal, what concerns agents by their numbers."""
+        """Return the logged events, with agent ids replaced by indices."""
         events = []
         for event in journal.read(self.scene.run_dir):
             numbers = [self._number[agent] for agent in event["agents"] if agent in self._number]
@@ -218,10 +219,10 @@ class Follower:
         return events
 
     async def _listen(self, live: dict[str, Any]) -> None:
-        """Hear measurements and statuses while the broker lets us; the directory is read either way."""
+        """Receive telemetry and statuses from the broker. Polling of the directory continues regardless."""
         observer = live["observer"]
         address = Address.at(live["broker"], observer["user"], observer["password"])
-        client_id = f"{observer['client_id']}-{time.time_ns():x}"  # several pages may look on
+        client_id = f"{observer['client_id']}-{time.time_ns():x}"  # unique for each page
         connection = Connection(live["client"], address, client_id, self.receive)
         try:
             await connection.keep(
@@ -231,7 +232,7 @@ class Follower:
                 on_loss=lambda reason: self._heard(False),
             )
         except BrokerError:
-            self._heard(False)  # shown; what is on file is followed all the same
+            self._heard(False)  # the page shows this and falls back to the files
         finally:
             await connection.close()
 
@@ -242,7 +243,7 @@ class Follower:
         else:
             self._losses = self._losses + 1 if now - self._since < LASTING else 1
         if self._losses >= MOST_LOSSES and self._listening is not None:
-            self._listening.cancel()  # what is on file is followed all the same
+            self._listening.cancel()  # fall back to the files
         self.connected = connected
         self.version += 1
 
@@ -252,21 +253,21 @@ class Follower:
             await asyncio.wait({self._listening})
             listening, self._listening = self._listening, None
             if not listening.cancelled():
-                listening.result()  # ended before, by itself: if by an error, it is heard of here
+                listening.result()  # re-raise the exception if the task failed
 
     def receive(self, topic: str, payload: bytes) -> None:
-        """Take in one message; whatever is wrong with it is counted by kind. Never raises."""
+        """Handle one broker message. Malformed messages are counted by kind and never raise."""
         try:
             source = topics.Topic.parse(topic)
             number = self._number.get(source.src)
             if source.run != self._run:
                 raise topics.BadTopic(topic)
             if number is None or not payload:
-                return  # not shown, or a retained status that was cleared
+                return  # an agent that is not displayed, or a cleared retained status
             if source.channel == topics.TELEMETRY:
                 batch = decode_batch(payload, source.src)
                 if self.states[number] == _STATES[status.JOIN]:
-                    # Hosts that play their agents as one say nothing of each agent's state.
+                    # Host groups publish no state changes per agent, so infer the state from the telemetry.
                     self.states[number] = _STATES[status.UP]
                     self.version += 1
                 self.frames.add(
@@ -283,7 +284,7 @@ class Follower:
             self.rejected[error.kind] += 1
 
     def sketch(self) -> dict[str, Any]:
-        """All but the numbers: what a browser is told at first, and whenever it has changed."""
+        """Return the run's state without the frames. Browsers receive it initially and on every change."""
         return {
             "version": self.version,
             "live": self.live,
@@ -307,7 +308,7 @@ def _final_values(result: Result) -> dict[str, dict[str, float]]:
     return columns
 
 
-# Of a result, what is shown: facts of everybody; what single agents get is in the frames.
+# The run-wide result fields sent to the browser. Per-agent values are in the frames.
 _SHOWN = (
     "rounds",
     "play_rounds",

@@ -1,8 +1,7 @@
-"""What agents measured, at the resolution of a screen: a frame stands for so many rounds in a row.
+"""Measurements downsampled for display. Each frame covers a fixed number of consecutive rounds.
 
-However long a run is, it has at most ``CAPACITY`` frames: when they are full, two become one. A frame holds
-of every agent what it measured last in these rounds; and of what tells how far the network is from rest, the
-largest value of these rounds, so that no peak is lost between two frames.
+A run has at most ``CAPACITY`` frames; when they are full, adjacent pairs are merged. A frame holds each
+agent's last measurement in its rounds. For errors and residuals it holds the maximum, so no peak is lost.
 """
 
 from __future__ import annotations
@@ -22,15 +21,15 @@ if TYPE_CHECKING:
 Vector = NDArray[np.float64]
 Integers = NDArray[np.int64]
 
-CAPACITY = 720  # even; a curve has about as many pixels
-# Above it a run of many agents gets fewer frames: 24 MB of float32 for a browser.
+CAPACITY = 720  # must be even; roughly the width of a chart in pixels
+# Budget of values sent to a browser (24 MB of float32). Runs with many agents get fewer frames.
 NUMBERS = 6_000_000
-# Series that are shown; first come those that say most.
+# Maximum number of series shown. They are sorted with those in _FIRST at the front.
 MOST_SERIES = 12
 ERROR, RESIDUAL, THRESHOLD = "error", "residual", "threshold"
 LARGEST = (ERROR, RESIDUAL, "gap_part")
 _FIRST = ("error", "allocation", "estimate", "known", "price", "tax", "residual")
-# Constants that an agent records once, and what has as many columns as an agent has links.
+# Hidden measurements: constants that are recorded once, and series with one column per link.
 _UNSHOWN = re.compile(
     r"(N|diameter|depth|step|threshold|xi|delta|L|contraction_bound|guaranteed|quote)(\..*)?\Z"
 )
@@ -38,12 +37,12 @@ _UNSHOWN = re.compile(
 
 @dataclass(frozen=True, slots=True)
 class ConvergenceTarget:
-    """Where play is to lead, as somebody knows who knows everything.
+    """The centrally computed values that the run should converge to.
 
     Attributes:
-        of: the measurement that is held against it: ``allocation``, ``estimate`` or ``known``.
-        values: agent -> its K numbers.
-        scale: > 0; distances are relative to it.
+        of: the measurement compared with them, such as ``allocation``, ``estimate`` or ``known``.
+        values: agent -> its K target values.
+        scale: positive number by which distances are divided.
     """
 
     of: str
@@ -52,25 +51,23 @@ class ConvergenceTarget:
 
 
 class Frames:
-    """The frames of one run.
+    """The downsampled measurements of one run.
 
     Args:
-        agents: ids, in the order of all arrays here.
-        aim: what the agents are to come to; with it the series ``error`` is kept, an agent's distance from
-            it. None: no such series.
-        began: Unix seconds, when the run began; None if nobody knows.
+        agents: agent ids, in the order used by all arrays.
+        aim: the target. If given, each agent's distance from it is stored as the series ``error``.
+        began: start of the run in Unix seconds, or None if unknown.
 
     Attributes:
-        names: the series, in the order in which they are shown.
-        values: name -> (frames, N) float32, NaN where nothing is known.
-        times: (frames, N) Unix seconds of the last row, NaN likewise.
-        stride: rounds a frame stands for.
-        used: frames that hold anything, counted from the first.
-        generation: changes whenever frames known to somebody are not valid any more.
-        thresholds: agent's number -> the residual at which it is at rest.
-        epoch: the computation that is shown, the newest one.
-        began: Unix seconds that packed times are relative to: when the run began or, if nobody said so, of
-            the first row that was taken in.
+        names: the series, in display order.
+        values: name -> float32 array of shape (frames, N); NaN where there is no data.
+        times: Unix time of the last row in each frame, shape (frames, N); NaN where there is no data.
+        stride: rounds per frame.
+        used: index after the last frame that has data.
+        generation: changes whenever frames already sent to browsers become invalid.
+        thresholds: agent index -> the residual at which that agent has converged.
+        epoch: the epoch shown, which is the newest one.
+        began: origin of the packed times: the start of the run or, if unknown, the time of the first row.
     """
 
     def __init__(
@@ -96,16 +93,16 @@ class Frames:
         self.names: list[str] = []
         self.values: dict[str, NDArray[np.float32]] = {}
         self.times = np.full(shape, np.nan)
-        self._round = np.full(shape, -1, np.int64)  # of the last row
+        self._round = np.full(shape, -1, np.int64)  # round of the last row in each frame
         self.stride, self.used = 1, 0
         self.latest = np.full(len(self.agents), -1, np.int64)  # each agent's newest round
         self._dirty: tuple[int, int] | None = None
         self.generation += 1
 
-    # -- filling ---------------------------------------------------------------------------------------
+    # -- input -----------------------------------------------------------------------------------------
 
     def load(self, record: Record) -> None:
-        """Take in a record, or a part of one."""
+        """Add the rows of a record, which may be partial."""
         if not len(record):
             return
         order = np.lexsort((record.round, record.agent, record.epoch))
@@ -133,14 +130,14 @@ class Frames:
         columns: Sequence[str],
         values: Vector,
     ) -> None:
-        """Take in some rows of one agent, rounds ascending; what is known already changes nothing.
+        """Add rows of one agent, in ascending round order. Rows already present are ignored.
 
         Args:
-            agent: who measured; whoever is not shown is ignored.
-            epoch: the computation; an older one than the newest is ignored, a newer one starts anew.
-            rounds, times: (n,).
-            columns: (c,) names.
-            values: (n, c).
+            agent: the agent's id. Agents that are not displayed are ignored.
+            epoch: the rows' epoch. An older epoch is ignored, and a newer one clears the frames.
+            rounds, times: shape (n,).
+            columns: the c measurement names.
+            values: shape (n, c).
         """
         number = self._number.get(agent)
         if number is None or not rounds.size or not self._current(epoch):
@@ -169,7 +166,7 @@ class Frames:
             self._put(number, rounds, times, {})
             columns = {name: (rounds, np.array([value])) for name, value in row.items()}
             for name, (_, values) in (self._error(number, columns) | columns).items():
-                for series in self.values.keys() & {name, f"{name}.0"}:  # a single good may be numbered
+                for series in self.values.keys() & {name, f"{name}.0"}:  # a lone good may be stored as ".0"
                     self.values[series][frame, number] = values[0]
 
     def _current(self, epoch: int) -> bool:
@@ -185,7 +182,7 @@ class Frames:
     def _put(
         self, agent: int, rounds: Integers, times: Vector, columns: Mapping[str, tuple[Integers, Vector]]
     ) -> None:
-        """Take in one agent's columns, each with its own rounds, ascending."""
+        """Store one agent's measurements. Each column has its own ascending list of rounds."""
         at = rounds // self.stride
         new = rounds > self._round[at, agent]
         if not new.any():
@@ -200,7 +197,7 @@ class Frames:
             if name == THRESHOLD:
                 self.thresholds[agent] = float(values[-1])
             if facts is not None and np.array_equal(own, facts):
-                continue  # said once, with the number of agents: no curve
+                continue  # a constant, recorded once together with the agent count N
             if _UNSHOWN.match(name) or not self._known(name):
                 continue
             place = own // self.stride
@@ -210,7 +207,7 @@ class Frames:
                 column = series[:, agent]
                 np.fmax.at(column, place, values[fresh].astype(np.float32))
             else:
-                # Of an index that is there twice the later value counts.
+                # If several rows fall into one frame, NumPy keeps the last one.
                 series[place, agent] = values[fresh]
         at, rounds = at[new], rounds[new]
         self._round[at, agent] = rounds
@@ -248,7 +245,7 @@ class Frames:
         return True
 
     def _halve(self) -> None:
-        """Two frames become one."""
+        """Merge adjacent pairs of frames, doubling the rounds per frame."""
         half = self.capacity // 2
 
         def joined(array: NDArray[Any], *, largest: bool = False) -> NDArray[Any]:
@@ -268,16 +265,18 @@ class Frames:
         self._dirty = None
         self.generation += 1
 
-    # -- giving away -----------------------------------------------------------------------------------
+    # -- output ----------------------------------------------------------------------------------------
 
     def changes(self) -> tuple[int, int] | None:
-        """The frames [begin, end) that have changed since this was asked last; None: none."""
+        """Return the range [begin, end) of frames changed since the last call, or None."""
         changed, self._dirty = self._dirty, None
         return changed
 
     def pack(self, begin: int, end: int) -> bytes:
-        """Little-endian float32, shape (1 + series, end - begin, N): the times in seconds since ``began``,
-        then the series in the order of ``names``."""
+        """Encode frames as little-endian float32 with shape (1 + series, end - begin, N).
+
+        The times come first, in seconds since ``began``, followed by the series in the order of ``names``.
+        """
         parts = [(self.times[begin:end] - (self.began or 0.0)).astype("<f4")]
         parts += [self.values[name][begin:end].astype("<f4") for name in self.names]
         return b"".join(part.tobytes() for part in parts)

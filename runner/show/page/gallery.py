@@ -1,4 +1,4 @@
-"""A folder of runs: what each came to, to be compared, and each opened when somebody asks for it."""
+"""The list view of a folder of runs. Individual runs are opened on demand."""
 
 from __future__ import annotations
 
@@ -17,23 +17,23 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from pathlib import Path
 
-# Runs that are kept open; the one that was asked for longest ago is forgotten first.
+# Maximum number of open runs. The least recently used one is closed first.
 MOST_OPEN = 12
-# Facts of a result that a row of the list has.
+# The result fields included in each row of the list.
 _FACTS = ("agents", "rounds", "messages", "seconds", "mode", "mechanism", "allocation_error", "error")
 
 
 def runs_in(folder: Path) -> list[Path]:
-    """The directories of runs in a folder, the newest first."""
+    """Return the run directories in a folder, newest first."""
     dated = [(meta.stat().st_mtime, meta.parent) for meta in folder.glob("*/meta.json")]
     return [run for _, run in sorted(dated, reverse=True)]
 
 
 class Gallery:
-    """The runs of a folder.
+    """The runs in a folder.
 
     Args:
-        folder: it may grow while somebody looks.
+        folder: the folder. Runs may be added to it while it is being served.
     """
 
     def __init__(self, folder: Path) -> None:
@@ -43,7 +43,7 @@ class Gallery:
         self._lock = asyncio.Lock()
 
     def rows(self) -> list[dict[str, Any]]:
-        """A row a run, the newest first."""
+        """Return one summary row per run, newest first."""
         return [self._row(run) for run in runs_in(self.folder)]
 
     def _row(self, run: Path) -> dict[str, Any]:
@@ -57,10 +57,10 @@ class Gallery:
         return row
 
     async def find(self, name: str) -> Pusher | None:
-        """One of them, opened and followed if it goes on; None if there is no such run.
+        """Open the named run, following it if it is live. Return None if it does not exist.
 
         Raises:
-            UserError: if it cannot be shown; in one line.
+            UserError: if the run cannot be shown, with a one-line reason.
         """
         async with self._lock:
             if name not in self._open:
@@ -75,11 +75,11 @@ class Gallery:
                     oldest, its_tasks = self._open.pop(next(iter(self._open)))
                     oldest.close()
                     await _end(its_tasks)
-            found = self._open[name] = self._open.pop(name)  # the last one that was asked for
+            found = self._open[name] = self._open.pop(name)  # mark as most recently used
             return found[0]
 
     async def close(self) -> None:
-        """Follow nobody any more."""
+        """Close all open runs and stop following them."""
         for pusher, tasks in self._open.values():
             pusher.close()
             await _end(tasks)
@@ -93,11 +93,11 @@ def _opened(run: Path) -> Follower:
 
 
 async def _follow(follower: Follower, pusher: Pusher) -> None:
-    """Until the run has ended, and everybody who looks knows it."""
+    """Push updates to browsers until the run ends, then push its final state."""
     pushing = asyncio.create_task(pusher.push(), name="page-push")
     try:
         await follower.follow()
-    except UserError as error:  # one run of many: the others can be looked at all the same
+    except UserError as error:  # one broken run must not stop the server
         follower.fail(str(error))
     finally:
         pusher.tell()
@@ -111,7 +111,7 @@ async def _end(tasks: Sequence[asyncio.Task[None]]) -> None:
 
 
 def distance(follower: Follower) -> dict[str, Any]:
-    """How far all agents were from where play leads, frame by frame; without such a distance the residual."""
+    """Return the largest error over agents in each frame, or the largest residual if there is no target."""
     frames = follower.frames
     name = next((name for name in ("error", "residual") if name in frames.values), None)
     if name is None:
@@ -126,7 +126,7 @@ def distance(follower: Follower) -> dict[str, Any]:
 
 
 def _described(run: Path) -> dict[str, Any]:
-    """What its files say, without its record."""
+    """Summarise a run from its JSON files, without reading the record."""
     try:
         meta = directory.read_meta(run)
         outcome = scene.ended(run)
@@ -135,7 +135,7 @@ def _described(run: Path) -> dict[str, Any]:
             return {**facts, "state": "live" if scene.alive(run) is not None else "cut", "text": ""}
         if "failed" in outcome:
             return {**facts, "state": "failed", "text": str(outcome["failed"]).partition("\n")[0]}
-        if "kept_promise" not in outcome:  # an earlier version left that to whoever reads it
+        if "kept_promise" not in outcome:  # older versions did not store the verdict
             outcome = _judged(run, outcome)
     except UserError as error:
         return {"scenario": "", "state": "unreadable", "text": str(error)}

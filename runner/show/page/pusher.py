@@ -1,4 +1,4 @@
-"""What browsers are told while a run goes on: whatever is new, all of them the same."""
+"""Server-sent events that keep browsers up to date during a live run."""
 
 from __future__ import annotations
 
@@ -13,16 +13,16 @@ if TYPE_CHECKING:
     from vicinal.runner.show.page.follow import Follower
     from vicinal.runner.show.page.frames import Frames
 
-# Pauses between two pushes, in seconds: of few agents, and of so many that a push is 100 kB and more.
+# Seconds between updates. Above MANY agents an update is 100 kB or more, so the longer interval applies.
 PUSH_EVERY, PUSH_EVERY_MANY, MANY = 1 / 11, 1 / 5, 200
-# Pushes that a browser may be behind before it is told to fetch everything anew.
+# A browser that falls this many updates behind is told to reload all data.
 BEHIND = 30
-# A proxy, or a laptop that slept, closes what is silent.
+# Seconds between keep-alive messages. Proxies and sleeping laptops drop idle connections.
 KEEP_ALIVE = 15.0
 
 
 class Pusher:
-    """Tells browsers what is new, all of them the same.
+    """Broadcaster of a run's updates to all connected browsers.
 
     Args:
         follower: the run.
@@ -36,17 +36,17 @@ class Pusher:
         self._every = PUSH_EVERY_MANY if crowd else PUSH_EVERY
 
     async def push(self) -> None:
-        """For ever."""
+        """Send updates periodically until cancelled."""
         while True:
             await asyncio.sleep(self._every)
             self.tell()
 
     def tell(self) -> None:
-        """Queue what is new for everybody; nothing is made while nobody looks."""
+        """Queue the latest changes for every browser. No update is built if none is connected."""
         message = self._news() if self._queues else ""
         for queue in self._queues:
             if queue.full():
-                # It draws more slowly than the run moves: what waits is old by now.
+                # This browser cannot keep up. Discard its stale updates and ask it to reload.
                 while not queue.empty():
                     queue.get_nowait()
                 queue.put_nowait(_event("again", {}))
@@ -54,17 +54,17 @@ class Pusher:
                 queue.put_nowait(message)
 
     def close(self) -> None:
-        """Let everybody's stream end: a server that has to cut one off complains."""
+        """End all event streams, so that the server does not log errors about aborting them."""
         for queue in self._queues:
             while not queue.empty():
                 queue.get_nowait()
             queue.put_nowait(None)
 
     async def events(self) -> AsyncIterator[str]:
-        """What one browser is sent, until it leaves."""
+        """Yield the events for one browser until it disconnects."""
         queue: asyncio.Queue[str | None] = asyncio.Queue(BEHIND)
         if not self._queues:
-            self.follower.frames.changes()  # from when nobody looked; after hello all is fetched
+            self.follower.frames.changes()  # discard old changes; the browser fetches all data after "hello"
         self._queues.add(queue)
         try:
             yield _event("hello", {})
@@ -115,7 +115,7 @@ def bounds(frames: Frames) -> dict[str, Any]:
 
 
 def told(follower: Follower) -> dict[str, Any]:
-    """What a browser is told of a run at first; the numbers come apart."""
+    """Return the initial description of a run for the browser. Frames are fetched separately."""
     scene = follower.scene
     return {
         **scene.facts,
@@ -128,14 +128,14 @@ def told(follower: Follower) -> dict[str, Any]:
 
 
 def packed(follower: Follower) -> bytes:
-    """All numbers: a head in JSON, its length before it, then the frames.
+    """Encode all frames as a 4-byte header length, a JSON header and the frame data.
 
-    The bounds travel with the numbers that they are of: between two answers they may change.
+    The header is sent with the data because the dimensions may change between two requests.
     """
     frames = follower.frames
     thresholds = [frames.thresholds.get(k) for k in range(len(frames.agents))]
     head = json.dumps(
         {**bounds(frames), "capacity": frames.capacity, "thresholds": thresholds}, allow_nan=False
     ).encode()
-    head += b" " * (-(len(head) + 4) % 4)  # numbers begin at a multiple of their size
+    head += b" " * (-(len(head) + 4) % 4)  # align the float32 data to 4 bytes
     return len(head).to_bytes(4, "little") + head + frames.pack(0, frames.used)

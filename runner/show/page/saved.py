@@ -1,4 +1,4 @@
-"""The page of a run as one HTML file: it opens from the file system, and asks nobody for anything."""
+"""Export of a run's page as a self-contained HTML file that needs no server or network."""
 
 from __future__ import annotations
 
@@ -18,7 +18,8 @@ if TYPE_CHECKING:
     from importlib.resources.abc import Traversable
     from pathlib import Path
 
-# Browsers load modules from files for nobody; so every module becomes a function, in this order.
+# Browsers refuse to load ES modules from file:// URLs, so each module is inlined as a function, in this
+# order.
 MODULES = (
     "data",
     "states",
@@ -33,16 +34,16 @@ MODULES = (
 )
 _IMPORT = re.compile(r'^import (?:(\w+)|\{([^}]*)\}) from "\./([\w/]+)\.js";$', re.MULTILINE)
 _EXPORT = re.compile(r"^export (?=(?:function|class|const) (\w+))", re.MULTILINE)
-_DEFAULT = re.compile(r"^export \{ (\w+) as default \};$", re.MULTILINE)  # that of the library for curves
-# Nothing may be loaded from anywhere, and nothing sent.
+_DEFAULT = re.compile(r"^export \{ (\w+) as default \};$", re.MULTILINE)  # uPlot's export
+# This content security policy forbids all network access.
 _POLICY = "default-src 'none'; script-src 'unsafe-inline'; style-src 'unsafe-inline'; img-src data:"
 
 
 def save(run_dir: Path, file: Path) -> None:
-    """Write the page of a run that is over. It holds no private data.
+    """Save the page of a finished run, without the agents' private data.
 
     Raises:
-        UserError: for a run that goes on or cannot be shown, and a file that cannot be written.
+        UserError: if the run is in progress or unreadable, or the file cannot be written.
     """
     follower = Follower(scene.read(run_dir))
     follower.open()
@@ -56,7 +57,7 @@ def save(run_dir: Path, file: Path) -> None:
 
 
 def page_of(follower: Follower) -> str:
-    """The whole file."""
+    """Return the complete HTML document, with data, styles and scripts inlined."""
     static = resources.files("vicinal.runner.show.page") / "static"
 
     def read(name: str) -> str:
@@ -83,12 +84,12 @@ def page_of(follower: Follower) -> str:
 
 
 def _json(data: Any) -> str:
-    """As text within HTML: nothing in it can end the element or begin another."""
+    """Encode JSON for a script element, escaping ``<`` so that the data cannot open or close a tag."""
     return json.dumps(data, allow_nan=False).replace("<", "\\u003c")
 
 
 def _bundle(static: Traversable) -> str:
-    """All modules in one script."""
+    """Combine all JavaScript modules into one script."""
     parts = [_function(name, (static / f"{name}.js").read_text("utf-8")) for name in MODULES]
     main = _imported((static / "app.js").read_text("utf-8"))
     script = "\n".join(["const modules = {};", *parts, f"(async () => {{\n{main}\n}})();"])

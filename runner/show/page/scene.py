@@ -1,4 +1,4 @@
-"""What is fixed before a run starts, from its directory: who there is, the graph, what is private."""
+"""The static data of a run, read from its directory: agents, graph and private inputs."""
 
 from __future__ import annotations
 
@@ -27,29 +27,30 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.result import Result
     from vicinal.topologies import LoadedScenario
 
-# Agents that are drawn; of more, those that are recorded.
+# In a run with more agents than this, only the recorded agents are drawn.
 MOST_AGENTS = 2000
-# The optimum of a network is a convex program of its own; beyond, its distance is not shown while it runs.
+# Computing the optimum can mean solving a convex program. Above this many agents it is skipped, and the page
+# shows no error while the run is live.
 AIM_AGENTS = 2000
 
 
 @dataclass(frozen=True)
 class Scene:
-    """A run's directory, read once.
+    """The static data of a run, loaded once.
 
     Attributes:
-        run_dir: where.
-        meta: what ``meta.json`` says.
-        facts: what the page says of the run: title, numbers of agents and edges, mechanism, ...
-        agents: ids of those that are shown, ascending.
-        total: how many there are.
-        edges: (E, 2) numbers of agents in ``agents``; (i, j): i listens to j; undirected ones once.
-        places: (N, 2) within [-1, 1].
-        loaded: its scenario.
-        aim: where play is to lead; None if nobody knows.
-        private: agent -> its utility, and its part of the optimum.
-        legend: what there are names for.
-        series: how series are called that are known before the end (``words.series``).
+        run_dir: the run directory.
+        meta: the contents of ``meta.json``.
+        facts: description for the browser: title, numbers of agents and edges, mechanism and so on.
+        agents: ids of the displayed agents, ascending.
+        total: number of agents in the run.
+        edges: index pairs (i, j) into ``agents``, where i receives from j. Undirected edges appear once.
+        places: node positions in [-1, 1], shape (N, 2).
+        loaded: the scenario.
+        aim: the values that the run should converge to, or None if unknown.
+        private: agent -> its private input and its optimal share.
+        legend: names of goods, roles and links.
+        series: labels of the series that are known before the run ends (``words.series``).
     """
 
     run_dir: Path
@@ -67,10 +68,10 @@ class Scene:
 
 
 def read(run_dir: Path) -> Scene:
-    """Read the directory of a run, finished or not.
+    """Load the scene from the directory of a finished or unfinished run.
 
     Raises:
-        UserError: if it is none, is not whole, or was made by another version; in one line.
+        UserError: if it is not a run directory, is incomplete or has an unsupported format.
     """
     meta = directory.read_meta(run_dir)
     directory.read_object(run_dir / "resolved.json")
@@ -89,7 +90,7 @@ def read(run_dir: Path) -> Scene:
 
 
 def of(loaded: LoadedScenario, run_dir: Path, meta: dict[str, Any]) -> Scene:
-    """The scene of a scenario that is loaded already."""
+    """Build the scene for an already loaded scenario."""
     everybody = loaded.agents
     agents = (
         everybody if len(everybody) <= MOST_AGENTS else tuple(sorted(loaded.recorded)) or everybody[:1000]
@@ -102,7 +103,7 @@ def of(loaded: LoadedScenario, run_dir: Path, meta: dict[str, Any]) -> Scene:
     ]
     wanted = _wanted(loaded)
     aim = _aim(wanted)
-    # Of a run whose aim nobody knows beforehand something is said all the same.
+    # Use a generic label if the target is not known in advance.
     target = wanted.target if wanted is not None else "the outcome"
     rules, spec = loaded.contract(), loaded.spec
     legend = loaded.environment.legend(loaded.game())
@@ -119,7 +120,7 @@ def of(loaded: LoadedScenario, run_dir: Path, meta: dict[str, Any]) -> Scene:
         "sought": target,
         "synchrony": str(spec.synchrony.mode),
         "tolerance": rules.get("stopping", {}).get("tolerance"),
-        # What is counted, and what is likely, comes to its end and does not only come nearer by factors.
+        # Counts and probabilities reach their targets exactly, which a log axis cannot show.
         "linear": wanted is not None and wanted.unit in ("agents", "probability"),
         "seed": spec.seed,
         "recorded": len(loaded.recorded),
@@ -154,7 +155,7 @@ def of(loaded: LoadedScenario, run_dir: Path, meta: dict[str, Any]) -> Scene:
 
 
 def _network(legend: Legend, number: Mapping[str, int]) -> dict[str, Any]:
-    """What agents share: links with who uses them, and a map of the places that they join, if they do."""
+    """Describe the shared links and their users, with a map layout if the links have endpoints."""
     ends = sorted({place for link in legend.links for place in link.ends or ()})
     where: dict[str, int] = {place: k for k, place in enumerate(ends)}
     joined = nx.DiGraph(link.ends for link in legend.links if link.ends is not None)
@@ -174,7 +175,7 @@ def _network(legend: Legend, number: Mapping[str, int]) -> dict[str, Any]:
 
 
 def began(meta: Mapping[str, Any]) -> float | None:
-    """When a run began, in Unix seconds, whole ones; None if its directory does not say so."""
+    """Return the run's start time in whole Unix seconds, or None if the metadata lacks it."""
     try:
         return datetime.strptime(str(meta.get("started")), "%Y-%m-%dT%H:%M:%S%z").timestamp()
     except ValueError:
@@ -182,8 +183,7 @@ def began(meta: Mapping[str, Any]) -> float | None:
 
 
 def alive(run_dir: Path) -> dict[str, Any] | None:
-    """What a run that still goes on says of itself (``vicinal.runner.record.directory.announce``); None if it
-    does not."""
+    """Return the contents of ``live.json`` (see ``directory.announce``), or None if the run is not live."""
     try:
         live: dict[str, Any] = json.loads((run_dir / directory.LIVE).read_bytes())
     except (FileNotFoundError, ValueError):
@@ -194,23 +194,23 @@ def alive(run_dir: Path) -> dict[str, Any] | None:
         except ProcessLookupError:
             return None
         except PermissionError:
-            pass  # somebody else's, but there
+            pass  # the process exists but belongs to another user
     return live
 
 
 def ended(run_dir: Path) -> dict[str, Any] | None:
-    """How a run ended: its result, or ``{"failed": text}``; None if it has not, or nobody wrote it down."""
+    """Return the stored result, ``{"failed": text}`` for a failed run, or None if neither file exists."""
     for name in ("result.json", "failed.json"):
         try:
             found: dict[str, Any] = json.loads((run_dir / name).read_bytes())
         except (FileNotFoundError, ValueError):
-            continue  # not there, or being written
+            continue  # the file is missing or still being written
         return found if name == "result.json" else {"failed": str(found.get("error"))}
     return None
 
 
 def _wanted(loaded: LoadedScenario) -> Quantity | None:
-    """What agents are to come to, where somebody can know it before the end."""
+    """Return the mechanism's target quantity, if it can be computed before the run ends."""
     if len(loaded.agents) > AIM_AGENTS or _changing(loaded):
         return None
     return loaded.family.target(loaded.game())
@@ -225,7 +225,7 @@ def _aim(wanted: Quantity | None) -> ConvergenceTarget | None:
 
 
 def _changing(loaded: LoadedScenario) -> bool:
-    """Whether nobody knows before the end among whom the goods are shared."""
+    """Return whether agents may join or permanently leave during the run."""
     spec = loaded.spec
     events = spec.faults.event if spec.faults is not None else ()
     for_good = any(e.kind in ("leave", "join") or getattr(e, "down", None) == "forever" for e in events)
@@ -233,13 +233,12 @@ def _changing(loaded: LoadedScenario) -> bool:
 
 
 def outcome_of(scene: Scene, outcome: Mapping[str, Any] | None) -> Result | None:
-    """How a run ended, if it did."""
+    """Parse the outcome into a ``Result``. Return None for a failed or unfinished run."""
     if outcome is None or "failed" in outcome:
         return None
     return results.read(scene.run_dir / "result.json", dict(outcome), scene.loaded)
 
 
 def aim_of(result: Result | None) -> ConvergenceTarget | None:
-    """Where a run that has ended was to lead, by its own result: each agent among those that it was connected
-    with in the end."""
+    """Return the target stored in a result, which is computed for each agent's final component."""
     return _aim(next((q for q in result.quantities if q.of == "agent"), None)) if result is not None else None

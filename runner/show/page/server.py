@@ -1,7 +1,7 @@
-"""Serves runs to browsers on this machine. Nothing here can change anything: there is only GET.
+"""A read-only HTTP server that shows runs to browsers on this machine.
 
-Only names of this machine are accepted as ``Host``: a page of somebody else's that has its own name resolved
-to 127.0.0.1 would otherwise read along. No other origin is allowed anything.
+Only loopback names are accepted in the ``Host`` header, which stops other websites from reading the data
+through DNS rebinding. Cross-origin access is not allowed.
 """
 
 from __future__ import annotations
@@ -42,16 +42,17 @@ _HEADERS = {
 
 
 def listen(host: str, port: int) -> socket.socket:
-    """A socket that is bound.
+    """Return a listening socket.
 
     Args:
-        host: an address of this machine; 127.0.0.1 unless in a container.
-        port: 0 takes any.
+        host: a local address; 127.0.0.1 except in a container.
+        port: the port; 0 selects a free one.
+
     Raises:
-        UserError: if the port is in use or not ours to have.
+        UserError: if the port is in use or binding it is not permitted.
     """
     made = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
-    # As uvicorn does: a port whose last connections are only just closed is free.
+    # Allow reuse of a port that still has connections in TIME_WAIT, as uvicorn does.
     made.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     try:
         made.bind((host, port))
@@ -65,13 +66,13 @@ def listen(host: str, port: int) -> socket.socket:
 
 
 def address_of(sock: socket.socket) -> str:
-    """Where browsers find what is served at a socket."""
+    """Return the URL at which browsers can reach the socket."""
     address, port = sock.getsockname()[:2]
     return f"http://{'127.0.0.1' if address == '0.0.0.0' else address}:{port}/"
 
 
 def application(home: Pusher | Gallery) -> ASGI:
-    """The ASGI application.
+    """Create the ASGI application.
 
     Args:
         home: one run, or a folder of them.
@@ -91,7 +92,7 @@ def application(home: Pusher | Gallery) -> ASGI:
         return Response(json.dumps(content, allow_nan=False), media_type="application/json")
 
     def of_run(answer: Callable[[Pusher], Response]) -> Callable[[Request], Awaitable[Response]]:
-        """An answer about the run that is asked for."""
+        """Wrap ``answer`` in a request handler that first looks up the requested run."""
 
         async def found(request: Request) -> Response:
             try:
@@ -142,13 +143,13 @@ def application(home: Pusher | Gallery) -> ASGI:
         Route(f"{at}/events", of_run(events)),
     ]
     if several:
-        # Compose projects ask for /run to know whether the page is there.
+        # Compose projects use /run as the page's health check.
         routes += [Route("/", overview), Route("/runs", runs), Route("/run", runs)]
     return guarded(Starlette(routes=routes))
 
 
 def guarded(inner: ASGI) -> ASGI:
-    """Refuse whoever asks for another host than this machine; say to browsers what nobody else may do."""
+    """Wrap an application to reject non-local ``Host`` headers and add security headers to responses."""
 
     async def guard(scope: MutableMapping[str, Any], receive: Any, send: Any) -> None:
         if scope["type"] != "http":
@@ -178,14 +179,15 @@ def guarded(inner: ASGI) -> ASGI:
 
 
 async def serve(shown: Follower | Gallery, sock: socket.socket, ready: Callable[[str], None]) -> None:
-    """Serve until cancelled.
+    """Serve the page until cancelled.
 
     Args:
-        shown: the run, ``open`` already, or a folder of them.
-        sock: bound and listening.
-        ready: called with the page's address once it is answered.
+        shown: an opened run, or a folder of runs.
+        sock: a listening socket.
+        ready: called with the URL once browsers can connect.
+
     Raises:
-        UserError: if the server is not installed.
+        UserError: if uvicorn or Starlette is not installed.
     """
     try:
         import uvicorn
@@ -198,13 +200,13 @@ async def serve(shown: Follower | Gallery, sock: socket.socket, ready: Callable[
         access_log=False,
         lifespan="off",
         ws="none",
-        # Browsers keep their stream of events open for as long as they may.
+        # Browsers never close their event streams, so do not wait long for them.
         timeout_graceful_shutdown=1,
         server_header=False,
     )
 
     server = uvicorn.Server(config)
-    # Signals are the command's business, as everywhere.
+    # The command handles signals itself, so disable uvicorn's handlers.
     object.__setattr__(server, "capture_signals", contextlib.nullcontext)
     async with asyncio.TaskGroup() as group:
         serving = group.create_task(server.serve(sockets=[sock]), name="page-server")

@@ -1,4 +1,4 @@
-"""What the page says of a run in words: whether it kept its promise, who got what, how series are called."""
+"""Text for the page: the verdict, a summary of the outcome and the labels of the series."""
 
 from __future__ import annotations
 
@@ -17,17 +17,18 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.result import Result
     from vicinal.runner.record.parquet import Record
 
-MOST_GOODS = 3  # of which each has a line of its own
-MOST_NUMBERS_EACH = 6  # of an agent, in a line for all
-# Numbers of links that a browser is sent: rounds are left out beyond.
+MOST_GOODS = 3  # maximum number of goods that get a summary line
+MOST_NUMBERS_EACH = 6  # longer vectors are omitted from the summary
+# Maximum number of link values sent to a browser. Longer series are subsampled.
 MOST_NUMBERS = 200_000
 
 
 def verdict(result: Result, legend: Legend) -> dict[str, Any]:
-    """What the terminal's table says, and what a person should take with it.
+    """Return the data for the page's result card.
 
     Returns:
-        ``kept``, ``text`` (the broken promises in words), ``summary`` (lines), ``groups`` (the table).
+        A dict with ``kept`` (whether the run passed), ``text`` (the failed checks), ``summary`` (lines
+            describing the outcome) and ``groups`` (the terminal's result table).
     """
     return {
         "kept": result.passed,
@@ -47,7 +48,7 @@ def verdict(result: Result, legend: Legend) -> dict[str, Any]:
 
 
 def summary(quantities: Iterable[Quantity], legend: Legend) -> Iterator[str]:
-    """Who got most and least, and who paid whom; a line each."""
+    """Yield summary lines with the smallest and largest allocations, payments and other values."""
     for quantity in quantities:
         if quantity.of != "agent" or quantity.log or not quantity.values:
             continue
@@ -64,7 +65,7 @@ def summary(quantities: Iterable[Quantity], legend: Legend) -> Iterator[str]:
 
 
 def called(each: str, k: int, legend: Legend) -> str:
-    """The name of one of several goods, features, ...: the one that the scenario gives, or its number."""
+    """Return the scenario's name for the k-th good or feature, or a numbered default such as "good 0"."""
     names = legend.names.get(each, ())
     return names[k] if k < len(names) else f"{each} {k}"
 
@@ -85,7 +86,7 @@ def _shares(amounts: Mapping[str, float], givers: frozenset[str]) -> Iterator[st
 
 
 def _common(quantity: Quantity, legend: Legend) -> str:
-    """What is the same for all, or its range; "" for long lists."""
+    """Describe a quantity's common value or its range over agents. Return "" for long vectors."""
     rows = [own for own in quantity.values.values() if own]
     count = max(map(len, rows), default=0)
     if not 0 < count <= MOST_NUMBERS_EACH or min(map(len, rows)) < count:
@@ -109,7 +110,7 @@ def _payments(taxes: Mapping[str, float]) -> Iterator[str]:
 
 
 def series(quantities: Iterable[Quantity]) -> dict[str, dict[str, Any]]:
-    """How the series of a record are called, by the first part of their names."""
+    """Return the display metadata of the per-agent quantities, keyed by measurement name."""
     return {
         quantity.name: {
             "title": quantity.title,
@@ -126,11 +127,11 @@ def series(quantities: Iterable[Quantity]) -> dict[str, dict[str, Any]]:
 
 
 def links(result: Result, record: Record, game: Game) -> list[dict[str, Any]]:
-    """Loads and prices of links over the rounds, as far as the record has them.
+    """Return the recorded link loads and prices per round.
 
     Returns:
-        For each quantity ``key``, ``title``, ``unit``, ``names`` (L), ``rounds`` (R) and ``values`` (R, L),
-        None where nothing is known.
+        One dict per quantity, with ``key``, ``title``, ``unit``, ``names`` (L), ``rounds`` (R) and ``values``
+            (R, L). Missing values are None.
     """
     part = next((part for part in result.components if part.stranded is None), None)
     found = []
@@ -143,11 +144,11 @@ def links(result: Result, record: Record, game: Game) -> list[dict[str, Any]]:
             every = max(1, math.ceil(values.size / MOST_NUMBERS))
             keep = np.unique(np.append(np.arange(0, len(rounds), every), len(rounds) - 1))
             rounds, values = rounds[keep].tolist(), values[keep].tolist()
-            if all(quantity.values.get(name) for name in names):  # end on the result
+            if all(quantity.values.get(name) for name in names):  # make the result the last point
                 before = sum(round_ < result.rounds - 1 for round_ in rounds)
                 rounds = [*rounds[:before], result.rounds - 1]
                 values = [*values[:before], [quantity.values[name][0] for name in names]]
-        else:  # the end is known all the same
+        else:  # nothing was recorded, so show only the final values
             final = quantity.values or quantity.targets
             names, rounds = tuple(final), [result.rounds - 1]
             values = [[own[0] for own in final.values()]]

@@ -1,4 +1,4 @@
-// The page: fetches the run, listens to what is new, and lets every part draw what is to be seen.
+// Entry point of the page: loads the run, subscribes to updates and coordinates the views.
 
 import { Above, Below } from "./curves.js";
 import { Data, number, setWords, titleOf, verbOf } from "./data.js";
@@ -11,10 +11,10 @@ import { Timeline } from "./timeline.js";
 import { showVerdict, stateOf } from "./verdict.js";
 
 const $ = (id) => document.getElementById(id);
-const SLOW = 250; // milliseconds between two updates of what costs most: many lines, the table
-const FRAME = 66; // and of the graph
+const SLOW = 250; // milliseconds between updates of the expensive views (per-agent chart, table)
+const FRAME = 66; // milliseconds between redraws of the graph
 const BADGES = { kept: "passed", broken: "checks failed", failed: "failed", cut: "did not finish" };
-// A page that was saved has everything in it; else the server is asked.
+// A saved page embeds its data. Otherwise the data is fetched from the server.
 const saved = JSON.parse(document.getElementById("saved")?.textContent ?? "null");
 
 class Page {
@@ -27,7 +27,7 @@ class Page {
     this.playing = false;
     this.chosen = null; // {agent}, {edge: [i, j]} or {link}
     this.unrecorded = new Set(run.unrecorded);
-    this.dirty = Infinity; // the first frame that the slow parts have not drawn
+    this.dirty = Infinity; // the first frame that the expensive views have not drawn yet
     this.slowAt = 0;
     this.updates = 0;
     this.advanced = new Set();
@@ -46,7 +46,7 @@ class Page {
     this.head();
   }
 
-  // Who talks to whom, or what they share.
+  // Switch between the communication graph ("talk") and the shared links ("links").
   view(name) {
     this.shown = name;
     $("views").hidden = this.network === null;
@@ -56,7 +56,7 @@ class Page {
     if (name === "talk") this.sizes();
   }
 
-  // -- what is new ---------------------------------------------------------------------------------------
+  // -- data updates --------------------------------------------------------------------------------------
 
   async fetch() {
     this.data.load(saved ? bytes(saved.frames) : await (await fetch("frames")).arrayBuffer(), this.run.ids.length);
@@ -67,7 +67,7 @@ class Page {
     this.head();
   }
 
-  // Loads and prices of links are known when the run has ended.
+  // Fetch link loads and prices, which are available only after the run has ended.
   async fetchLinks() {
     if (this.network === null || this.network.series.length || this.sketch.live) return;
     this.network.series = saved ? saved.links : await (await fetch("links")).json();
@@ -97,7 +97,7 @@ class Page {
       if (news.run !== undefined) {
         this.sketch = news.run;
         this.head();
-        this.ask(); // somebody may be down who says nothing any more
+        this.ask(); // redraw even without new frames: an agent may have gone down
       }
       if (!this.data.take(news)) anew();
       document.body.dataset.updates = String(++this.updates);
@@ -113,7 +113,7 @@ class Page {
     if (data.names.join() !== this.drawn) this.rebuild();
     if (data.began !== this.began) {
       this.began = data.began;
-      this.timeline.setEvents(this.sketch.events); // their times are counted from there
+      this.timeline.setEvents(this.sketch.events); // event times are relative to the start
     }
     if (begin === 0 && end === data.used) [this.above.columns, this.below.columns] = [null, null];
     for (let at = begin * data.agents; at < end * data.agents; at++) {
@@ -130,7 +130,7 @@ class Page {
     else this.marks();
   }
 
-  // Series have come or gone.
+  // Rebuild the charts, tabs and table after the set of series has changed.
   rebuild() {
     const { data } = this;
     this.drawn = data.names.join();
@@ -157,7 +157,7 @@ class Page {
       const about = told[name.split(".")[0]];
       return about !== undefined && !about.log;
     });
-    // While a run goes on its mechanism may have nothing to say yet.
+    // A live run may have no series metadata yet, so fall back to well-known names.
     const sizes = described.length ? described : names.filter((name) => /^(allocation|estimate|known)(\.|$)/.test(name));
     options($("size"), sizes);
     this.sizes();
@@ -167,14 +167,14 @@ class Page {
     if (first !== undefined) this.chooseSeries(names.includes(this.below.name) ? this.below.name : first);
   }
 
-  // What the distance is of, in words.
+  // Return the title of the distance chart.
   distance() {
     const { sought } = this.run;
     const words = Object.values(this.sketch.series)[0]?.distance;
     return sought.startsWith("the ") || !words ? `Distance from ${sought}` : words[0].toUpperCase() + words.slice(1);
   }
 
-  // Which series sizes can show: with one there is no choice.
+  // Show the node size selector only if there are several series to choose from.
   sizes() {
     $("size-label").hidden = this.shown !== "talk" || $("size").options.length < 2;
   }
@@ -186,7 +186,7 @@ class Page {
     this.marks();
   }
 
-  // -- what is shown -------------------------------------------------------------------------------------
+  // -- rendering -----------------------------------------------------------------------------------------
 
   head() {
     const { run, sketch } = this;
@@ -200,7 +200,7 @@ class Page {
     $("facts").textContent = parts.join(" · ");
     setWords(sketch.series, run.names);
     const described = Object.keys(sketch.series).join();
-    if (described !== this.described) this.drawn = undefined; // tabs and columns are called otherwise from now on
+    if (described !== this.described) this.drawn = undefined; // labels changed: rebuild tabs and columns
     this.described = described;
     const state = stateOf(sketch);
     $("badge").textContent = BADGES[state] ?? (sketch.connected ? "live" : "live, from files");
@@ -248,7 +248,7 @@ class Page {
     return this.sketch.outcome?.rounds !== undefined && this.frame === this.data.last;
   }
 
-  // Draw soon; never more often than the eye can tell.
+  // Schedule a redraw, at most once every FRAME milliseconds.
   ask() {
     if (this.asked) return;
     this.asked = true;
@@ -264,7 +264,7 @@ class Page {
       this.states = statesAt(data, this.sketch, this.frame, this.following, this.unrecorded);
       const size = $("size").value;
       this.graph.sizedBy = size;
-      // Whoever is down says nothing.
+      // Do not animate messages from agents that are down or have left.
       const speaking = [...this.advanced].filter((i) => this.states[i] !== "down" && this.states[i] !== "left");
       this.advanced.clear();
       this.graph.show({
@@ -282,7 +282,7 @@ class Page {
     if (this.graph.moving) this.ask();
   }
 
-  // What costs most, a few times a second.
+  // Update the expensive views. This runs only a few times per second.
   slow() {
     clearTimeout(this.late);
     this.late = 0;
@@ -314,7 +314,7 @@ class Page {
     });
   }
 
-  // Colours mean the same in every round: their scale is that of the whole run.
+  // Return the node colour values, on a scale that is fixed over the whole run.
   shades() {
     const name = $("colour").value;
     if (name === "state" || !this.data.series.has(name)) return null;
@@ -367,7 +367,7 @@ class Page {
     if (series !== undefined) {
       let frame = this.frame;
       while (frame > data.first && Number.isNaN(data.largest(series, frame))) frame--;
-      // After the last round that was measured came the one that was judged.
+      // In the last frame, show the error of the result, which is newer than the last recorded round.
       const judged = this.frame === data.last ? outcome.allocation_error ?? outcome.error : undefined;
       const off = series === "error" ? judged ?? data.largest(series, frame) : data.largest(series, frame);
       shown.push([series === "error" ? "distance" : "residual", number(off, 3)]);
@@ -395,7 +395,7 @@ class Page {
     );
   }
 
-  // Rounds a second over the last two seconds.
+  // Return the rounds per second over the last two seconds.
   pace() {
     const { data } = this;
     const now = data.timeOf(data.last);
@@ -404,7 +404,7 @@ class Page {
     return seconds > 0 ? (data.roundOf(data.last) - data.roundOf(then)) / seconds : NaN;
   }
 
-  // -- what people do ------------------------------------------------------------------------------------
+  // -- user input ----------------------------------------------------------------------------------------
 
   choose(chosen) {
     const same = JSON.stringify(chosen) === JSON.stringify(this.chosen);
@@ -437,7 +437,7 @@ class Page {
     $("colour").addEventListener("change", () => (this.ask(), this.slow()));
     $("size").addEventListener("change", () => (this.ask(), this.slow()));
     $("private").disabled = !this.run.private;
-    $("private").checked = false; // browsers remember what was ticked before
+    $("private").checked = false; // browsers restore checkbox state on reload
     $("private").addEventListener("change", async () => {
       this.table.setOwn($("private").checked ? await (await fetch("private")).json() : null);
     });
@@ -447,7 +447,7 @@ class Page {
       try {
         localStorage.setItem("vicinal-theme", $("theme").value);
       } catch {
-        // Storage is switched off: the choice holds for this page.
+        // Local storage is disabled, so the theme applies only until the page is reloaded.
       }
       this.repaint();
     });

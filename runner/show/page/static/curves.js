@@ -1,9 +1,9 @@
-// Two charts over rounds: how far the network is, and one series of all agents.
+// Two charts against rounds: overall convergence, and one selected series for all agents.
 
 import uPlot from "./vendor/uPlot.js";
 import { aboutOf, axisOf, colour, number } from "./data.js";
 
-const LINES = 64; // agents beyond which single lines say nothing
+const LINES = 64; // with more agents, draw quantile bands instead of individual lines
 const QUANTILES = [0, 0.1, 0.25, 0.5, 0.75, 0.9, 1];
 
 const AXIS = new Intl.NumberFormat("en", { maximumSignificantDigits: 4 });
@@ -16,7 +16,7 @@ export const axes = (log, label, unit) => [
   {
     label, labelSize: 17, labelFont: "11px system-ui", labelGap: 0,
     stroke: () => colour("dim"),
-    // Where the axis is not in proportion, a line at every power of ten and not at its multiples.
+    // On a non-linear axis, draw grid lines only at powers of ten.
     grid: {
       stroke: () => colour("grid"),
       width: 1,
@@ -30,7 +30,7 @@ export const axes = (log, label, unit) => [
   },
 ];
 
-// 1e-6 as people write it. Only every so many powers get a name, as uPlot leaves out the others.
+// Format a power of ten with a superscript exponent. Return "" for other values.
 function power(value) {
   const exponent = Math.round(Math.log10(value));
   if (Math.abs(value / 10 ** exponent - 1) > 1e-6) return "";
@@ -47,8 +47,8 @@ class Chart {
     new ResizeObserver(() => this.resize()).observe(box);
   }
 
-  // `linear`: on an axis that is not logarithmic, values up to this size are shown in proportion and larger
-  // ones by their logarithm; null: all in proportion.
+  // Create the plot. If `log` is false and `linear` is a number, the axis is linear up to that magnitude and
+  // logarithmic beyond it. If `linear` is null, the axis is fully linear.
   make(log, series, extra = {}, linear = null, label = "") {
     this.plot?.destroy();
     this.log = log;
@@ -86,20 +86,20 @@ class Chart {
   }
 }
 
-// Whole powers of ten around what is shown.
+// Widen a range to the enclosing powers of ten.
 export function decades(low, high) {
   if (!(low > 0) || !(high > 0)) return [1e-3, 1];
   const floor = 10 ** Math.floor(Math.log10(low));
   return [floor, Math.max(10 ** Math.ceil(Math.log10(high)), floor * 10)];
 }
 
-// A value that stands alone is no line.
+// Draw a marker for a series with a single value, which would otherwise be invisible.
 const points = { show: (plot, k) => plot.data[k].reduce((count, value) => count + (value !== null && value !== undefined), 0) === 1, size: 7 };
 
 const positive = (value) => (value > 0 ? value : null);
 const known = (value) => (Number.isNaN(value) ? null : value);
 
-// Largest distance from the optimum and largest residual, on a logarithmic axis unless the run says otherwise.
+// Upper chart: the largest distance and residual, on a log axis unless `run.linear` is set.
 export class Above extends Chart {
   constructor(box, keys, data, run) {
     super(box, data, run);
@@ -165,7 +165,7 @@ export class Above extends Chart {
   }
 }
 
-// One series: a line per agent, or bands of their distribution.
+// Lower chart: one series, as a line per agent or as quantile bands.
 export class Below extends Chart {
   constructor(box, keys, data, run) {
     super(box, data, run);
@@ -187,7 +187,7 @@ export class Below extends Chart {
     else this.makeLines(log);
   }
 
-  // If a few values are so large that nobody would see the others: the size up to which most are in the end.
+  // If outliers would flatten the chart, return the magnitude up to which the axis stays linear; else null.
   proportion() {
     const { data } = this;
     if (!data.used) return null;
@@ -201,7 +201,7 @@ export class Below extends Chart {
     return largest > 10 * most ? Number(most.toPrecision(1)) : null;
   }
 
-  // What else there is to know of the vertical axis.
+  // Return legend notes on the scale and sign of the y axis.
   notes() {
     const { share, money } = aboutOf(this.name);
     return [
@@ -218,7 +218,7 @@ export class Below extends Chart {
       spanGaps: true,
     });
     const agents = [...Array(this.data.agents).keys()];
-    // The chosen one once more, on top of the others.
+    // Draw the selected agent again, on top of the others.
     const top = { stroke: () => colour("chosen"), width: 2.6, points, spanGaps: true };
     this.make(log, [...agents.map(line), top], {}, this.linear, axisOf(this.name));
     const { ids } = this.run;
@@ -274,7 +274,7 @@ export class Below extends Chart {
   }
 }
 
-// From blue to amber by rank: told apart by everybody, and in grey by their lightness.
+// Colour ramps from blue to amber, which work for colour-blind readers and in greyscale.
 const RAMPS = {
   light: [[10, 55, 130], [35, 105, 175], [85, 145, 175], [150, 145, 105], [200, 140, 30], [215, 105, 0]],
   dark: [[95, 150, 235], [110, 185, 235], [150, 205, 215], [200, 205, 160], [235, 195, 95], [255, 165, 50]],
@@ -303,7 +303,7 @@ function key(variable, text, kind = "") {
   return made;
 }
 
-// An agent has the same colour in all curves, from the first id to the last.
+// Build the legend for agent colours, which run from the first id to the last in all charts.
 function scale(first, last) {
   const made = document.createElement("span");
   const mark = document.createElement("i");

@@ -1,21 +1,21 @@
-// What is known of the run, as the server gives it: frames of rounds, each with a number per agent and series.
+// The run's frames as received from the server. Each frame has one value per agent and series.
 
 export class Data {
   constructor() {
     this.names = [];
     this.agents = 0;
-    this.used = 0; // frames that hold anything
-    this.stride = 1; // rounds a frame stands for
+    this.used = 0; // number of frames in use
+    this.stride = 1; // rounds per frame
     this.generation = -1;
-    this.series = new Map(); // name -> Float32Array(capacity * agents), NaN where nothing is known
-    this.times = new Float32Array(0); // likewise, seconds since `began`
+    this.series = new Map(); // name -> Float32Array(capacity * agents), NaN for missing data
+    this.times = new Float32Array(0); // same layout as a series; seconds since `began`
     this.capacity = 0;
     this.began = 0;
     this.thresholds = [];
     this.watchers = []; // called with (begin, end) when these frames have changed
   }
 
-  // Everything anew, from the body of /frames.
+  // Replace all data with the response body of /frames.
   load(buffer, agents) {
     const length = new DataView(buffer).getUint32(0, true);
     const head = JSON.parse(new TextDecoder().decode(new Uint8Array(buffer, 4, length)));
@@ -31,7 +31,7 @@ export class Data {
     this._tell(0, head.used);
   }
 
-  // Some frames anew. False if they are of another generation: then everything must be fetched.
+  // Apply an incremental update. Return false if its generation differs, so all data must be fetched again.
   take(news) {
     if (news.generation !== this.generation) return false;
     if (news.data === undefined) return true;
@@ -66,7 +66,7 @@ export class Data {
     for (const watcher of this.watchers) watcher(begin, end);
   }
 
-  // The first frame that holds anything.
+  // The first frame that has data.
   get first() {
     for (let at = 0; at < this.used * this.agents; at++) {
       if (!Number.isNaN(this.times[at])) return Math.floor(at / this.agents);
@@ -78,7 +78,7 @@ export class Data {
     return Math.max(0, this.used - 1);
   }
 
-  // The last round that a frame stands for; of the newest frame, the newest round.
+  // Return the last round that a frame covers, capped at the newest round.
   roundOf(frame) {
     return Math.min((frame + 1) * this.stride - 1, Math.max(this.round, 0));
   }
@@ -87,7 +87,7 @@ export class Data {
     return this.series.get(name).subarray(frame * this.agents, (frame + 1) * this.agents);
   }
 
-  // When a frame was over for all, in seconds since the beginning.
+  // Return the time at which the last agent completed a frame, in seconds since the start.
   timeOf(frame) {
     for (let k = frame; k >= 0; k--) {
       let newest = -Infinity;
@@ -99,7 +99,7 @@ export class Data {
     return 0;
   }
 
-  // The newest frame that was over at a time.
+  // Return the newest frame that was complete at the given time.
   frameAt(time) {
     let low = this.first;
     let high = this.last;
@@ -111,7 +111,7 @@ export class Data {
     return low;
   }
 
-  // Every agent's value as of a frame: its own, or what it measured last before.
+  // Return each agent's most recent value at or before a frame.
   asOf(name, frame) {
     const found = new Float32Array(this.agents).fill(NaN);
     const source = name === "" ? this.times : this.series.get(name);
@@ -130,7 +130,7 @@ export class Data {
     return found;
   }
 
-  // Between which values nine of ten lie over the whole run: the ends of a scale that stays as it is.
+  // Return the 5th and 95th percentiles over the whole run, for a fixed colour scale.
   range(name) {
     const known = [];
     for (let frame = this.first; frame < this.used; frame += Math.max(1, this.used >> 6)) {
@@ -142,7 +142,7 @@ export class Data {
     return known.length ? [at(0.05), at(0.95)] : null;
   }
 
-  // The largest size over agents, of each the newest value as of a frame: those that are a round behind count.
+  // Return the largest absolute value over agents at a frame, using the last value of agents that lag behind.
   largest(name, frame) {
     let most = NaN;
     for (const value of this.asOf(name, frame)) {
@@ -153,7 +153,7 @@ export class Data {
   }
 }
 
-// What series are called for people: as in the record and in the terminal's tables, goods by the same number.
+// Display names of the series. Names and good numbers match the record and the terminal tables.
 const words = { series: {}, names: {} };
 
 export function setWords(series, names) {
@@ -166,20 +166,20 @@ export function titleOf(name) {
   const [head, good] = name.split(".");
   const title = head === "error" ? "distance" : head.replaceAll("_", " ");
   if (good === undefined) return title;
-  if (!/^\d+$/.test(good)) return `${title} ${good}`; // of a link that the agent holds
+  if (!/^\d+$/.test(good)) return `${title} ${good}`; // the suffix names a link
   const each = aboutOf(name).each ?? "good";
   const own = words.names[each]?.[Number(good)];
   return own === undefined ? `${title}, ${each} ${good}` : `${title}: ${own}`;
 }
 
-// What an axis measures.
+// Return the axis label of a series.
 export function axisOf(name) {
   const { title, unit } = aboutOf(name);
   if (title === undefined) return name === "error" ? "distance" : `${titleOf(name)}, as recorded`;
   return `${title.length > 30 ? titleOf(name) : title} (${unit})`;
 }
 
-// Whether somebody gives or gets: 1 gets, -1 gives, 0 there is no such thing.
+// Return 1 if the agent receives the amount, -1 if it gives or pays it, and 0 if neither applies.
 export function wayOf(name, value, giver) {
   const { share, money } = aboutOf(name);
   if (!(share || money) || !value) return 0;
@@ -187,7 +187,7 @@ export function wayOf(name, value, giver) {
   return value < 0 || giver ? -1 : 1;
 }
 
-// And in a word.
+// Return the verb for a direction from wayOf.
 export function verbOf(name, way) {
   return way === 0 ? "" : aboutOf(name).money ? (way < 0 ? "pays" : "receives") : way < 0 ? "gives" : "gets";
 }
@@ -200,7 +200,7 @@ export function number(value, digits = 4) {
   return value.toPrecision(digits).replace(/^(-?\d+)\.$/, "$1");
 }
 
-// Values of a cascading style sheet's variable.
+// Return the value of a CSS variable.
 export function colour(name) {
   return getComputedStyle(document.documentElement).getPropertyValue(`--${name}`).trim();
 }

@@ -1,10 +1,10 @@
-// Of an agent, an edge or a link that is chosen: who said what to whom in the round that is shown.
+// The details panel: messages and measurements of the selected agent, edge or link in the current round.
 
 import { number, titleOf, verbOf, wayOf } from "./data.js";
 import { STATES } from "./states.js";
 import { element } from "./verdict.js";
 
-const MOST = 12; // neighbours in the table
+const MOST = 12; // maximum number of neighbours in the table
 
 export class Details {
   constructor(box, run, data, choose) {
@@ -14,7 +14,7 @@ export class Details {
     const sets = () => run.ids.map(() => new Set());
     [this.hears, this.tells] = [sets(), sets()];
     for (const [i, j] of run.links) {
-      // i listens to j; both ways unless directed.
+      // Agent i receives from j, and j from i unless the graph is directed.
       this.hears[i].add(j);
       this.tells[j].add(i);
       if (!run.directed) {
@@ -36,7 +36,7 @@ export class Details {
     this.box.querySelector("div.said").replaceChildren(...parts.said);
   }
 
-  // The rounds that are shown, in words.
+  // A phrase naming the rounds of the current frame.
   get when() {
     const { data, frame, run } = this;
     const last = data.roundOf(frame);
@@ -45,7 +45,7 @@ export class Details {
     return first < last ? `In each of the ${unit}s ${first} to ${last}` : `In ${unit} ${last}`;
   }
 
-  // Whether something was recorded of an agent in what is shown.
+  // Return whether the agent has a measurement in the current frame.
   measured(i) {
     return !Number.isNaN(this.data.times[this.frame * this.data.agents + i]);
   }
@@ -79,7 +79,7 @@ export class Details {
     const [a, b] = [this.run.ids[i], this.run.ids[j]];
     const said = [];
     const silent = [i, j].filter((k) => !this.measured(k));
-    // i listens to j.
+    // On a directed edge, j sends to i.
     const what = this.run.directed ? `${b} sent one message to ${a}.` : `${a} and ${b} sent one message to each other.`;
     if (silent.length) said.push(this.nothing(`${this.when} nothing was recorded for ${listed(silent.map((k) => this.run.ids[k]))}`));
     else said.push(element("p", `${this.when} ${what}`), this.content());
@@ -95,7 +95,7 @@ export class Details {
     return { title: name, said };
   }
 
-  // What messages hold is said by the mechanism, and never recorded.
+  // Message contents are never recorded, so show the mechanism's description of them.
   content() {
     const holds = this.run.says ? `After setup, a message contains ${this.run.says}. ` : "";
     const made = element("p", `${holds}Messages are not recorded. The agents' measurements in this round:`);
@@ -109,7 +109,8 @@ export class Details {
     return made;
   }
 
-  // `of`: whose neighbours the others are: each has a button for the edge to it.
+  // Build a table of measurements. If `of` is an agent, each other row gets a button for its edge to that
+  // agent.
   table(agents, of = null) {
     const names = this.data.names.filter((name) => name !== "error").slice(0, 5);
     const values = names.map((name) => this.data.asOf(name, this.frame));

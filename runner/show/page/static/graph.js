@@ -1,11 +1,11 @@
-// The graph on a canvas: agents as discs, edges that messages run along.
+// Canvas drawing of the communication graph, with messages animated along the edges.
 
 import { colour, number, titleOf, verbOf, wayOf } from "./data.js";
 import { STATES } from "./states.js";
 
-const LABELS = 60; // agents beyond which nobody could read their names
-const PULSES = 260; // edges that messages are shown on at a time
-const PULSE = 420; // milliseconds that a message is under way on the screen
+const LABELS = 60; // hide node labels above this many agents
+const PULSES = 260; // maximum number of messages animated at once
+const PULSE = 420; // duration of a message animation in milliseconds
 const CIVIDIS = ["#00224e", "#123570", "#3b496c", "#575d6d", "#707173", "#8a8678", "#a59c74", "#c3b369", "#e1cc55", "#fee838"];
 const DIVERGING = ["#b35806", "#e08214", "#fdb863", "#d8dadd", "#92c5de", "#4393c3", "#2166ac"];
 
@@ -20,14 +20,14 @@ export class Graph {
     this.states = new Array(this.count).fill("unknown");
     this.values = new Float32Array(this.count).fill(NaN);
     this.shades = null; // {values, log, diverging, low, high}
-    this.sent = new Float64Array(this.count).fill(-1e9); // when an agent's last shown message left
+    this.sent = new Float64Array(this.count).fill(-1e9); // start time of each agent's last animation
     this.chosen = null; // {agent} or {edge: [i, j]}
-    this.cursor = -1; // where the arrow keys are
+    this.cursor = -1; // the agent that has the keyboard focus
     this.most = 0; // the value of the largest disc
     this.givers = new Set(run.givers);
     this.incident = Array.from({ length: this.count }, () => []);
     run.links.forEach(([i, j], k) => {
-      // i listens to j; both ways unless directed.
+      // Agent i receives from j, and j from i unless the graph is directed.
       this.incident[j].push([i, k]);
       if (!run.directed) this.incident[i].push([j, k]);
     });
@@ -47,7 +47,7 @@ export class Graph {
     Object.assign(this, { width, height, ratio });
     this.canvas.width = Math.max(1, width * ratio);
     this.canvas.height = Math.max(1, height * ratio);
-    // Wide graphs use the width: both axes are scaled on their own, within reason.
+    // Scale the axes separately to fill the canvas, but limit the distortion.
     const xs = this.places.map(([x]) => x);
     const ys = this.places.map(([, y]) => y);
     const span = (list) => Math.max(...list) - Math.min(...list) || 1e-9;
@@ -59,12 +59,12 @@ export class Graph {
     sy = Math.min(sy, 1.45 * sx);
     this.points = this.places.map(([x, y]) => [width / 2 + (x - middle(xs)) * sx, height / 2 + (y - middle(ys)) * sy]);
     this.largest = this.room();
-    this.tip.hidden = true; // it would point to where somebody was
+    this.tip.hidden = true; // the nodes have moved
     this.backdrop = null;
     this.draw();
   }
 
-  // The radius of the largest disc: such that few neighbours on the screen overlap.
+  // Return a maximum node radius at which few nodes overlap.
   room() {
     const near = this.points.map(([x, y], i) => {
       let least = Infinity;
@@ -78,13 +78,13 @@ export class Graph {
     return Math.min(24, Math.max(this.count > 200 ? 3.5 : 7, 0.5 * typical));
   }
 
-  // What is shown from now on. `advanced`: agents that have said something since.
+  // Set the state to display. `advanced` lists the agents that sent a message since the last call.
   show({ states, values, most, shades, advanced, chosen }) {
     Object.assign(this, { states, values, most, shades, chosen });
     const now = performance.now();
     if (advanced !== null && !this.still) {
       for (const i of advanced) {
-        // Not all at once: rounds are, but the eye sees messages better one by one.
+        // Stagger the animations, which makes individual messages easier to see.
         if (now - this.sent[i] > PULSE * 1.15) this.sent[i] = now + Math.random() * 60;
       }
     }
@@ -103,12 +103,12 @@ export class Graph {
     return least + (this.largest - least) * Math.sqrt(Math.min(1, value / this.most));
   }
 
-  // Whether somebody gives (-1) or gets what the sizes show.
+  // Return whether the agent gives (-1) or receives (1) the quantity shown by node size.
   way(i) {
     return wayOf(this.sizedBy ?? "", this.values[i], this.givers.has(i));
   }
 
-  // Who gets is a disc, who gives a diamond of the same area.
+  // Trace a disc for an agent that receives, or a diamond of equal area for one that gives.
   outline(pen, i, x, y, radius) {
     pen.beginPath();
     if (this.way(i) >= 0) return void pen.arc(x, y, radius, 0, 7);
@@ -152,7 +152,7 @@ export class Graph {
     this.drawAgents(pen);
   }
 
-  // Edges do not move: drawn once for a size and a theme.
+  // Return a canvas with the edges, cached until the size or theme changes.
   edges() {
     if (this.backdrop !== null && this.backdropColour === this.palette.link) return this.backdrop;
     const made = document.createElement("canvas");
@@ -251,14 +251,14 @@ export class Graph {
 
   label(pen, i, x, y, radius) {
     const name = this.run.ids[i];
-    // In the colour of the background: what juts out of the disc could not be read.
+    // A label inside a disc uses the background colour, so it must fit entirely.
     const fits = radius > 13 && pen.measureText(name).width <= 2 * radius - 4;
     const inside = fits && !STATES[this.states[i]].hollow && this.shades === null;
     pen.fillStyle = inside ? this.palette.card : this.palette.dim;
     pen.fillText(name, x, inside ? y + 0.5 : y + radius + (i === this.chosen?.agent || i === this.cursor ? 13 : 8));
   }
 
-  // The arrow keys go from agent to agent, Enter chooses one.
+  // Handle a key press: the arrows move between agents, and Enter selects one.
   press(event, choose) {
     const to = { ArrowLeft: [-1, 0], ArrowRight: [1, 0], ArrowUp: [0, -1], ArrowDown: [0, 1] }[event.key];
     if (to !== undefined) this.move(this.towards(to));
@@ -275,7 +275,7 @@ export class Graph {
     this.draw();
   }
 
-  // The agent that is next in a direction.
+  // Return the nearest agent in the given direction.
   towards([across, down]) {
     if (this.cursor < 0) return this.chosen?.agent ?? 0;
     const [x, y] = this.points[this.cursor];
@@ -289,7 +289,7 @@ export class Graph {
     return best;
   }
 
-  // What is under the pointer: an agent, else an edge, else nothing.
+  // Return the agent under the pointer, otherwise the edge, otherwise null.
   at(event) {
     const agent = this.agentAt(event);
     if (agent >= 0) return { agent };

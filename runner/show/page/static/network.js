@@ -1,11 +1,11 @@
-// What agents share: links on a map of the places that they join, and each with its load and its price.
+// The shared links view: a map and a table with the load and price of each link.
 
 import { number } from "./data.js";
 import { element } from "./verdict.js";
 
 const SVG = "http://www.w3.org/2000/svg";
-const FULL = 0.995; // of a capacity
-const NAMED = 40; // places beyond which nobody could read their names
+const FULL = 0.995; // a link counts as full at this fraction of its capacity
+const NAMED = 40; // hide the map's labels above this many nodes
 
 export class Network {
   constructor(box, run, choose) {
@@ -48,11 +48,11 @@ export class Network {
     this.list.replaceChildren(...this.rows);
   }
 
-  // Everything on the map where it belongs.
+  // Position the nodes and links on the map.
   place() {
     const { width, height } = this.map.getBoundingClientRect();
     if (!width || !this.spots.length) return;
-    // Each axis is filled on its own: maps are wide or high, and names need room.
+    // Scale the axes separately to fill the area and leave room for labels.
     const scaled = (k, size, margin) => {
       const all = this.run.network.places.map((spot) => spot[k]);
       const [low, span] = [Math.min(...all), Math.max(...all) - Math.min(...all)];
@@ -69,7 +69,7 @@ export class Network {
     });
   }
 
-  // A link's load or price as of a round; undefined where nobody knows.
+  // Return a link's load or price in the current round, or undefined if unknown.
   value(key, name) {
     const series = this.series.find((each) => each.key === key);
     const column = series?.names.indexOf(name) ?? -1;
@@ -78,7 +78,8 @@ export class Network {
     return series.values[after < 0 ? series.rounds.length - 1 : after - 1]?.[column] ?? undefined;
   }
 
-  // `prices`: of links that are agents themselves, by name; `route`: links of the agent that is chosen.
+  // Update the view. `prices` holds the prices of links that are agents, and `route` the selected agent's
+  // links.
   show({ round, chosen, route, prices }) {
     Object.assign(this, { round, chosen, route, prices });
     this.box.querySelector(".quiet").textContent = this.series.some(({ key }) => key === "loads")

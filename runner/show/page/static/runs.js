@@ -1,4 +1,4 @@
-// All runs of a folder: what each came to, and how those that are ticked converged.
+// The list of runs in a folder, with a convergence chart of the selected runs.
 
 import uPlot from "./vendor/uPlot.js";
 import { axes, decades } from "./curves.js";
@@ -6,7 +6,7 @@ import { number } from "./data.js";
 import { element } from "./verdict.js";
 
 const $ = (id) => document.getElementById(id);
-const MOST = 7; // lines that are told apart by colour and dashes
+const MOST = 7; // number of distinguishable line styles
 const LOOKS = [["#0072b2", []], ["#d55e00", [8, 4]], ["#009e73", [3, 3]], ["#cc79a7", [10, 3, 2, 3]], ["#56b4e9", [14, 4]], ["#e69f00", [5, 2]], ["#8a8a8a", []]];
 const STATES = {
   kept: "✓ passed", broken: "✗ checks failed", failed: "✗ failed", cut: "? did not finish", live: "● live", unreadable: "? cannot be read",
@@ -122,7 +122,7 @@ class Runs {
   }
 }
 
-// What nobody knows comes last.
+// Compare two cells, treating missing values as the largest.
 function compare(a, b) {
   if (a === undefined || a === null) return b === undefined || b === null ? 0 : 1;
   if (b === undefined || b === null) return -1;

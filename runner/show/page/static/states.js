@@ -1,4 +1,4 @@
-// An agent's state at a moment: what it is called, and how it looks.
+// Agent states: their labels, their appearance and how they are derived for a frame.
 
 export const STATES = {
   unknown: { title: "no data", variable: "unknown", hollow: true },
@@ -12,14 +12,14 @@ export const STATES = {
   unrecorded: { title: "not recorded", variable: "unknown", hollow: true },
 };
 
-// Which agents have left by a time, which is for good.
+// Return the agents that have left permanently by the given time.
 export function leftBy(events, time, began) {
   const leaving = events.filter((event) => event.kind === "leave" && event.time - began <= time);
   return new Set(leaving.flatMap((event) => event.agents));
 }
 
-// Which agents are away at any moment from one time to another: killed and not back, or made to stand still.
-// While somebody is away the others wait for it, so between two frames more may happen than in either.
+// Return the agents that are killed or paused at any time in an interval. The other agents wait during an
+// outage, so a whole outage can fall between two frames.
 export function awayWithin(events, from, to, began) {
   const away = new Set();
   const until = new Map();
@@ -35,7 +35,7 @@ export function awayWithin(events, from, to, began) {
   return away;
 }
 
-// The state of every agent at a frame. Heard states count only where the newest frame is shown.
+// Return every agent's state at a frame. Live statuses from the broker apply only to the newest frame.
 export function statesAt(data, sketch, frame, following, unrecorded) {
   const residuals = data.asOf("residual", frame);
   const times = data.asOf("", frame);
@@ -46,7 +46,7 @@ export function statesAt(data, sketch, frame, following, unrecorded) {
   const left = leftBy(sketch.events, now, data.began);
   const over = !sketch.live && sketch.outcome !== null && sketch.outcome.failed === undefined;
   const ended = over && frame === data.last;
-  // Not every mechanism has a threshold; without one a kept promise says that all had converged.
+  // If the mechanism has no threshold, a passed run implies that all agents converged.
   const playing = (limited) => (!ended ? "playing" : limited || !sketch.verdict?.kept ? "stopped" : "done");
   const states = new Array(data.agents);
   for (let i = 0; i < data.agents; i++) {
@@ -58,7 +58,7 @@ export function statesAt(data, sketch, frame, following, unrecorded) {
       states[i] = limit !== null && residuals[i] <= limit ? "rest" : playing(limit !== null);
     } else if (newest && heard !== "-") states[i] = "setup";
     else if (unrecorded.has(i)) states[i] = "unrecorded";
-    else states[i] = ended ? playing(false) : "unknown"; // it had nothing to measure
+    else states[i] = ended ? playing(false) : "unknown"; // the agent has no measurements
   }
   return states;
 }

@@ -1,4 +1,4 @@
-// Agents in rows: sorted, searched, a page at a time. Private columns come only when asked for.
+// The agent table, with sorting, search and paging. Private columns are loaded only on request.
 
 import { colour, number, titleOf } from "./data.js";
 import { STATES } from "./states.js";
@@ -13,8 +13,8 @@ export class Table {
     this.find = card.querySelector("#find");
     this.page = 0;
     this.sort = { key: "agent", down: false };
-    this.own = null; // agent -> its utility, once asked for
-    // What agents are, where somebody says so.
+    this.own = null; // agent -> private input, once requested
+    // Labels and roles of the agents, if the scenario defines any.
     this.about = new Map();
     run.ids.forEach((id, i) => {
       const text = [run.labels[id], run.roles[id]].filter(Boolean).join(", ");
@@ -68,7 +68,7 @@ export class Table {
     this.draw();
   }
 
-  // `states` and the values of a frame; drawn at most a few times a second by whoever calls.
+  // Show the states and values of a frame. The caller limits this to a few calls per second.
   show(frame, states, chosen) {
     this.states = states;
     this.chosen = chosen;
@@ -162,7 +162,7 @@ function sortable(value) {
   return typeof value === "number" || typeof value === "string" ? value : shown(value);
 }
 
-// What nobody knows comes last, whichever way it is sorted by.
+// Compare two cells, treating NaN as the largest value.
 function compare(a, b) {
   if (typeof a === "string" || typeof b === "string") return String(a).localeCompare(String(b), "en", { numeric: true });
   if (Number.isNaN(a)) return Number.isNaN(b) ? 0 : 1;

@@ -1,10 +1,11 @@
-// Before anything is drawn: the theme that was chosen last, so that nothing flashes. Not a module on purpose.
+// Apply the saved theme before the first paint, to avoid a flash. A module would be deferred, so this is a
+// plain script.
 (() => {
   let chosen = "auto";
   try {
     chosen = localStorage.getItem("vicinal-theme") || "auto";
   } catch {
-    // Storage is switched off; the system's theme it is.
+    // Local storage is disabled, so use the system theme.
   }
   document.documentElement.dataset.theme = chosen;
 })();

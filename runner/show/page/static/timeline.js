@@ -1,4 +1,4 @@
-// When things happened: how fast the rounds went, faults above, and where the replay stands.
+// The timeline: rounds per second, fault markers and the replay position.
 
 import { colour, number } from "./data.js";
 
@@ -54,7 +54,7 @@ export class Timeline {
     this.rates = null;
   }
 
-  // Rounds a second between frames, averaged over so many pixels.
+  // Compute the rounds per second in bins that are four pixels wide.
   measure(width) {
     const { data } = this;
     const bins = Math.max(10, Math.floor(width / 4));
@@ -67,7 +67,7 @@ export class Timeline {
     for (let frame = data.first + 1; frame < data.used; frame++) {
       const time = data.timeOf(frame);
       if (time <= before) continue;
-      // The rounds of a frame are spread over the time that it took.
+      // Spread the frame's rounds evenly over its duration.
       const rate = (data.roundOf(frame) - round) / (time - before);
       const low = Math.floor((before - from) / step);
       const high = Math.min(bins - 1, Math.floor((time - from) / step));
@@ -78,7 +78,7 @@ export class Timeline {
       [before, round] = [time, data.roundOf(frame)];
     }
     Object.assign(this, { rates: counts, from, to });
-    // One hiccup is not to flatten everything else.
+    // Scale to the 97th percentile, so that one spike does not flatten the chart.
     const sorted = Float64Array.from(counts).sort();
     this.most = sorted[Math.floor(0.97 * (bins - 1))] || sorted[bins - 1] || 1;
   }

@@ -1,4 +1,4 @@
-// What a person should take with them, on top: whether the promise was kept, and who got what.
+// The result card at the top of the page: the verdict, the checks and a summary of the outcome.
 
 const LOOKS = {
   kept: ["✓", "All checks passed"],
@@ -43,7 +43,7 @@ function law({ name, value, remark, holds }) {
   return made;
 }
 
-// The terminal's table.
+// Render one section of the terminal's result table.
 function group({ title, rows }) {
   const table = element("table");
   table.append(element("caption", title));
