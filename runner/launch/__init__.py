@@ -1,1 +1,1 @@
-"""A run over operating-system processes: starting, watching, faults and restarts."""
+"""Runs in operating-system processes: launching, monitoring, fault injection and restarts."""

@@ -1,7 +1,7 @@
-"""The Mosquitto of a compose project, for the recorder that has to kill it.
+"""Control of a compose project's Mosquitto from the recorder container, for broker-kill faults.
 
-`vicinal compose` lets the recorder see the processes of the broker's container if a scenario wants the broker
-dead. There a shell starts Mosquitto, stands still when it was killed, and starts it again when told to go on.
+If a scenario kills the broker, `vicinal compose` shares the broker container's process namespace with the
+recorder. Mosquitto runs under a shell that suspends itself after a kill and restarts Mosquitto on SIGCONT.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
     from vicinal.runner.record.events import Journal
 
-# What that shell is told, before the name of the configuration. 137 is the exit code of a killed process.
+# The shell loop that runs Mosquitto; {} is the configuration file. Exit code 137 means SIGKILL.
 _BEGINS = "while mosquitto -c "
 COMMAND = _BEGINS + "{}; code=$?; [ $code = 137 ]; do kill -STOP $$; done; exit $code"
 LOOK_EVERY = 0.05
@@ -33,10 +33,10 @@ class _Process(NamedTuple):
 
 
 class KillableBroker:
-    """The broker that a fault may kill.
+    """A handle on the Mosquitto process in the broker's container.
 
     Raises:
-        UserError: if there is none.
+        UserError: if the shell that runs Mosquitto is not visible from this process.
     """
 
     def __init__(self) -> None:
@@ -49,15 +49,15 @@ class KillableBroker:
 
     @property
     def running(self) -> bool:
-        """Whether its process is there."""
+        """Whether the broker process exists."""
         return self._server() is not None
 
     @property
     def pid(self) -> int:
-        """The number of that process.
+        """The broker's process id.
 
         Raises:
-            ProcessLookupError: if there is none.
+            ProcessLookupError: if the broker is not running.
         """
         if (server := self._server()) is None:
             raise ProcessLookupError
@@ -66,7 +66,7 @@ class KillableBroker:
     async def keep(
         self, revival: Callable[[], Awaitable[bool]], journal: Journal, warn: Callable[[str], None]
     ) -> None:
-        """Let it be started again whenever it was killed, once it may come back; for ever."""
+        """Restart the broker after each kill, once ``revival`` returns. Runs until cancelled."""
         while True:
             await asyncio.sleep(LOOK_EVERY)
             if any(one.pid == self._shell and one.state == "T" for one in _processes()):
@@ -82,8 +82,8 @@ class KillableBroker:
 
 
 def _is_ours(process: _Process) -> bool:
-    """Whether it is the shell of this container's neighbour: nobody else's broker is ever killed."""
-    # Docker's init has number 1 there. Seen from the machine it has another one.
+    """Return whether the process is this project's broker shell, so that no other broker is ever killed."""
+    # The shell's parent is Docker's init, which has PID 1 only inside the container's namespace.
     if process.parent != 1:
         return False
     try:
@@ -96,9 +96,9 @@ def _is_ours(process: _Process) -> bool:
 def _processes() -> Iterator[_Process]:
     for folder in Path("/proc").glob("[0-9]*"):
         try:
-            # PID (NAME) STATE PARENT ...: a name may hold anything.
+            # The format is "PID (NAME) STATE PARENT ...", and NAME may contain any character.
             before, _, after = (folder / "stat").read_text("ascii", "replace").rpartition(")")
         except (FileNotFoundError, ProcessLookupError):
-            continue  # it has just ended
+            continue  # the process has just exited
         state, parent = after.split()[:2]
         yield _Process(int(folder.name), before.partition("(")[2], state, int(parent))

@@ -1,7 +1,7 @@
-"""Makes the faults of a scenario happen to agents and a broker in containers; the recorder's second job.
+"""Fault injection for runs in containers, performed by the recorder's container.
 
-As over processes (``vicinal.runner.launch.faults``), with other hands: agents connect through a proxy here,
-their processes do as they are told over a line of their own, and the broker's can be seen from here.
+The faults are those of ``vicinal.runner.launch.faults``. Agents connect through a proxy in this container,
+their processes take commands over a control connection, and the broker's process is visible from here.
 """
 
 from __future__ import annotations
@@ -28,14 +28,14 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class FaultEndpoints:
-    """How to get at what is to be harmed.
+    """The endpoints through which faults are injected.
 
     Attributes:
         shares: the agents of each process.
         host: the address to listen on.
-        proxy, line: the ports for agents' messages and for their processes.
-        cert, key: files of the certificate that both are shown.
-        broker: whether the broker's process can be seen from here.
+        proxy, line: the ports of the message proxy and of the control connections.
+        cert, key: TLS certificate and key files for both ports.
+        broker: whether the broker's process is visible from this container.
     """
 
     shares: list[list[str]]
@@ -47,7 +47,7 @@ class FaultEndpoints:
     broker: bool
 
     def context(self) -> ssl.SSLContext:
-        """What connections are shown.
+        """Create the server-side TLS context.
 
         Raises:
             UserError: naming the files if they cannot be used.
@@ -55,7 +55,7 @@ class FaultEndpoints:
         made = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         try:
             made.load_cert_chain(self.cert, self.key)
-        except OSError as error:  # an SSLError is one
+        except OSError as error:  # includes ssl.SSLError
             raise UserError(
                 f"cert = {self.cert}, key = {self.key}: {error}; expected a certificate and its private key"
             ) from None
@@ -71,16 +71,16 @@ async def play(
     listening: Callable[[], None],
     moved: Callable[[], None],
 ) -> None:
-    """Let the agents start once all are there, and harm them; until cancelled.
+    """Start the agents once all hosts have connected, then inject faults until cancelled.
 
     Args:
         loaded: the scenario.
-        told: a ``FaultEndpoints``.
-        broker: whose clients the agents are.
-        journal: where what happens is written.
-        warn: called with what the user should know and the run survives.
-        listening: called when agents may come.
-        moved: called when there is progress that no agent tells of.
+        told: the fields of a ``FaultEndpoints``.
+        broker: the address of the agents' broker.
+        journal: the run's event log.
+        warn: called with non-fatal warnings.
+        listening: called when the ports accept connections.
+        moved: called on progress that the agents do not report themselves.
     """
     reach = FaultEndpoints(**told)
     targets = Targets(reach.shares, lambda host: chaos.revival(host), journal, warn, moved)
@@ -105,11 +105,11 @@ async def play(
 
 
 def standstill_of(loaded: LoadedScenario) -> float:
-    """For how many seconds the faults of a scenario together may keep everybody from going on."""
+    """Return the total number of seconds for which the scenario's faults may stall the run."""
     assert loaded.spec.faults is not None
     return standstill(schedule(loaded.spec.faults, loaded.agents, loaded.graph.edges, loaded.spec.seed))
 
 
 def _lost(agent: str, died: bool) -> None:
-    """Who is gone for good is nobody that `vicinal compose` lets be."""
+    """Fail on the permanent loss of an agent. `vicinal compose` rejects such scenarios in advance."""
     raise AssertionError(f"{agent} is permanently gone, which is not supported in containers")

@@ -1,4 +1,4 @@
-"""Links that somebody cuts and heals while a run goes on: ``vicinal cut`` writes which, the runner looks."""
+"""Manual link cuts during a run: ``vicinal cut`` writes them to a file that the runner polls."""
 
 from __future__ import annotations
 
@@ -20,10 +20,10 @@ Links = list[tuple[str, str]]
 
 
 def read(directory: Path) -> Links:
-    """The links that are cut, as pairs of agents in order; none if nobody has cut any.
+    """Return the cut links as ordered pairs of agents, or [] if the file does not exist.
 
     Raises:
-        UserError: if the file holds something else.
+        UserError: if the file is unreadable or malformed.
     """
     path = directory / NAME
     try:
@@ -35,23 +35,23 @@ def read(directory: Path) -> Links:
 
 
 def write(directory: Path, links: Links) -> None:
-    """Put these in the place of what was cut; a reader finds the old ones or the new ones."""
+    """Atomically replace the list of cut links."""
     temporary = directory / f"{NAME}.tmp"
     temporary.write_text(json.dumps(sorted(links)) + "\n", "utf-8")
     os.replace(temporary, directory / NAME)
 
 
 class Cuts:
-    """Tells the agents of a run.
+    """Watcher that forwards changes in ``cuts.json`` to the agents.
 
     Args:
-        directory: the run's.
-        tell: called with all links that are cut from now on.
-        journal: of what befalls the run.
-        warn: called once if the file cannot be read; what was cut stays so.
+        directory: the run directory.
+        tell: called with the full list of cut links whenever it changes.
+        journal: the run's event log.
+        warn: called once if the file cannot be read. Existing cuts then stay in place.
 
     Attributes:
-        links: that are cut.
+        links: the links that are currently cut.
     """
 
     def __init__(
@@ -62,7 +62,7 @@ class Cuts:
         self._directory, self._tell, self._journal = directory, tell, journal
 
     def look(self) -> None:
-        """See whether somebody has changed something."""
+        """Read the file, and log and forward any changes."""
         try:
             links = read(self._directory)
         except UserError as error:

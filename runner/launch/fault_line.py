@@ -1,6 +1,6 @@
-"""Agents that others have started, as far as faults go: their processes wait here for the word to start.
+"""Control connections for starting and signalling hosts that run in other containers.
 
-The other end is ``vicinal.node.process.fault_target``, which says what goes between the two.
+``vicinal.node.process.fault_target`` implements the host's side and documents the messages.
 """
 
 from __future__ import annotations
@@ -20,19 +20,18 @@ Line = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
 
 class Targets:
-    """Processes that ``vicinal.runner.launch.faults.Chaos`` may harm; in containers of their own.
+    """The host processes in other containers into which ``Chaos`` injects faults.
 
     Args:
         shares: host -> its agents.
-        revival: awaited when a host has ended, until it may start again; returns its agents that are to have
-            forgotten.
-        journal: of what befalls the run.
-        warn: called with a text when a host has ended.
-        moved: called whenever a host has come or is started: nothing else is heard of it for a while.
+        revival: waits until a dead host may restart, and returns the agents that must lose their state.
+        journal: the run's event log.
+        warn: called with a message when a host exits.
+        moved: called when a host connects or starts. This counts as progress until its agents report.
 
     Attributes:
-        pids: host -> a number that no other process here has had, while it runs.
-        all_forked: set once every host is there.
+        pids: running host -> a synthetic process id that is never reused.
+        all_forked: set once every host has connected.
     """
 
     def __init__(
@@ -53,42 +52,42 @@ class Targets:
         self._arrived: asyncio.Queue[Line] = asyncio.Queue()
 
     def arrive(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """Take in a connection."""
+        """Queue a new connection for ``keep`` to serve."""
         self._arrived.put_nowait((reader, writer))
 
     async def keep(self) -> None:
-        """Hear every connection, for ever."""
+        """Serve all control connections until cancelled."""
         async with asyncio.TaskGroup() as group:
             while True:
                 group.create_task(self._hear(*await self._arrived.get()))
 
     def start(self, host: int, forget: set[str] | None = None) -> None:
-        """Let a host start, without what these agents had in their stores."""
+        """Tell a host to start, after deleting the stores of the agents in ``forget``."""
         self._moved()
         self.pids[host] = next(self._numbers)
         self.send(host, {"start": sorted(forget or ())})
 
     def kill(self, pid: int, number: int) -> None:
-        """Like ``os.kill``, for a number in ``pids``."""
+        """Send a signal to the host with this id in ``pids``, like ``os.kill``."""
         for host, own in self.pids.items():
             if own == pid:
                 return self.send(host, {"signal": int(number)})
         raise ProcessLookupError(pid)
 
     def send(self, host: int, message: dict[str, Any]) -> None:
-        """Say something to a host; one that has ended does not hear it."""
+        """Send a message to a host. The message is lost if the host has exited."""
         self._writers[host].write(json.dumps(message).encode() + b"\n")
 
     async def _hear(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         host = None
-        with contextlib.suppress(ConnectionError):  # the same as an end
+        with contextlib.suppress(ConnectionError):  # treat a broken connection as end of file
             while line := await reader.readline():
                 match json.loads(line):
                     case {"agent": str(agent)} if agent in self._host_of:
                         host = self._host_of[agent]
                         self._writers[host] = writer
                         self._moved()
-                        if self.all_forked.is_set():  # its container was started again
+                        if self.all_forked.is_set():  # the host's container was restarted
                             await self._revive(host)
                         elif len(self._writers) == len(self._shares):
                             self.all_forked.set()

@@ -1,11 +1,10 @@
-"""Makes the faults of a scenario happen in a run over a real broker: signals to processes, and a proxy.
+"""Fault injection for runs over a real broker, using signals and a proxy.
 
-Crashes are SIGKILL, pauses SIGSTOP and SIGCONT, a dead broker is its server process killed; loss, delay and
-cuts happen in a proxy through which the agents are connected. What the agents do about it is not its
-business: the supervisor, the broker's watch and the agents themselves work as in any other run. In
-containers the same faults are made by the recorder (``vicinal.runner.launch.container_faults``).
+Agent and broker crashes use SIGKILL, and pauses use SIGSTOP and SIGCONT. A proxy between the agents and the
+broker injects loss, delay and cuts. Recovery is left to the supervisor, the broker monitor and the agents, as
+in any other run. For containers, see ``vicinal.runner.launch.container_faults``.
 
-The clock of the faults starts when the hosts are told to start. docs/chaos.md says what is real in each.
+Fault times count from the moment the hosts are told to start. See docs/faults.md#faults-over-processes.
 """
 
 from __future__ import annotations
@@ -46,20 +45,21 @@ if TYPE_CHECKING:
     from vicinal.broker.transport import Address
     from vicinal.topologies import LoadedScenario
 
-# A slow agent's process runs for one part of this period and stands still for the rest; in seconds.
+# Duty cycle of a slow agent, in seconds: its process runs for a fraction of this period and is paused for the
+# rest.
 SLOW_PERIOD = 0.05
-# How often to look whether a dead process is back, in seconds.
+# Seconds between checks for a killed process having restarted.
 LOOK_EVERY = 0.05
 
 
 class Processes(Protocol):
-    """What carries the agents, as far as faults go: see ``vicinal.runner.launch.processes.Hosts``."""
+    """The interface to host processes that fault injection needs, as provided by ``processes.Hosts``."""
 
     pids: dict[int, int]
     all_forked: asyncio.Event
 
     def send(self, host: int, message: dict[str, Any]) -> None:
-        """Tell a host something."""
+        """Send a control message to a host."""
 
 
 class Server(Protocol):
@@ -67,30 +67,31 @@ class Server(Protocol):
 
     @property
     def running(self) -> bool:
-        """Whether its process is there."""
+        """Whether the broker process exists."""
 
     @property
     def pid(self) -> int:
-        """The number of that process."""
+        """The broker's process id."""
 
 
 class Chaos:
-    """The faults of one run, from their schedule to their end.
+    """Fault injector that executes the fault schedule of one run.
 
     Args:
         loaded: a scenario with faults.
-        own_broker: whether the broker is ours to kill.
+        own_broker: whether the broker belongs to this run and may be killed.
         shares: host -> its agents.
-        stores: agent -> the directory of its store; empty without stores.
-        warn: called with what the user should know and the run survives.
-        happens: called with every event when it is made to happen.
-        kill: sends a signal to a process of agents, like ``os.kill``.
+        stores: agent -> its store directory; empty if agents have no stores.
+        warn: called with non-fatal warnings.
+        happens: called with each event when it is injected.
+        kill: sends a signal to a host process, like ``os.kill``.
+
     Raises:
-        UserError: if a fault cannot be had in this run.
+        UserError: if this run's configuration does not support one of the faults.
 
     Attributes:
-        done: events that have happened so far, with their time.
-        proxy: through which the agents are connected, if packets are to be harmed.
+        done: (time, event) for each fault injected so far.
+        proxy: the proxy that the agents connect through, if there are message faults.
     """
 
     def __init__(
@@ -118,9 +119,9 @@ class Chaos:
         self._broker: Server | None = None
         self._hosts: Processes | None = None
         self._tasks: set[asyncio.Task[None]] = set()
-        self._stopped: dict[int, int] = {}  # process -> how many pauses it is in
-        self._back_at: dict[int, float] = {}  # host -> when it may be started again
-        self._to_forget: dict[int, set[str]] = {}  # host -> its agents whose stores are to be lost
+        self._stopped: dict[int, int] = {}  # process id -> number of active pauses
+        self._back_at: dict[int, float] = {}  # host -> earliest restart time
+        self._to_forget: dict[int, set[str]] = {}  # host -> agents whose stores must be deleted
         self._broker_back_at = 0.0
         self._broker_keeps = True
         self._doomed: set[int] = set()
@@ -131,20 +132,22 @@ class Chaos:
 
     @property
     def late(self) -> frozenset[int]:
-        """The hosts that are not to be told to start before their agents join."""
+        """The hosts that start only when their agents' join event occurs."""
         return frozenset(self._host_of[agent] for agent in joiners(self._events))
 
     def clock(self) -> float:
-        """Seconds since the agents were let go; negative before."""
+        """Return the seconds since the agents were started, or a negative number before that."""
         return time.monotonic() - self._began if self._began is not None else -1.0
 
     def standstill(self) -> float:
-        """For how many seconds the faults together may keep everybody from going on."""
+        """Return the total number of seconds for which the faults may stall the run."""
         return standstill(self._events)
 
     async def interpose(self, stack: AsyncExitStack, address: Address, **listening: Any) -> Address:
-        """Where the agents are to connect: the broker, or a proxy in front of it, which is told where to
-        listen (see there)."""
+        """Return the address that agents should connect to, starting a proxy if there are message faults.
+
+        The keyword arguments are passed to ``Proxy`` and specify where it listens.
+        """
         if not harms_messages(self._faults, self._events):
             return address
         if address.tls and not listening:
@@ -164,14 +167,14 @@ class Chaos:
         lose: Callable[..., None],
         join: Callable[[int], None],
     ) -> None:
-        """Let the faults happen; the hosts have just been told to start.
+        """Start injecting faults. Call this right after telling the hosts to start.
 
         Args:
-            stack: on which to put the end of it.
-            hosts: the processes.
-            doomed: where to note hosts that are not to come back.
-            lose: called with an agent, and whether it died, when it is gone for good.
-            join: called with a host that is to start late.
+            stack: exit stack on which ``close`` is registered.
+            hosts: the host processes.
+            doomed: set to which hosts are added that must not be restarted.
+            lose: called with (agent, died) when an agent is permanently gone.
+            join: called with a late host when it should start.
         """
         self._hosts, self._began = hosts, time.monotonic()
         self._doomed, self._lose, self._join = doomed, lose, join
@@ -179,7 +182,7 @@ class Chaos:
         stack.push_async_callback(self.close)
 
     async def close(self) -> None:
-        """Stop making faults; whoever stands still goes on."""
+        """Stop injecting faults and resume paused processes."""
         tasks = list(self._tasks)
         for task in tasks:
             task.cancel()
@@ -189,28 +192,30 @@ class Chaos:
         if missed := len(self._events) - len(self.done):
             self._warn(f"the run ended before {missed} of its {len(self._events)} faults could happen")
 
-    # -- for those who start again what was killed -----------------------------------------------------
+    # -- hooks for restarting killed processes ---------------------------------------------------------
 
     async def before_revival(self, host: int) -> None:
-        """Wait until a killed host may come back, and take away what its agents are to have forgotten."""
+        """Wait until a killed host may restart, then delete the stores of agents that must lose
+        their state.
+        """
         for agent in await self.revival(host):
-            # In a thread: a store that was made to last may be large.
+            # Delete in a thread, because a durable store may be large.
             if agent in self._stores:
                 await asyncio.to_thread(shutil.rmtree, self._stores[agent], ignore_errors=True)
 
     async def revival(self, host: int) -> set[str]:
-        """Wait until a killed host may come back; its agents that are to have forgotten."""
+        """Wait until a killed host may restart, and return the agents that must lose their state."""
         await asyncio.sleep(max(0.0, self._back_at.get(host, 0.0) - time.monotonic()))
         if host in self._doomed:
-            await asyncio.Event().wait()  # dead for good meanwhile: until the run is over
+            await asyncio.Event().wait()  # the host has since crashed permanently: wait until cancelled
         return self._to_forget.pop(host, set())
 
     def take_broker(self, broker: Server) -> None:
-        """The broker that may be killed."""
+        """Set the broker that broker-kill faults apply to."""
         self._broker = broker
 
     async def before_broker(self) -> bool:
-        """Wait until a killed broker may come back; whether it finds its store."""
+        """Wait until a killed broker may restart, and return whether it keeps its store."""
         await asyncio.sleep(max(0.0, self._broker_back_at - time.monotonic()))
         keeps, self._broker_keeps = self._broker_keeps, True
         return keeps
@@ -219,7 +224,7 @@ class Chaos:
 
     async def _run(self) -> None:
         assert self._hosts is not None
-        await self._hosts.all_forked.wait()  # nobody can be killed who is not there yet
+        await self._hosts.all_forked.wait()  # processes must exist before they can be signalled
         for agent, factor in self._faults.slow.items():
             self._spawn(self._slow(agent, factor), f"slow-{agent}")
         for event in self._events:
@@ -229,7 +234,7 @@ class Chaos:
             self.done.append((self.clock(), event))
 
     async def _until(self, at: float) -> None:
-        """Wait until so many seconds after the agents were let go."""
+        """Sleep until ``at`` seconds after the agents were started."""
         await asyncio.sleep(max(0.0, at - self.clock()))
 
     def _make(self, event: AnyEvent) -> None:
@@ -263,7 +268,7 @@ class Chaos:
         if down == math.inf:
             self._doomed.add(host)
             if (pid := self._pid(host)) is not None:
-                self._signal(pid, signal.SIGKILL)  # that it has ended is heard
+                self._signal(pid, signal.SIGKILL)  # the exit handler marks its agents as lost
             else:
                 for other in self._shares[host]:
                     self._lose(other, died=True)
@@ -275,8 +280,10 @@ class Chaos:
             self._signal(pid, signal.SIGKILL)
 
     async def _let_leave(self, host: int, agents: list[str]) -> None:
-        """Let agents of a host leave for good, by SIGTERM if it has no others; a dead one does so when it is
-        back."""
+        """Make agents of a host leave permanently, by SIGTERM if the host has no other agents.
+
+        If the host is down, wait for its restart first.
+        """
         assert self._hosts is not None
         pid, again = self._pid(host), False
         while pid is None and host not in self._doomed:
@@ -285,7 +292,8 @@ class Chaos:
         if pid is None:
             return
         if again or set(agents) != set(self._shares[host]):
-            # A process that has just started cannot take a signal yet; what it is told waits for it.
+            # Use a control message: it can name single agents, and it is queued for a newly started process
+            # that has no signal handlers yet.
             self._hosts.send(host, {"type": "leave", "agents": agents})
         else:
             self._signal(pid, signal.SIGTERM)
@@ -295,7 +303,7 @@ class Chaos:
         self._broker_back_at = max(self._broker_back_at, time.monotonic() + event.down)
         self._broker_keeps = self._broker_keeps and not event.forget
         if self._broker.running:
-            with contextlib.suppress(ProcessLookupError):  # it has just ended by itself
+            with contextlib.suppress(ProcessLookupError):  # the broker has just exited
                 os.kill(self._broker.pid, signal.SIGKILL)
 
     async def _pause(self, host: int, lasts: float) -> None:
@@ -326,7 +334,7 @@ class Chaos:
         return self._hosts.pids.get(host) if self._hosts is not None else None
 
     def _signal(self, pid: int, number: signal.Signals) -> None:
-        with contextlib.suppress(ProcessLookupError):  # it has just ended by itself
+        with contextlib.suppress(ProcessLookupError):  # the process has just exited
             self._kill_process(pid, number)
 
     def _spawn(self, work: Coroutine[Any, Any, None], name: str) -> None:
@@ -336,7 +344,7 @@ class Chaos:
 
 
 def check(faults: Faults, events: Sequence[AnyEvent], loaded: LoadedScenario, own_broker: bool) -> None:
-    """Refuse what cannot be had.
+    """Reject faults that the run's recovery or broker settings do not support.
 
     Raises:
         UserError: naming the fault and what it needs.
@@ -357,10 +365,10 @@ def check(faults: Faults, events: Sequence[AnyEvent], loaded: LoadedScenario, ow
 
 
 def check_shares(events: Sequence[AnyEvent], shares: Sequence[Sequence[str]]) -> None:
-    """Refuse to let a process start late, or die for good, that has other agents too.
+    """Reject a late join or permanent crash of an agent that shares its process with unaffected agents.
 
     Raises:
-        UserError: naming them.
+        UserError: naming the agents.
     """
     for event in events:
         if isinstance(event, Join) or (isinstance(event, Crash) and event.seconds == math.inf):

@@ -1,4 +1,4 @@
-"""A broker that others keep: asked before a run whether it can be used, and left as it was found."""
+"""Support for external brokers: a delivery test before the run and clean-up afterwards."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ PROBE_TIMEOUT = 5.0
 
 
 async def probe(address: Address, client: Any, run: str) -> None:
-    """Ask a broker of somebody else's whether it delivers: a denied publish looks like success.
+    """Check that an external broker delivers a test message, since a denied publish fails silently.
 
     Raises:
         BrokerError: if it cannot be reached, refuses the credentials or delivers nothing.
@@ -47,7 +47,7 @@ async def probe(address: Address, client: Any, run: str) -> None:
 
 
 async def clean_up(address: Address, client: Any, agents: Sequence[str], run: str, warn: Warn) -> None:
-    """Remove what was retained of this run from a broker that outlives it."""
+    """Delete the run's retained messages from an external broker."""
     name = f"runner-{secrets.token_hex(8)}"
     transport = make_transport(client, address, name, lambda topic, payload: None)
     try:

@@ -1,7 +1,7 @@
-"""The process that hosts are forked from (``vicinal.node.__main__``), as the runner holds it.
+"""The runner's handle on the fork server (``vicinal.node.__main__``), which forks the host processes.
 
-Its imports take as long as half of the runner's own. A command starts it ``ahead`` of these, on another
-processor; so this module imports nothing heavy.
+The server's imports take half as long as the runner's. Commands start it early with ``ahead``, so that both
+import in parallel. This module must therefore import nothing heavy.
 """
 
 from __future__ import annotations
@@ -19,9 +19,9 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
-# An agent's arrays are small: threads in the linear algebra library would only fight over the cores.
+# Agents' arrays are small, so BLAS threads would only compete for the cores.
 _THREADS = ("OMP_NUM_THREADS", "OPENBLAS_NUM_THREADS", "MKL_NUM_THREADS", "VECLIB_MAXIMUM_THREADS")
-# Descriptors in one message, as many as the server reads at once.
+# File descriptors per message, matching the number that the server reads at once.
 _AT_ONCE = 64
 _LOOK_EVERY = 0.005
 
@@ -29,45 +29,45 @@ _ahead: list[ForkServer] = []
 
 
 class ForkServer:
-    """Starts one. It ends when ``control`` is closed.
+    """A running fork server. It exits when ``control`` is closed.
 
     Attributes:
-        process: itself.
-        control: orders go out here, and it tells who was forked and who has ended.
+        process: the server process.
+        control: socket for sending commands and receiving fork and exit notifications.
     """
 
     def __init__(self) -> None:
-        # Where the user stands there may be scenario files, with everybody's utilities: nothing to name to
-        # an agent.
+        # Hide the user's working directory from agents: it may contain scenario files with all private
+        # utilities.
         environment = {name: value for name, value in os.environ.items() if name not in ("PWD", "OLDPWD")}
         self._lines: list[socket.socket] = []
         self.control, theirs = socket.socketpair()
         with theirs:
             self.process = subprocess.Popen(
-                # -P: a folder called `node` where the user happens to stand is not ours.
+                # -P keeps a folder named `node` in the working directory from shadowing ours.
                 [sys.executable, "-P", "-m", "vicinal.node", str(theirs.fileno())],
                 pass_fds=[theirs.fileno()],
                 cwd="/",
                 stdin=subprocess.DEVNULL,
                 env=environment | dict.fromkeys(_THREADS, "1"),
-                start_new_session=True,  # Ctrl-C in the terminal is for the runner, which ends them in order
+                start_new_session=True,  # only the runner gets Ctrl-C, and then shuts the hosts down
             )
 
     def prepare(self, played: Sequence[str]) -> None:
-        """Name the modules that agents will need, and hand on the limit of open files as it is by now."""
+        """Send the server the modules to preload and the current limit on open files."""
         order = {"played": played, "files": resource.getrlimit(resource.RLIMIT_NOFILE)}
-        with contextlib.suppress(ConnectionError):  # it has ended, which whoever listens to it will say
+        with contextlib.suppress(ConnectionError):  # the task that reads from the server reports its exit
             self.control.sendall(json.dumps(order).encode() + b"\n")
 
     def lines(self, count: int) -> list[socket.socket]:
-        """The runner's ends of the lines to so many hosts; those that are not there yet are forked."""
+        """Return the runner's control sockets for ``count`` hosts, forking any that do not exist yet."""
         pairs = {host: socket.socketpair() for host in range(len(self._lines), count)}
         self._lines += [mine for mine, _ in pairs.values()]
         self.fork({host: theirs for host, (_, theirs) in pairs.items()})
         return self._lines
 
     def fork(self, hosts: Mapping[int, socket.socket]) -> None:
-        """Have hosts forked, each with its end of a line to the runner; these are closed here."""
+        """Ask the server to fork one host per socket, and close this process's copies of the sockets."""
         every = list(hosts.items())
         try:
             for first in range(0, len(every), _AT_ONCE):
@@ -80,28 +80,28 @@ class ForkServer:
                 line.close()
 
     async def wait(self) -> int:
-        """Its exit code."""
-        while (code := self.process.poll()) is None:  # noqa: ASYNC110  # it is older than the event loop
+        """Wait for the server to exit and return its exit code."""
+        while (code := self.process.poll()) is None:  # noqa: ASYNC110  # started before the event loop
             await asyncio.sleep(_LOOK_EVERY)
         return code
 
     def dismiss(self) -> None:
-        """End one that no launch has taken, and its hosts."""
+        """Stop an unused server and its hosts."""
         for line in (*self._lines, self.control):
             line.close()
-        if not self._lines:  # otherwise it has to see its hosts out
+        if not self._lines:  # a server with hosts must stay alive to reap them
             self.process.kill()
         self.process.wait()
 
 
 def take() -> ForkServer:
-    """The one that was started ahead, or a new one."""
+    """Return the server started by ``ahead``, or start a new one."""
     return _ahead.pop() if _ahead else ForkServer()
 
 
 @contextlib.contextmanager
 def ahead() -> Iterator[ForkServer]:
-    """Have one ready for the next launch; it is ended if there is none."""
+    """Start a fork server for the next launch, and stop it on exit if no launch used it."""
     _ahead.append(ForkServer())
     try:
         yield _ahead[-1]

@@ -1,4 +1,4 @@
-"""A run over a broker: one operating-system process per agent, or a few that carry them between them."""
+"""Execution of a run over a broker, with one process per agent or several agents per host process."""
 
 from __future__ import annotations
 
@@ -44,33 +44,34 @@ if TYPE_CHECKING:
     from vicinal.runner.record.receipts import Mark
     from vicinal.topologies import LoadedScenario
 
-# Without any progress for so long the run is stuck; the error says who waits for whom.
+# Seconds without progress after which the run fails with an error that names the blocked agent.
 STALL_TIMEOUT = 60.0
-# After their results agents stay for neighbours that may need a last message; how long they get for that.
+# Seconds that finished agents get to exit. They linger in case a neighbour still needs their last message.
 GOODBYE_TIMEOUT = 20.0
-# How long the recorder's start waits for that of the agents at most; some may be meant to join late.
+# Maximum seconds to delay the recorder's start while agents start. Late joiners must not block it.
 HEAD_START = 0.5
-# A process that says heartbeats takes as much of a machine as so many agents do that share one.
+# A process that sends heartbeats causes about as much load as this many agents in a shared process.
 PROCESS = 5
 
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """What a launch needs besides the scenario.
+    """Launch settings that are not part of the scenario.
 
     Attributes:
-        hosts: number of processes; None: one per agent.
-        broker: a broker to use, with the one user that it is used as; None starts the embedded one.
-        directory: the run's directory.
+        hosts: number of processes, or None for one per agent.
+        broker: address and credentials of an external broker. None starts the embedded broker.
+        directory: the run directory.
         watch: called with (agent, progress).
-        warn: called with what the user should know and the run survives.
-        stall_timeout: seconds without progress after which the run is given up.
-        protocol: what every agent plays, as ``module:function`` taking a Part and a snapshot or None.
-        word: for a protocol of somebody else: how many bytes an agent says in a round at most, if all agents
-            of a host may be played as one.
-        import_path: folders in which agents look for modules, after everywhere else.
-        roll: is told who was not there all the time.
-        block: what steps agents that are played as one, as ``module:function`` of (parts, protocol).
+        warn: called with non-fatal warnings.
+        stall_timeout: seconds without progress after which the run fails.
+        protocol: the agents' entry point as ``module:function``. It takes an ``AgentConfig`` and a snapshot
+            or None.
+        word: for a custom protocol, the maximum bytes that an agent sends per round. Setting it allows a host
+            to run its agents as one group.
+        import_path: folders appended to the agents' module search path.
+        roll: log in which agents that join late, leave or die are entered.
+        block: ``module:function`` that takes (parts, protocol) and steps the agents of a host group.
     """
 
     hosts: int | None
@@ -89,13 +90,14 @@ class Settings:
 async def run_processes(
     loaded: LoadedScenario, parts: Mapping[str, AgentConfig], run: str, settings: Settings
 ) -> tuple[dict[str, Message], float, float]:
-    """Launch every agent's process, wait for their results and end everything that was started.
+    """Launch the agents, wait for their results and stop all processes that were started.
 
     Returns:
-        What every agent reports of itself, counters over all its lives, of those that are gone if they had a
-        result; the wall time in seconds; and the monotonic time of the launch.
+        The final reports by agent, the wall time in seconds, and the monotonic time of the launch. Counters
+            are summed over incarnations. Agents that are gone are included if they had a result.
+
     Raises:
-        UserError: if the broker cannot be used as asked.
+        UserError: if the broker cannot be used as configured.
         RunFailed: naming the agent and the cause.
     """
     launched_at, parts = time.monotonic(), sealed(parts)
@@ -113,7 +115,7 @@ async def run_processes(
         chaos = _chaos(loaded, settings, shares, stores, journal)
         if settings.broker is not None:
             try:
-                # Before there is any process of an agent.
+                # Test the broker before starting any agent process.
                 await probe(settings.broker, spec.client, run)
             except BrokerError as error:
                 raise UserError(str(error)) from None
@@ -129,9 +131,9 @@ async def run_processes(
         stack.push_async_callback(hosts.close)
         # The fork server imports while the broker starts.
         starting = asyncio.create_task(hosts.start(), name="hosts")
-        stack.push_async_callback(asyncio.wait, {starting})  # what was begun must be whole to be closed
+        stack.push_async_callback(asyncio.wait, {starting})  # start-up must finish before hosts.close runs
         address, own = await _broker(stack, settings, loaded, grants, launched, chaos, journal)
-        if own:  # the one user of somebody else's broker may write, and is not to be found in a file
+        if own:  # credentials for an external broker allow publishing, so never write them to a file
             observer = credentials(grants["observer"], address, own)
             announce(settings.directory, client=spec.client, broker=address.place(), observer=observer)
         await asyncio.shield(starting)
@@ -156,7 +158,7 @@ async def run_processes(
                 config, settings.warn, restart=loaded.spec.recovery.restart, **_receipts(hosts, shares)
             )
             stack.push_async_callback(scribe.stop)
-            # Nobody waits for it: once it listens, agents say again what it has missed.
+            # Do not wait for the recorder: agents retransmit their telemetry once it has subscribed.
             recording = asyncio.create_task(_record(scribe, launched), name="recorder-start")
             stack.push_async_callback(_call_off, recording)
 
@@ -165,8 +167,8 @@ async def run_processes(
                 hosts.send(host, {"type": "cut", "links": links})
 
         cuts = Cuts(settings.directory, tell_all, journal, settings.warn)
-        # Last in, first out: the agents end before the recorder that hears their last words, and it before
-        # the broker.
+        # The stack unwinds in reverse: first the agents stop, then the recorder (after their last telemetry),
+        # then the broker.
         stack.push_async_callback(hosts.close)
 
         def message_for(host: int, life: int) -> Message:
@@ -183,9 +185,9 @@ async def run_processes(
                 stores={agent: str(directory) for agent, directory in stores.items()},
                 sync=recovery.durable == "round",
                 import_path=[str(Path(folder).resolve()) for folder in settings.import_path],
-                # Our own broker has answered, and its end would be noticed: a first connection that breaks or
-                # takes too long is a machine that stands still, or a broker that moves its store. Whoever
-                # comes back may find any broker dead.
+                # Retry a failed first connection to the embedded broker. It is monitored, so a failure only
+                # means a stalled machine or a broker that is moving its store. With restarts enabled, any
+                # broker may be down when a host comes back.
                 patient=own or recovery.restart,
             )
             return {
@@ -215,7 +217,7 @@ async def run_processes(
             )
             hosts.send(host, message_for(host, 0))
 
-        # Whoever has begun to play takes the processor from whoever is still to be forked.
+        # Start no host until all are forked, or running agents would take CPU time from the fork server.
         forked = asyncio.create_task(hosts.all_forked.wait(), name="forked")
         stack.push_async_callback(_call_off, forked)
         either: set[asyncio.Future[Any]] = {forked, launched.outcome}
@@ -228,7 +230,7 @@ async def run_processes(
         await _outcome(launched, settings.stall_timeout + (chaos.standstill() if chaos else 0.0), cuts)
         seconds = time.monotonic() - launched_at
         if recording is not None:
-            await recording  # a run may be over before anybody could write it down
+            await recording  # a short run may finish before the recorder is ready
         for host in range(len(shares)):
             hosts.send(host, {"type": "end"})
         try:
@@ -242,7 +244,7 @@ async def run_processes(
 
 
 async def _record(scribe: RecorderProcess, launched: LaunchState) -> None:
-    """Start the recorder once the agents have started, which its imports would hold up."""
+    """Start the recorder after the agents, so that its imports do not slow down their start."""
     with suppress(TimeoutError):
         async with asyncio.timeout(HEAD_START):
             await launched.all_heard.wait()
@@ -255,17 +257,17 @@ async def _call_off(task: asyncio.Task[Any]) -> None:
 
 
 async def _outcome(launched: LaunchState, stall_timeout: float, cuts: Cuts) -> None:
-    """Wait until all agents have reported.
+    """Wait until all agents have reported a result.
 
     Raises:
-        RunFailed: the first failure, or the stall.
+        RunFailed: on the first failure, or if the run stalls.
     """
     patience = StallTimer(stall_timeout)
     while not launched.outcome.done():
         await asyncio.wait({launched.outcome}, timeout=LOOK_EVERY)
         cuts.look()
         if cuts.links:
-            launched.moved = time.monotonic()  # who has cut a link may take the time to look
+            launched.moved = time.monotonic()  # suspend the stall timeout during manual cuts
         if patience.is_over(launched.moved):
             launched.fail(RunFailed(f"no progress for {stall_timeout:g} s: {launched.stuck()}"))
     launched.outcome.result()
@@ -280,7 +282,7 @@ async def _broker(
     chaos: Chaos | None,
     journal: Journal,
 ) -> tuple[Address, bool]:
-    """The broker's address, and whether it is our own."""
+    """Start the embedded broker unless one is given. Return the address and whether it is embedded."""
     spec = loaded.spec.broker
     if settings.broker is not None:
         return settings.broker, False
@@ -317,7 +319,7 @@ async def _broker(
 
 
 def _receipts(hosts: Hosts, shares: Sequence[Sequence[str]]) -> dict[str, Callable[..., None]]:
-    """What to do when the recorder says something that agents have to know."""
+    """Return callbacks that forward the recorder's acknowledgements and state changes to the hosts."""
     host_of = {agent: host for host, share in enumerate(shares) for agent in share}
 
     def recorded(marks: Sequence[Mark]) -> None:
@@ -339,7 +341,7 @@ def _receipts(hosts: Hosts, shares: Sequence[Sequence[str]]) -> dict[str, Callab
 
 
 def _ended(launched: LaunchState, task: asyncio.Task[None]) -> None:
-    """A task of the runner's has ended; if by an error, the run has failed, and not in silence."""
+    """Fail the run if a background task ended with an exception."""
     if not task.cancelled() and (error := task.exception()) is not None:
         launched.fail(RunFailed(f"{task.get_name()}: {type(error).__name__}: {error}"))
 
@@ -347,7 +349,7 @@ def _ended(launched: LaunchState, task: asyncio.Task[None]) -> None:
 def _revive(
     supervisor: Supervisor, journal: Journal, shares: Sequence[Sequence[str]], host: int, code: int
 ) -> bool:
-    """Start a host again, if that is the thing to do, and write down that it was away; whether it is."""
+    """Log a host's exit and ask the supervisor to restart it. Return whether it will be restarted."""
     share = shares[host]
     names = ", ".join(share[:4]) + (" ..." if len(share) > 4 else "")
     journal.note("down", f"{names} ended by signal {-code}" if code < 0 else f"{names} ended", share)
@@ -361,7 +363,7 @@ def _chaos(
     stores: Mapping[str, Path],
     journal: Journal,
 ) -> Chaos | None:
-    """Whoever makes the faults of the scenario happen, if it has any."""
+    """Return the fault injector, or None if the scenario has no faults."""
     if loaded.spec.faults is None:
         return None
     from vicinal.runner.launch.faults import Chaos
@@ -370,10 +372,10 @@ def _chaos(
 
 
 def _stores(stack: AsyncExitStack, loaded: LoadedScenario) -> dict[str, Path]:
-    """A private directory for every agent that is not to forget; removed when the run is over.
+    """Create a temporary store directory for each agent if durable state is enabled.
 
-    Not in the run's directory: whoever is told a path there can name the files beside it, which hold
-    everybody's utility.
+    Stores are kept outside the run directory, because an agent that knew that path could read the files with
+    all private utilities. They are deleted when the run ends.
     """
     if loaded.spec.recovery.durable == "none":
         return {}
@@ -391,6 +393,6 @@ def _stores(stack: AsyncExitStack, loaded: LoadedScenario) -> dict[str, Path]:
 
 
 def _played(protocol: str, part: AgentConfig) -> list[str]:
-    """The modules that agents play, for a process that they are forked from."""
+    """Return the protocol modules that the fork server should preload."""
     life = life_of(part.contract, free=part.free) if protocol == PROTOCOL else protocol
     return list(dict.fromkeys(name.partition(":")[0] for name in (protocol, life)))

@@ -1,4 +1,4 @@
-"""The limit on open files, which most shells set to 1024 and any process may raise for itself."""
+"""Raising the limit on open files, which most shells set to 1024."""
 
 from __future__ import annotations
 
@@ -6,27 +6,26 @@ import resource
 
 from vicinal.runner.errors import UserError
 
-# Open files beside those that grow with the processes or agents: libraries, event loop, guard, recorder; the
-# runner and the broker were seen with 13 and 15.
+# Allowance for descriptors that do not depend on the size of the run (libraries, event loop, guard,
+# recorder). The runner was measured at 13 and the broker at 15.
 _SPARE = 32
 
 
 def needed(connections: int, processes: int) -> int:
-    """What the runner needs, two a process while it starts them (a pair of sockets each), or the broker, one
-    a connection."""
+    """Return the required limit. The runner needs two files per process, the broker one per connection."""
     return max(2 * processes, connections) + _SPARE
 
 
 def enough(limit: int, wanted: int) -> bool:
-    """Whether a limit allows so many."""
+    """Return whether ``limit`` allows ``wanted`` open files."""
     return limit == resource.RLIM_INFINITY or limit >= wanted
 
 
 def allow(connections: int, processes: int) -> None:
-    """Raise the limit of this process, and of what it starts, if a run needs more.
+    """Raise the soft limit of this process and its future children, if the run needs it.
 
     Raises:
-        UserError: if only an administrator could.
+        UserError: if the hard limit is too low.
     """
     wanted = needed(connections, processes)
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)

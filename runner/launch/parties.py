@@ -1,4 +1,4 @@
-"""Whether hosts play their agents as one, and what each is told for that."""
+"""Planning of host groups, in which a host runs all its agents behind a single driver."""
 
 from __future__ import annotations
 
@@ -21,11 +21,11 @@ BLOCK = "vicinal.interface.registry:block_of"
 
 @dataclass(frozen=True, slots=True)
 class HostGroupPlan:
-    """One host that plays its agents as one.
+    """The configuration of one host group.
 
     Attributes:
-        seat: its own part, among the hosts.
-        start: what its start message says of it.
+        seat: the host's configuration as a node in the graph of hosts.
+        start: the group's section of the host's start message.
     """
 
     seat: AgentConfig
@@ -39,14 +39,16 @@ def parties_of(
     word: int | None = None,
     block: str = BLOCK,
 ) -> list[HostGroupPlan] | None:
-    """The hosts, if their agents can be played as one: nothing is asked for that concerns single agents, and
-    what one host hears of another fits into one message a round.
+    """Return one plan per host, or None if the agents cannot run in host groups.
+
+    Groups require synchronous rounds without faults or durable stores, and each host's outgoing traffic must
+    fit into one message per round.
 
     Args:
-        loaded, parts: the scenario, and what each agent knows.
+        loaded, parts: the scenario and each agent's configuration.
         shares: the agents of each host.
-        word: how many bytes an agent says in a round at most; None: as the mechanism says.
-        block: what steps the agents of a host, as ``module:function``.
+        word: maximum bytes that an agent sends per round. None uses the mechanism's bound.
+        block: ``module:function`` that steps the agents of a host.
     """
     spec, one = loaded.spec, next(iter(parts.values()))
     if (
@@ -58,7 +60,7 @@ def parties_of(
         return None
     names = [f"host-{host}" for host in range(len(shares))]
     home = {agent: name for name, share in zip(names, shares, strict=True) for agent in share}
-    said: Counter[str] = Counter()  # bytes that a host says to others in a round
+    said: Counter[str] = Counter()  # bytes that each host sends to other hosts per round
     for i, part in parts.items():
         bytes_ = word if word is not None else longest(part, len(parts))
         if bytes_ is None:

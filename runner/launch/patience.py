@@ -1,21 +1,21 @@
-"""How long a run may stand still before it is given up."""
+"""The stall timeout of a run."""
 
 from __future__ import annotations
 
 import time
 
-# Seconds between two looks at whether a run moves.
+# Seconds between checks for progress.
 LOOK_EVERY = 1.0
 
 
 class StallTimer:
-    """Counts the seconds without progress in which this process was there to see any.
+    """Timer for the time without progress, excluding time during which this process was suspended.
 
-    After Ctrl-Z and ``fg``, or when the lid is opened, an hour has passed and nothing has been read: what has
-    arrived meanwhile comes first.
+    After Ctrl-Z or system sleep, much time has passed but pending progress reports have not been read yet.
+    That must not count as a stall.
 
     Args:
-        seconds: without progress that are too many.
+        seconds: the timeout.
     """
 
     def __init__(self, seconds: float) -> None:
@@ -24,7 +24,7 @@ class StallTimer:
         self._moved, self._waited = self._looked, 0.0
 
     def is_over(self, moved: float) -> bool:
-        """Look again; ``moved`` is when there was progress, on the monotonic clock."""
+        """Return whether the timeout has expired. ``moved`` is the monotonic time of the last progress."""
         now = time.monotonic()
         if moved != self._moved:
             self._moved, self._waited = moved, 0.0

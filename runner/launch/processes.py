@@ -1,4 +1,4 @@
-"""The operating-system processes of a run: started, heard and ended here; never told what to play."""
+"""Management of a run's host processes: starting them, exchanging control messages and stopping them."""
 
 from __future__ import annotations
 
@@ -17,30 +17,30 @@ from vicinal.runner.launch import fork_server
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-# How long processes may take to leave by themselves once their sockets are closed; the fork server kills
-# whoever is left before.
+# Seconds that processes get to exit after their sockets are closed. The fork server kills any remaining hosts
+# before this expires.
 LEAVE_TIMEOUT = 6.0
 _LINE_LIMIT = 16 * 1024 * 1024
-# What may wait for a host that does not read, because it stands still. Beyond it receipts are left out: its
-# agents publish again what they have no receipt for, and get another one.
+# Bytes that may be buffered for a paused host before telemetry acknowledgements are dropped. Dropping is
+# safe, because agents retransmit unacknowledged rows and are then acknowledged again.
 SEND_LIMIT = 1 << 20
 
 Message = dict[str, Any]
 
 
 class Hosts:
-    """A fork server and the host processes forked from it, one control socket each.
+    """A fork server and the host processes forked from it, each with a control socket.
 
     Args:
-        count: how many hosts.
-        on_message: called with (host, message) for every line a host sends.
-        on_end: called with (host, exit code) when a host has ended; the code is negative for a signal.
-        on_lost: called with a reason when the fork server itself has ended before it was told to.
-        played: modules that agents will need, imported once for all.
+        count: number of hosts.
+        on_message: called with (host, message) for every line that a host sends.
+        on_end: called with (host, exit code) when a host exits. The code is negative for a signal.
+        on_lost: called with a reason if the fork server exits unexpectedly.
+        played: modules that the fork server preloads for the agents.
 
     Attributes:
-        pids: host -> process id, once forked.
-        all_forked: set once every host has been.
+        pids: host -> process id, for running hosts.
+        all_forked: set once every host has been forked.
     """
 
     def __init__(
@@ -61,10 +61,11 @@ class Hosts:
         self._closing = False
 
     async def start(self) -> None:
-        """Start the fork server; the hosts follow by themselves and wait for ``send``."""
+        """Start the fork server and have it fork the hosts, which then wait for a start message."""
         self._server = fork_server.take()
         self._server.prepare(self._played)
-        # A second descriptor of the server's: others cannot be sent through a stream.
+        # Duplicate the server's socket: the original passes file descriptors, which asyncio streams cannot
+        # do.
         for index, mine in enumerate([self._server.control.dup(), *self._server.lines(self._count)]):
             reader, writer = await asyncio.open_connection(sock=mine, limit=_LINE_LIMIT)
             self._writers.append(writer)
@@ -72,7 +73,7 @@ class Hosts:
             self._readers.append(asyncio.create_task(listen, name=f"host-{index - 1}"))
 
     async def restart(self, host: int) -> None:
-        """Start a host again that has ended; it waits for ``send``."""
+        """Fork a replacement for a host that has exited. It waits for a start message."""
         assert self._server is not None
         mine, theirs = socket.socketpair()
         self._server.fork({host: theirs})
@@ -81,12 +82,12 @@ class Hosts:
         self._readers[1 + host] = asyncio.create_task(self._listen(host, reader), name=f"host-{host}")
 
     def send(self, host: int, message: Message, *, if_room: bool = False) -> None:
-        """Send one message to a host; one that has ended does not get it.
+        """Send a message to a host, unless the host has exited.
 
         Args:
-            host: which one.
-            message: plain data.
-            if_room: whether it may be left out when the host has not read for long.
+            host: the host's index.
+            message: JSON-serialisable data.
+            if_room: drop the message if more than ``SEND_LIMIT`` bytes are already buffered.
         """
         writer = self._writers[1 + host]
         if writer.is_closing() or (if_room and writer.transport.get_write_buffer_size() > SEND_LIMIT):
@@ -104,8 +105,9 @@ class Hosts:
         for writer in self._writers[1:] + self._writers[:1]:
             writer.close()
         if self._server is not None:
-            with contextlib.suppress(OSError):  # the fork server has ended before
-                self._server.control.shutdown(socket.SHUT_WR)  # closing one of two descriptors is no end
+            with contextlib.suppress(OSError):  # the fork server has already exited
+                # close() sends no EOF while a duplicate is open
+                self._server.control.shutdown(socket.SHUT_WR)
             self._server.control.close()
             try:
                 async with asyncio.timeout(LEAVE_TIMEOUT):
@@ -130,7 +132,7 @@ class Hosts:
             async for message in _messages(reader):
                 self._on_message(host, message)
         except Exception as error:
-            # Of our own callbacks or a line that is no JSON: must not end as silence.
+            # Report a failing callback or invalid JSON, which would otherwise end this task silently.
             self._on_lost(f"cannot read from host {host}: {type(error).__name__}: {error}")
             raise
 
@@ -142,7 +144,7 @@ class Hosts:
                     self.all_forked.set()
             else:
                 self.pids.pop(message["host"], None)
-                # What the host said last may still lie in its socket; it is read before the end is told.
+                # Read the host's remaining messages before reporting its exit.
                 await asyncio.wait({self._readers[1 + message["host"]]}, timeout=1.0)
                 self._on_end(message["host"], message["code"])
         if not self._closing:
@@ -160,17 +162,17 @@ async def _messages(reader: asyncio.StreamReader) -> Any:
             if line.endswith(b"\n"):  # a process that was killed may leave half a line
                 yield json.loads(line)
     except ConnectionError:
-        pass  # the same as an end
+        pass  # treat a broken connection as end of file
 
 
 def distribute(agents: Sequence[str], count: int, graph: nx.DiGraph | None = None) -> list[list[str]]:
-    """Split agents over hosts, sizes as even as possible.
+    """Split the agents among hosts as evenly as possible.
 
     Args:
-        agents: their ids.
-        count: of hosts.
-        graph: who hears whom. What only one host reads costs the broker less, so of runs of neighbouring ids
-            and runs of a walk along the graph, depth first, those are taken that fewer edges leave.
+        agents: the agent ids.
+        count: number of hosts.
+        graph: the communication graph. If given, agents are split in id order or in depth-first order,
+            whichever leaves fewer edges between hosts and so reduces the broker's load.
     """
     shares = _runs(agents, count)
     if graph is None or not 1 < count < len(agents):

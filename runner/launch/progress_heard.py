@@ -1,4 +1,4 @@
-"""What the runner has heard of a run over a broker, when that is the end of it, and what to warn of."""
+"""Tracking of the hosts' reports during a run, to detect completion, failures and restart storms."""
 
 from __future__ import annotations
 
@@ -16,17 +16,17 @@ from vicinal.runner.record.counters import IncarnationCounters
 
 
 class RestartStormDetector:
-    """Warns of agents at whose word others start again and again, once of each.
+    """Detector that warns once about each agent that repeatedly makes its neighbours start a new epoch.
 
     Args:
-        warn: called with what the user should know.
+        warn: called with the warning.
     """
 
     def __init__(self, warn: Callable[[str], None]) -> None:
         self._warn, self._named = warn, set[str]()
 
     def heard(self, agent: str, info: Mapping[str, Any]) -> None:
-        """Take in where an agent stands."""
+        """Check an agent's progress report for a restart storm."""
         if "epoch-storm" not in info["rejected"] or not (by := info["restarted_by"]):
             return
         src = max(by, key=lambda j: (by[j], j))
@@ -44,21 +44,22 @@ Warn = Callable[[str], None]
 
 @dataclass(slots=True)
 class LaunchState:
-    """A run under way, as far as the runner has heard of it.
+    """The runner's view of a run in progress.
 
     Attributes:
         shares: host -> its agents.
-        roll: who was not there all the time.
-        goes_on: whether the others go on without an agent that has been killed.
-        reports: agent -> its final account, of its last epoch.
-        doomed: hosts that are not to come back when they end.
-        outcome: done when every agent that is still there has reported, and the reports fit together; or with
-            the error that ended the run.
-        revive: called with a host and its exit code; whether it is being started again.
-        progress: agent -> where it stood when it was last heard of; moved: when any last moved (monotonic).
-            A free-running agent always moves; it does not count while one of them thinks a neighbour away.
-        all_heard: set once every host has said something.
-        lives: what agents count, over all their lives.
+        roll: log of agents that joined late, left or died.
+        goes_on: whether the run continues without an agent that was killed.
+        reports: agent -> the final report of its latest epoch.
+        doomed: hosts that must not be restarted.
+        outcome: completes when all remaining agents have reported consistent results, or with the error that
+            ended the run.
+        revive: called with (host, exit code); returns whether the host is being restarted.
+        progress: agent -> its latest progress report.
+        moved: monotonic time of the last progress. Asynchronous agents always tick, so their ticks do not
+            count while any of them suspects a neighbour.
+        all_heard: set once every host has sent a message.
+        lives: the agents' counters over all incarnations.
     """
 
     shares: Sequence[Sequence[str]]
@@ -86,7 +87,7 @@ class LaunchState:
         self.storms = RestartStormDetector(self.warn)
 
     def heard(self, host: int, message: Message) -> None:
-        """Take in one line of a host."""
+        """Handle one control message from a host."""
         self._heard.add(host)
         if len(self._heard) == len(self.shares):
             self.all_heard.set()
@@ -111,7 +112,7 @@ class LaunchState:
                     self.progress[agent] = info
                     self.watch(agent, info)
                     if agent in self.reports and info["epoch"] > self.reports[agent]["epoch"]:
-                        del self.reports[agent]  # it has started again
+                        del self.reports[agent]  # the agent has started a new epoch, so its result is stale
             case "result":
                 self.reports[message["agent"]] = message
                 self.lives.heard(message["agent"], message)
@@ -128,7 +129,7 @@ class LaunchState:
                 self._left(host)
 
     def ended(self, host: int, code: int) -> None:
-        """A host process has ended."""
+        """Handle a host's exit: restart it, mark its agents as lost, or fail the run."""
         gone = self.roll.gone
         missing = [agent for agent in self.shares[host] if agent not in self.reports and agent not in gone]
         final = host in self.doomed or host in self.failures or host in self.farewells
@@ -146,7 +147,7 @@ class LaunchState:
             self.fail(RunFailed(f"the process of agent {names} {how}"))
 
     def lose(self, agent: str, *, died: bool) -> None:
-        """An agent is gone for good; nobody waits for it any more."""
+        """Mark an agent as permanently gone and stop waiting for its result."""
         if agent in self.roll.gone:
             return
         where = self.roll.died if died else self.roll.left
@@ -157,12 +158,12 @@ class LaunchState:
         self.stalled.discard(agent)
         if agent in self.progress:
             self.watch(agent, {**self.progress[agent], "state": "gone", "suspects": {}, "absent": {}})
-            del self.progress[agent]  # who waits for whom does not concern it any more
+            del self.progress[agent]  # exclude it from stall diagnostics
         self.moved = time.monotonic()
         self._settle()
 
     def _settle(self) -> None:
-        """See whether this was the last thing to be heard."""
+        """Complete the run if all remaining agents have reported consistent results."""
         if self.outcome.done():
             return
         there = sum(map(len, self.shares)) - len(self.roll.gone.keys() - self.reports.keys())
@@ -172,7 +173,7 @@ class LaunchState:
             self.outcome.set_result(None)
 
     def fail(self, error: Exception) -> None:
-        """End the run with an error; the first one counts."""
+        """End the run with an error. Only the first error is kept."""
         if not self.outcome.done():
             self.outcome.set_exception(error)
 
@@ -182,19 +183,19 @@ class LaunchState:
             self.all_left.set()
 
     def stuck(self) -> str:
-        """Who waits for whom, in words."""
+        """Describe which agent is blocked and which neighbours it is waiting for."""
         return who_waits(self.progress)
 
 
 def who_waits(progress: Mapping[str, Mapping[str, Any]]) -> str:
-    """Who waits for whom, in words, from where every agent stands."""
+    """Describe the likely cause of a stall, given each agent's latest progress report."""
     for info in progress.values():
         if info.get("stalled_by"):
             return str(info["stalled_by"])
     waiting = {agent: info["waiting_for"] for agent, info in progress.items() if info.get("waiting_for")}
     if not progress:
         return "no agent has reported"
-    # The agent furthest behind is the likeliest cause; what it waits for is the likeliest place.
+    # The agent in the earliest round is the most likely to be waiting for the culprit.
     agent = min(waiting or progress, key=lambda a: (progress[a]["round"], a))
     info = progress[agent]
     awaited = ", ".join(waiting.get(agent, ())) or "nobody"

@@ -1,7 +1,7 @@
-"""What a judge hears of a run whose agents nobody launched: who is there, how far, and what came of it.
+"""Collection of progress and results from agents that were started externally, such as in containers.
 
-No I/O: it takes topics and payloads, and says when the run has ended. Whatever is wrong with a message is
-counted by kind and dropped.
+This module does no I/O. It takes topics and payloads and signals when the run has ended. Malformed messages
+are counted by kind and dropped.
 """
 
 from __future__ import annotations
@@ -24,23 +24,23 @@ if TYPE_CHECKING:
 
     from vicinal.node.protocol.part import AgentConfig
 
-_NAMED = 5  # agents in a message
+_NAMED = 5  # maximum number of agents listed in an error message
 
 
 class ReportCollector:
-    """Takes messages in; knows what is missing.
+    """Collector of the reports and statuses that agents publish on the broker.
 
     Args:
-        parts: agent -> its part, as the scenario says; of the run that is judged.
-        progress: called with (agent, where it stands), as ``vicinal run`` shows it.
-        warn: called with what the user should know and the run survives.
-        changed: called when the run has ended, by the last result or by a failure.
-        hosts: names of those that speak for all their agents; where they stand concerns nobody here.
+        parts: agent -> its expected configuration.
+        progress: called with (agent, progress report).
+        warn: called with non-fatal warnings.
+        changed: called when the last result arrives or the run fails.
+        hosts: names of host groups. Messages published under these names are ignored.
 
     Attributes:
-        failure: why the run cannot be judged; None while it may.
-        moved: when anything was last new (monotonic).
-        rejected: messages that were dropped, by kind.
+        failure: the error that ended the run, or None.
+        moved: monotonic time of the last progress.
+        rejected: counts of dropped messages by kind.
     """
 
     def __init__(
@@ -65,7 +65,7 @@ class ReportCollector:
 
     @property
     def reports(self) -> dict[str, dict[str, Any]]:
-        """Agent -> what came of it, its counters added up over all its lives."""
+        """The final report of each agent, with counters summed over its incarnations."""
         return {agent: {**found, **self._lives.total(agent)} for agent, found in self._results.items()}
 
     @property
@@ -74,7 +74,7 @@ class ReportCollector:
         return [agent for agent in self._digests if agent not in self._results]
 
     def receive(self, topic: str, payload: bytes) -> None:
-        """Take in one message. Never raises."""
+        """Handle one broker message. Never raises."""
         try:
             source = topics.Topic.parse(topic)
             if source.src in self._hosts and source.src not in self._digests:
@@ -82,7 +82,7 @@ class ReportCollector:
             if source.run != self.run or source.src not in self._digests:
                 raise Malformed("foreign", f"{topic!r} belongs to no agent of this run")
             if not payload:
-                return  # something retained was cleared
+                return  # a retained message was cleared
             if source.channel == topics.REPORT:
                 self._report(source.src, *report.read(payload, source.src))
             elif source.channel == topics.STATUS:
@@ -93,7 +93,7 @@ class ReportCollector:
             self.rejected[error.kind] += 1
 
     def stuck(self) -> str:
-        """Who keeps the run from ending, in words."""
+        """Describe which agents keep the run from finishing."""
         unheard = [agent for agent in self.missing if agent not in self._standing]
         if unheard and self._standing:
             return f"no report was received from agent {_named(unheard)}"
@@ -101,7 +101,7 @@ class ReportCollector:
         return self.dead() or who_waits(standing)
 
     def dead(self) -> str:
-        """The agents that are down and have given no result, in words; "" if there are none."""
+        """Describe the agents that disconnected before reporting a result. Return "" if there are none."""
         dead = sorted(self._down - set(self._results))
         return f"the connection of agent {_named(dead)} was lost before it had a result" if dead else ""
 
@@ -144,7 +144,7 @@ class ReportCollector:
             self._down.discard(agent)
 
     def _count(self, agent: str, account: dict[str, Any]) -> None:
-        """Take in an agent's counters; a life that was not known before is one that was started again."""
+        """Store an agent's counters, and count a restart if its incarnation number has increased."""
         known = self._incarnations.setdefault(agent, account["incarnation"])
         if account["incarnation"] > known:
             self._incarnations[agent] = account["incarnation"]

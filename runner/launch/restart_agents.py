@@ -1,4 +1,4 @@
-"""Starts again what was killed. The protocol never waits for it: to its neighbours it is just slow."""
+"""Restarting of killed hosts. To its neighbours, a restarted agent just looks slow."""
 
 from __future__ import annotations
 
@@ -11,19 +11,19 @@ if TYPE_CHECKING:
 
     from vicinal.runner.launch.processes import Hosts, Message
 
-# A host that dies over and over has a cause that no restart mends.
+# Give up on a host after this many restarts, since more are unlikely to help.
 MOST_RESTARTS = 20
 
 
 class Supervisor:
-    """Restarts hosts that were ended by a signal. One that ended by itself had a reason and stays ended.
+    """Supervisor that restarts hosts killed by a signal. Hosts that exit by themselves are not restarted.
 
     Args:
-        hosts: the processes.
-        start_message: what to tell a host in its so-manieth life, given (host, life).
-        warn: called with a text at every restart.
-        ended: called with every restart's task when it has ended.
-        before: awaited with a host before it is started again.
+        hosts: the host processes.
+        start_message: returns the start message for (host, restart count).
+        warn: called with a message on every restart.
+        ended: called with each restart task when it finishes.
+        before: awaited with the host's index before the restart.
     """
 
     def __init__(
@@ -40,8 +40,10 @@ class Supervisor:
         self._tasks: set[asyncio.Task[None]] = set()
 
     def revive(self, host: int, code: int, back: Callable[[], None] = lambda: None) -> bool:
-        """Start a host again if a signal ended it; whether it is being started. ``back`` is called when it
-        has been."""
+        """Schedule a restart if a signal killed the host, and return whether one was scheduled.
+
+        ``back`` is called once the host has restarted.
+        """
         if code >= 0 or self._lives[host] >= MOST_RESTARTS:
             return False
         self._lives[host] += 1
@@ -52,7 +54,7 @@ class Supervisor:
         return True
 
     async def close(self) -> None:
-        """Start nothing more."""
+        """Cancel all pending restarts."""
         tasks = list(self._tasks)
         for task in tasks:
             task.cancel()
@@ -65,6 +67,6 @@ class Supervisor:
         if self._before is not None:
             await self._before(host)
         await self._hosts.restart(host)
-        # Made now: the run may have come to its end meanwhile, and nobody would tell it again.
+        # Build the message only now, so that it tells the host if the run finished while it was down.
         self._hosts.send(host, self._start_message(host, self._lives[host]))
         back()

@@ -1,4 +1,4 @@
-"""The run's own broker, kept going: started again when it has died, or when it cannot write its store."""
+"""Supervision of the embedded broker, which is restarted if it dies or cannot write its store."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from vicinal.broker.embedded import EmbeddedBroker
     from vicinal.runner.record.events import Journal
 
-# How often its store may fail. Whatever fills two places and then the first again will fill them once more.
+# Maximum number of store relocations. If disks keep filling up, moving again will not help.
 MOVES = 3
 
 
@@ -26,21 +26,21 @@ async def keep(
     revive: bool,
     keeps_store: Callable[[], Awaitable[bool]],
 ) -> None:
-    """Watch the broker and start it again, for ever.
+    """Monitor the broker and restart it when necessary, until cancelled.
 
-    A store that fails is not the broker's death: it is started again in another place whether or not
-    ``revive``. Its agents connect anew and publish their status again, so nothing is lost with the store;
-    while a nats-server that cannot write it holds every agent up for 5 s at each status.
+    If the store fails, the broker restarts with a new store elsewhere, regardless of ``revive``. Nothing is
+    lost, because agents reconnect and republish their status. Left running, a nats-server that cannot write
+    its store would block each agent for 5 s per status message.
 
     Args:
-        broker: one that runs.
-        warn: called with what the user should know.
-        journal: where its absences are written down.
-        revive: whether it may be started again when it has died.
-        keeps_store: waits until a dead one may come back; whether it then finds its store.
+        broker: the running broker.
+        warn: called with warnings for the user.
+        journal: the event log in which outages are entered.
+        revive: whether to restart the broker after it dies.
+        keeps_store: waits until a dead broker may restart, and returns whether it keeps its store.
+
     Raises:
-        RunFailed: it died and is not to be started again, or cannot be; or its store failed and there is no
-            place for another one, naming the places.
+        RunFailed: if the broker died and may not or cannot be restarted, or no location can hold its store.
     """
     moves = 0
     while True:

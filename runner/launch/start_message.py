@@ -1,5 +1,4 @@
-"""What a host is told first: by the runner over its socket, or in a file (see
-``vicinal.node.process.host.Host``)."""
+"""The start message of a host (``vicinal.node.process.host.Host``), passed by socket or in a file."""
 
 from __future__ import annotations
 
@@ -16,7 +15,7 @@ Credentials = dict[str, str | None]  # user, password, client_id
 
 
 def sealed(parts: Mapping[AgentId, AgentConfig]) -> dict[AgentId, AgentConfig]:
-    """The parts of one launch: with a seal that no other launch has."""
+    """Return the agent configurations with a new random launch id in ``seal``."""
     seal = secrets.token_hex(4)
     return {agent: replace(part, seal=seal) for agent, part in parts.items()}
 
@@ -34,19 +33,19 @@ def start_message(
     import_path: Sequence[str],
     patient: bool,
 ) -> dict[str, Any]:
-    """The ``start`` message of one host; JSON-able.
+    """Build the JSON-serialisable ``start`` message for one host.
 
     Args:
-        parts: its agents', at least one.
-        place: where the broker is, an ``Address.place``.
-        client: which MQTT client library.
-        protocol: what every agent plays, as ``module:function``.
-        access: agent -> credentials of its connection; None if all share one.
-        shared: credentials of the connection that all share, or None.
-        stores: agent -> directory of what it must not forget; agents without one forget.
-        sync: whether a round is on the disk before the next one is said.
-        import_path: folders with modules of the user's.
-        patient: whether the broker may be away at first.
+        parts: the configurations of the host's agents; at least one.
+        place: the broker's address, from ``Address.place``.
+        client: name of the MQTT client library.
+        protocol: the agents' entry point, as ``module:function``.
+        access: agent -> credentials, or None if the agents share a connection.
+        shared: credentials of the shared connection, or None.
+        stores: agent -> directory for its durable state. Other agents lose their state in a crash.
+        sync: whether each round is synced to disk before the next message is sent.
+        import_path: folders that contain the user's modules.
+        patient: whether to keep retrying if the broker is unreachable at the start.
     """
     return {
         "type": "start",

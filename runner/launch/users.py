@@ -1,4 +1,4 @@
-"""Who may do what at the broker of a run, and as whom each connects."""
+"""Broker permissions and credentials for the clients of a run."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def grants_of(
     shared: bool,
     parties: Sequence[HostGroupPlan] | None = None,
 ) -> dict[str, access.Grant]:
-    """By the names of their users: agents can be called whatever an id may be, recorder or host-0, too."""
+    """Return all grants, keyed by user name because an agent's id could be "recorder" or "host-0"."""
     grants = [access.recorder_grant(run), access.observer_grant(run)]
     if parties is not None:
         for host, (share, own) in enumerate(zip(shares, parties, strict=True)):
@@ -36,8 +36,8 @@ def grants_of(
 
 
 def credentials(grant: access.Grant, address: Address, own: bool) -> dict[str, str | None]:
-    """Credentials of one connection: generated for our own broker, the URL's for anybody else's."""
-    # Whoever knows a client id can take over its connection: a random part keeps it from being guessed.
+    """Return credentials for one connection: generated for the embedded broker, else from the URL."""
+    # A client that knows another's id can take over its connection, so make the id unguessable.
     client_id = f"{grant.user}-{secrets.token_hex(8)}"
     if own:
         return {"user": grant.user, "password": grant.password, "client_id": client_id}
