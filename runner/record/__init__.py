@@ -1,1 +1,1 @@
-"""What is kept of a run: its directory, the rows of every round, events and counters."""
+"""Storage of runs: the run directory, per-round measurements, events and counters."""

@@ -1,8 +1,8 @@
-"""What every agent reported at the end of a run, on file beside the record: ``accounts.jsonl``.
+"""The agents' final reports, stored in ``accounts.jsonl``.
 
-A line of JSON an agent, ids ascending: what ``vicinal.node.process.account.describe`` says of it, before
-anybody has judged it. Whoever judges the run anew reads this and the record, and not the verdict of the run
-on itself.
+The file has one JSON line per agent, sorted by id, with the raw output of
+``vicinal.node.process.account.describe``. A later check of the run uses this file and the record instead of
+trusting the stored verdict.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 NAME = "accounts.jsonl"
-# What is judged of an account, with its type.
+# The report fields needed to evaluate a run, with their types.
 _NEEDED: Mapping[str, type] = {
     "agent": str,
     "result": dict,
@@ -33,7 +33,7 @@ _NEEDED: Mapping[str, type] = {
 
 
 def write(directory: Path, reports: Mapping[str, Mapping[str, Any]]) -> None:
-    """Write the accounts of all agents: all of them or, if that fails, none.
+    """Write the final reports of all agents atomically.
 
     A number that is not finite, such as a residual that was never computed, becomes null.
 
@@ -46,14 +46,15 @@ def write(directory: Path, reports: Mapping[str, Mapping[str, Any]]) -> None:
 
 
 def read(directory: Path, agents: Sequence[str], *, some: bool = False) -> dict[str, dict[str, Any]]:
-    """The account of every agent, ids ascending.
+    """Return the final report of each agent, sorted by id.
 
     Args:
-        directory: of the run.
-        agents: whose accounts there must be.
-        some: whether some may be missing, or be of an agent that ended without a result: these are left out.
+        directory: the run directory.
+        agents: the agents whose reports are expected.
+        some: allow missing reports, and skip those of agents that ended without a result.
+
     Raises:
-        UserError: naming the file, the line or the agent, and what is wrong.
+        UserError: if the file is unreadable, malformed or incomplete, naming the line or the agent.
     """
     path = directory / NAME
     try:
@@ -87,7 +88,7 @@ def read(directory: Path, agents: Sequence[str], *, some: bool = False) -> dict[
 
 
 def _finite(value: Any) -> Any:
-    """The same with null in place of what JSON has no number for."""
+    """Recursively replace NaN and infinities, which JSON cannot represent, with None."""
     match value:
         case float() if not math.isfinite(value):
             return None

@@ -1,4 +1,4 @@
-"""Measurements as agents publish them: some rounds of one agent in a message."""
+"""Decoding of telemetry batches. Each batch holds one agent's measurements for several rounds."""
 
 from __future__ import annotations
 
@@ -15,30 +15,30 @@ if TYPE_CHECKING:
     from numpy.typing import NDArray
 
 BATCH_VERSION = 2
-# With this many names of the greatest length, a batch still fits a message.
+# A batch with this many column names of maximum length still fits into one message.
 MAX_COLUMNS = 8192
-# A measurement's name: what an analysis tool takes for a column name without quoting.
+# Measurement names are restricted so that analysis tools accept them as column names without quoting.
 _NAME = re.compile(r"[A-Za-z][A-Za-z0-9_.-]{0,63}\Z")
-# Rounds travel as float64, which counts exactly up to here.
+# Round numbers are sent as float64, which represents integers exactly up to this value.
 _MAX_ROUND = 2.0**53
 _OURS = integer(BATCH_VERSION, BATCH_VERSION)
 
 
 @dataclass(frozen=True, slots=True)
 class Batch:
-    """Some rounds' measurements of one agent.
+    """One agent's measurements for several rounds.
 
     Attributes:
-        agent: whose they are.
-        columns: (c,) names of the measurements.
-        rounds: (n,) round numbers, >= 0.
-        times: (n,) Unix seconds.
-        values: (n, c), finite.
-        last: whether the agent announced that no batch follows.
-        epoch: the computation that was measured.
-        origin: the agent's life that counted the rows of this epoch from 0.
-        floor: the rows before this one are on file, or will never come.
-        first: number of the first row.
+        agent: the agent's id.
+        columns: the c measurement names.
+        rounds: non-negative round numbers, shape (n,).
+        times: Unix seconds, shape (n,).
+        values: finite numbers, shape (n, c).
+        last: whether this is the agent's final batch.
+        epoch: the epoch of the measurements.
+        origin: the incarnation that started numbering this epoch's rows from 0.
+        floor: rows with a lower number are already stored or will never be sent.
+        first: sequence number of the first row.
     """
 
     agent: str
@@ -54,21 +54,21 @@ class Batch:
 
     @property
     def rows(self) -> int:
-        """How many rows of the record it makes."""
+        """The number of rows that this batch adds to the record, one per value."""
         return self.values.size
 
     @property
     def stream(self) -> tuple[int, int]:
-        """Whose count ``first`` goes by."""
+        """The (epoch, origin) pair that identifies the stream in which rows are numbered."""
         return self.epoch, self.origin
 
     @property
     def end(self) -> int:
-        """The number after that of its last row; that it is the last batch counts as a row."""
+        """The sequence number after this batch. The final-batch flag counts as one extra row."""
         return self.first + len(self.rounds) + self.last
 
     def since(self, row: int) -> Batch:
-        """What it holds from this row on."""
+        """Return the batch without the rows numbered below ``row``."""
         skip = max(row - self.first, 0)
         return replace(
             self,
@@ -80,14 +80,15 @@ class Batch:
 
 
 def decode_batch(payload: bytes, agent: str) -> Batch:
-    """Read one telemetry payload.
+    """Decode and validate a telemetry payload.
 
     Args:
-        payload: as published on the telemetry topic.
-        agent: the sender, as the topic names it.
+        payload: the bytes published on the telemetry topic.
+        agent: the sender, taken from the topic.
+
     Raises:
-        Malformed: and nothing else, whatever the bytes are. Kinds ``oversized``, ``undecodable``, ``header``
-            (wrong fields, types or names), ``shape`` (arrays that do not fit together), ``not-finite``.
+        Malformed: for any invalid payload; no other exception is raised. The kinds are ``oversized``,
+            ``undecodable``, ``header`` (wrong fields, types or names), ``shape`` and ``not-finite``.
     """
     fields = unpack(payload)
     if type(fields) is not tuple or len(fields) != 11 or not _OURS(fields[0]):

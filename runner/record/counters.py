@@ -1,4 +1,4 @@
-"""What agents count, added up over all their lives: a process that was killed takes its counters with it."""
+"""Message counters summed over an agent's incarnations, since each restart resets them."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ COUNTERS = ("sent", "sent_bytes", "received", "received_bytes", "resent")
 
 
 class IncarnationCounters:
-    """The newest account of every life of every agent.
+    """The latest counters of each incarnation of each agent.
 
-    An account is what ``vicinal.node.process.account.counts`` makes; it comes with progress, five times a
-    second, and with a result. So of a life that was killed what it did after its last account, 0.2 s at most,
-    is not known, and a life that was killed before its first account counts as one without any.
+    Counters (``vicinal.node.process.account.counts``) arrive five times per second with progress reports, and
+    with the result. Up to 0.2 s of activity before a kill is therefore missing, and an incarnation killed
+    before its first report contributes nothing.
     """
 
     def __init__(self) -> None:
@@ -24,16 +24,18 @@ class IncarnationCounters:
         self._restarts: Counter[str] = Counter()
 
     def heard(self, agent: str, account: Mapping[str, Any]) -> None:
-        """Take in an account; counters only grow, so the newest of a life counts."""
+        """Store an incarnation's counters. They are cumulative, so they replace the previous ones."""
         self._accounts.setdefault(agent, {})[account["incarnation"]] = account
 
     def restarted(self, agent: str) -> None:
-        """The agent is started once more."""
+        """Count one restart of the agent."""
         self._restarts[agent] += 1
 
     def total(self, agent: str) -> dict[str, Any]:
-        """The counters of all lives together; ``restarts``: how many lives came after the first one;
-        ``first_round_at``: when round 0 was complete for the first time."""
+        """Return the agent's counters summed over all incarnations.
+
+        The result also has ``restarts`` and ``first_round_at``, the time at which round 0 first completed.
+        """
         accounts = list(self._accounts.get(agent, {}).values())
         rejected: Counter[str] = Counter()
         heard_from: Counter[str] = Counter()

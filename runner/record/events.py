@@ -1,11 +1,11 @@
-"""What befell a run while it went on: faults that were made, processes that ended and came back.
+"""The event log of a run: injected faults, process exits and restarts.
 
-``events.jsonl`` in the run's directory, one JSON object a line, is there once there is something to say:
+``events.jsonl`` is created in the run directory on the first event. Each line is a JSON object:
 
     {"time", "kind", "text", "agents", "lasts"}
 
-``time`` is in Unix seconds, by the runner's clock; ``kind`` is that of a fault (``crash``, ``pause``, ...) or
-``down`` and ``back`` of a process; ``lasts`` is in seconds or null.
+``time`` is in Unix seconds on the runner's clock. ``kind`` is a fault kind (``crash``, ``pause``, ...), or
+``down`` or ``back`` for a process. ``lasts`` is a duration in seconds, or null.
 """
 
 from __future__ import annotations
@@ -21,23 +21,23 @@ if TYPE_CHECKING:
     from vicinal.topologies.faults import AnyEvent
 
 NAME = "events.jsonl"
-# A supervisor starts each of 1,000 hosts again 20 times at most; a reader is not to read for ever.
+# Maximum number of events written or read. This covers 20 restarts of each of 1,000 hosts.
 MOST = 50_000
 
 
 class Journal:
-    """Writes down what happens, at once: whoever looks on is to see it.
+    """Writer of the event log. Each event is written immediately, so that the live page can show it.
 
     Args:
-        directory: the run's directory.
-        warn: called once if it cannot be written; the run goes on without.
+        directory: the run directory.
+        warn: called once if the log cannot be written. The run then continues without it.
     """
 
     def __init__(self, directory: Path, warn: Callable[[str], None]) -> None:
         self._path, self._warn, self._left = directory / NAME, warn, MOST
 
     def note(self, kind: str, text: str, agents: Sequence[str] = (), lasts: float | None = None) -> None:
-        """Write one line."""
+        """Append one event to the log."""
         if not self._left:
             return
         self._left -= 1
@@ -50,11 +50,11 @@ class Journal:
             self._warn(f"cannot write the event log: {self._path}: {error.strerror or error}")
 
     def virtual_fault(self, event: AnyEvent) -> None:
-        """Write down a fault that is being made in virtual time; how long it lasts takes no time here."""
+        """Log a fault injected in virtual time. Its wall-clock duration is logged as 0."""
         self._fault(event, f", at {event.at:g} virtual s")
 
     def fault(self, event: AnyEvent) -> None:
-        """Write down a fault that is being made."""
+        """Log an injected fault."""
         self._fault(event)
 
     def _fault(self, event: AnyEvent, virtually: str = "") -> None:
@@ -79,7 +79,7 @@ def _some(agents: Sequence[str]) -> str:
 
 
 def read(directory: Path) -> list[dict[str, Any]]:
-    """The events of a run, as they happened; those of a line that is not whole, or not ours, are left out."""
+    """Return a run's events in order, skipping incomplete or malformed lines."""
     try:
         lines = (directory / NAME).read_text("utf-8", "replace").splitlines()
     except FileNotFoundError:
@@ -89,7 +89,7 @@ def read(directory: Path) -> list[dict[str, Any]]:
         try:
             event = json.loads(line)
         except ValueError:
-            continue  # being written, or cut off with its writer
+            continue  # the line is still being written, or the writer was killed
         match event:
             case {"time": int() | float(), "kind": str(), "text": str(), "agents": list(), "lasts": _}:
                 events.append(event)

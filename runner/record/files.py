@@ -1,4 +1,4 @@
-"""Files: complete or not there, whenever their writer is killed; JSON, or the mistake is named."""
+"""File helpers: atomic writes, and JSON reading with clear error messages."""
 
 from __future__ import annotations
 
@@ -16,31 +16,32 @@ if TYPE_CHECKING:
 
 @contextlib.contextmanager
 def complete(path: str | os.PathLike[str]) -> Iterator[Path]:
-    """Where to write a file, which takes the place of ``path`` when the block is left in good order.
+    """Yield a temporary path that atomically replaces ``path`` if the block exits without an exception.
 
     Raises:
-        OSError: if it cannot.
+        OSError: if the file cannot be replaced.
     """
     path = Path(path)
-    # pyarrow takes a relative path like ``run-12:30/a`` for a URL, and ``~/a`` for the home folder.
+    # Use an absolute path: pyarrow treats ``run-12:30/a`` as a URL and expands ``~/a`` to the home folder.
     temporary = path.absolute().with_name(f".{path.name}.tmp")
     try:
         yield temporary
         os.replace(temporary, path)
     except BaseException:
-        with contextlib.suppress(OSError):  # what went wrong is told already
+        with contextlib.suppress(OSError):  # do not mask the original exception
             temporary.unlink()
         raise
 
 
 def read_json(path: Path, what: str) -> Any:
-    """What a file that the user names holds.
+    """Read a JSON file specified by the user.
 
     Args:
-        path: of the file.
-        what: it is, for the message.
+        path: the file.
+        what: description of the file, for error messages.
+
     Raises:
-        UserError: in one line naming the file, if it cannot be read or is not JSON.
+        UserError: if the file cannot be read or is not JSON.
     """
     try:
         return json.loads(path.read_bytes())

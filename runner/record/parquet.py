@@ -1,9 +1,9 @@
-"""The record of a run on disk: one schema, a writer of Parquet parts, and the way back into arrays.
+"""The Parquet record of a run: its schema, a chunk writer and a reader that returns arrays.
 
-While a run is being recorded its directory holds ``telemetry/part-NNNNN.parquet``, each complete and
-readable by itself; ``merge`` makes one ``telemetry.parquet`` of them. ``read`` takes either. Rows are in
-long format: who measured what, in which round, at what time. Two records of the same scenario and seed are
-equal after ``merge`` except for the columns ``run`` and ``time``.
+During a run, measurements go to self-contained chunks named ``telemetry/part-NNNNN.parquet``. ``merge``
+combines them into ``telemetry.parquet``, and ``read`` accepts both forms. The table is in long format, with
+one row per agent, round and measurement. Merged records of the same scenario and seed are identical except
+for the columns ``run`` and ``time``.
 """
 
 from __future__ import annotations
@@ -26,59 +26,60 @@ if TYPE_CHECKING:
 Vector = NDArray[np.float64]
 Integers = NDArray[np.int64]
 
-# Column -> type, in file order. "category" is a string column with a dictionary.
+# Column -> type, in file order. "category" is a dictionary-encoded string column.
 SCHEMA: Mapping[str, str] = {
     "run": "category",
     "agent": "category",
-    "epoch": "int64",  # the computation; a run has a second one only if memory was lost
+    "epoch": "int64",  # increases when the agents restart the computation, such as after state loss
     "round": "int64",
     "time": "float64",  # Unix seconds, the agent's own clock
     "name": "category",
     "value": "float64",
 }
-# 50,000 rows are 2 MB in memory and some 10 ms of writing.
+# Rows per chunk: about 2 MB in memory and 10 ms to write.
 PART_ROWS = 50_000
-# `merge` sorts in memory at about 100 bytes a row. A longer record stays in its parts.
+# `merge` sorts in memory, using about 100 bytes per row. Larger records are left in chunks.
 MERGE_ROWS = 10_000_000
 
 
 class RecordError(Exception):
-    """The record cannot be written; the text names the path and the cause."""
+    """Raised when the record cannot be written. The message gives the path and the cause."""
 
 
 class ChunkWriter:
-    """Collects batches and writes them as numbered parts under ``<directory>/telemetry``.
+    """Writer that buffers batches and stores them as numbered chunks in ``<directory>/telemetry``.
 
-    ``append`` and ``take`` belong to one thread; ``write`` may run in another, one call at a time.
+    Call ``append`` and ``take`` from one thread. ``write`` may run in another, one call at a time.
 
     Args:
-        directory: the run's directory; it must exist.
-        run: the run's id, repeated in every row.
-        limit: rows at which ``append`` flushes by itself; None leaves flushing to the caller.
+        directory: the run directory, which must exist.
+        run: the run id, stored in every row.
+        limit: number of buffered rows at which ``append`` flushes. None leaves flushing to the caller.
+
     Raises:
-        RecordError: if the folder for the parts cannot be made.
+        RecordError: if the telemetry folder cannot be created.
     """
 
     def __init__(self, directory: str | os.PathLike[str], run: str, limit: int | None = PART_ROWS) -> None:
         self.run = run
         self.limit = limit
-        self.rows = 0  # waiting to be written
-        self.parts = 0  # written by this writer
+        self.rows = 0  # buffered rows
+        self.parts = 0  # chunks written by this writer
         self._batches: list[Batch] = []
         self._folder = Path(directory) / "telemetry"
         try:
             self._folder.mkdir(exist_ok=True)
-            # A second recorder of the same run continues the numbering of the first.
+            # A restarted recorder continues the numbering of the existing chunks.
             numbers = [int(p.stem[5:]) for p in self._folder.glob("part-*.parquet") if p.stem[5:].isdigit()]
         except OSError as error:
             raise RecordError(f"cannot record in {self._folder}: {error.strerror or error}") from error
         self._next = max(numbers, default=-1) + 1
 
     def append(self, batch: Batch) -> None:
-        """Keep a batch for the next part.
+        """Buffer a batch, and flush if the row limit is reached.
 
         Raises:
-            RecordError: if the limit was reached and the part could not be written.
+            RecordError: if the flush fails.
         """
         if batch.rows:
             self._batches.append(batch)
@@ -87,12 +88,12 @@ class ChunkWriter:
                 self.flush()
 
     def take(self) -> list[Batch]:
-        """Hand over what was collected, for ``write``, and start anew."""
+        """Return the buffered batches for ``write`` and clear the buffer."""
         batches, self._batches, self.rows = self._batches, [], 0
         return batches
 
     def write(self, batches: Sequence[Batch]) -> Path | None:
-        """Write one part that is either complete or not there; None if there is nothing to write.
+        """Write the batches atomically as one chunk. Return its path, or None if there are no batches.
 
         Raises:
             RecordError: naming the path and the cause (no space, read-only, ...).
@@ -106,21 +107,21 @@ class ChunkWriter:
         return path
 
     def flush(self) -> Path | None:
-        """``write`` what was collected."""
+        """Write the buffered batches as one chunk."""
         return self.write(self.take())
 
 
 @dataclass(frozen=True)
 class Record:
-    """What was measured in a run. Empty if nothing was recorded.
+    """The measurements of a run, as column arrays. Empty if nothing was recorded.
 
     Attributes:
-        run: the run's id, or None in an empty record.
-        agents: ids, ascending.
-        names: of the measurements, ascending.
-        agent, name: (rows,) indices into ``agents`` and ``names``.
-        epoch, round, time, value: (rows,).
-        unreadable: files that were skipped because they are not Parquet.
+        run: the run id, or None in an empty record.
+        agents: agent ids, ascending.
+        names: measurement names, ascending.
+        agent, name: indices into ``agents`` and ``names``, one per row.
+        epoch, round, time, value: one entry per row.
+        unreadable: files that were skipped because they are not valid records.
     """
 
     run: str | None = None
@@ -139,15 +140,15 @@ class Record:
 
     @property
     def epochs(self) -> tuple[int, ...]:
-        """Those of which there are rows, ascending."""
+        """The epochs that have rows, in ascending order."""
         return tuple(np.unique(self.epoch).tolist())
 
     def series(self, name: str, epoch: int | None = None) -> tuple[Integers, Vector, tuple[str, ...]]:
-        """One measurement over the rounds of an epoch, by default the last one, and over agents.
+        """Return one measurement by round and agent, for the given epoch (by default the last).
 
         Returns:
-            rounds (R,) ascending, those in which anybody measured it; values (R, N), NaN where an agent did
-            not, the later row where it did twice; agents (N,), all of the record whatever they measured.
+            The R rounds in which any agent recorded it (ascending), the values with shape (R, N), and all N
+                agents of the record. Missing values are NaN. For duplicate rows, the later one is used.
         """
         mask = self.name == self.names.index(name) if name in self.names else np.zeros(len(self), bool)
         mask &= self.epoch == (self.epoch.max(initial=0) if epoch is None else epoch)
@@ -157,10 +158,10 @@ class Record:
         return rounds, values, self.agents
 
     def goods(self, name: str) -> tuple[Integers, Vector, tuple[str, ...]]:
-        """A measurement with one number a good: ``name``, or ``name.0``, ``name.1``, ...
+        """Return a measurement with one entry per good, stored as ``name`` or ``name.0``, ``name.1``, ...
 
         Returns:
-            rounds (R,), values (R, N, K), agents (N,); K = 1 for the plain form and if there is neither.
+            Rounds (R,), values (R, N, K) and agents (N,). K is 1 for a scalar or missing measurement.
         """
         parts = [name]
         if name not in self.names and f"{name}.0" in self.names:
@@ -195,7 +196,7 @@ class Record:
         }
 
     def latest(self, name: str) -> dict[str, float]:
-        """Each agent's value of ``name`` in the last round in which it measured it."""
+        """Return each agent's last recorded value of ``name``."""
         _, values, agents = self.series(name)
         newest: dict[str, float] = {}
         for agent, column in zip(agents, values.T, strict=True):
@@ -206,7 +207,7 @@ class Record:
 
 
 def read(run_dir: str | os.PathLike[str]) -> Record:
-    """Read the record of a run, merged or in parts, finished or not.
+    """Read the record of a finished or unfinished run, whether merged or in chunks.
 
     Returns an empty record if there is none. Files that are not Parquet are skipped and named in
     ``Record.unreadable``.
@@ -215,23 +216,24 @@ def read(run_dir: str | os.PathLike[str]) -> Record:
 
 
 def read_files(files: Sequence[Path]) -> Record:
-    """Read some files of a record: the parts that a run has made since somebody last looked.
+    """Read selected files of a record, such as the chunks written since the last poll.
 
-    Returns an empty record if there are none; skips as ``read`` does.
+    Invalid files are skipped as in ``read``. Without files, the record is empty.
     """
     return _read(files)
 
 
 def merge(run_dir: str | os.PathLike[str]) -> Path | None:
-    """Turn the parts of a finished run into one ``telemetry.parquet``, by epoch, round, agent and name.
+    """Merge a finished run's chunks into ``telemetry.parquet``, sorted by epoch, round, agent and name.
 
-    A row that was recorded twice is kept once, the later one. Killed half-way it leaves a readable record,
-    and can be called again. Does nothing to a record of more than ``MERGE_ROWS`` rows.
+    For duplicate rows, the later one is kept. An interrupted merge leaves a readable record and can be
+    repeated.
 
     Returns:
-        The merged file, or None if there was nothing to merge or too much.
+        The merged file, or None if there are no rows or more than ``MERGE_ROWS``.
+
     Raises:
-        RecordError: if the file cannot be written; the parts are then untouched.
+        RecordError: if the file cannot be written. The chunks are then left unchanged.
     """
     import pyarrow.parquet as pq
 
@@ -253,7 +255,7 @@ def merge(run_dir: str | os.PathLike[str]) -> Path | None:
     columns = (record.name, record.agent, record.round, record.epoch)
     order = np.lexsort(columns)
     keys = np.stack([column[order] for column in columns])
-    # lexsort is stable, so of equal keys the one read last stands last.
+    # lexsort is stable, so the last row in each group of equal keys is the newest.
     final = np.append((keys[:, 1:] != keys[:, :-1]).any(axis=0), True)
     keep = order[final]
     table = _table(
@@ -278,7 +280,7 @@ Coded = tuple[Sequence[str], Integers]  # a dictionary and indices into it
 
 
 def _files(directory: Path) -> list[Path]:
-    """The merged file first: where a part repeats a row of it, the part is the newer."""
+    """List the record's files from oldest to newest: the merged file, then the chunks."""
     merged = directory / "telemetry.parquet"
     return [*([merged] if merged.exists() else []), *sorted((directory / "telemetry").glob("part-*.parquet"))]
 
@@ -320,8 +322,12 @@ def _read(files: Sequence[Path]) -> Record:
 
 
 def _numbers(column: Any) -> NDArray[Any]:
-    """A column as an array. Conversions of pyarrow import pandas where it is installed: half a second."""
-    if column.null_count or str(column.type) not in ("int32", "int64", "double"):  # written by somebody else
+    """Convert an Arrow column to NumPy through its buffer.
+
+    pyarrow's own conversions import pandas if it is installed, which takes half a second.
+    """
+    # Files written by other tools may have nulls or other types.
+    if column.null_count or str(column.type) not in ("int32", "int64", "double"):
         return np.asarray(column)
     whole = np.frombuffer(column.buffers()[1], str(column.type), column.offset + len(column))
     return whole[column.offset :]
@@ -368,7 +374,7 @@ def _table(
     }
 
     def array(values: NDArray[Any]) -> Any:
-        # From buffers for the reason of ``_numbers``.
+        # Build from buffers to avoid importing pandas; see ``_numbers``.
         buffers = [None, pa.py_buffer(np.ascontiguousarray(values))]
         return pa.Array.from_buffers(pa.from_numpy_dtype(values.dtype), len(values), buffers)
 
@@ -394,7 +400,7 @@ def _table(
 
 
 def write_table(table: Any, path: Path) -> None:
-    """Write a pyarrow table as Parquet: complete or not there.
+    """Write a pyarrow table to a Parquet file atomically.
 
     Raises:
         RecordError: if it cannot be written.

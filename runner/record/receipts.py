@@ -1,8 +1,7 @@
-"""Which rows of every agent's telemetry are there: what is new, what came twice, what will never come.
+"""Tracking of received telemetry rows, to detect duplicates, gaps and losses.
 
-An agent counts its rows (``vicinal.node.driver.telemetry``), so a repetition is told from a gap. A gap is
-left open:
-the agent goes on publishing what it has no receipt for, and what lies behind the gap is taken in then.
+Agents number their rows (``vicinal.node.driver.telemetry``). A batch that follows a gap is discarded. The
+agent retransmits all unacknowledged rows, so the batch is accepted once the gap is filled.
 """
 
 from __future__ import annotations
@@ -15,24 +14,24 @@ if TYPE_CHECKING:
 
     from vicinal.runner.record.batch import Batch
 
-# agent, epoch, origin, and how many rows of this stream
+# An acknowledgement: (agent, epoch, origin, number of rows received in that stream).
 Mark = tuple[str, int, int, int]
 
-# Streams of one agent that are remembered: a new one begins when memory is lost. Of more, the oldest go.
+# Streams tracked per agent; the oldest is dropped first. An agent starts a new stream after state loss.
 STREAMS = 64
 
 
 class AcknowledgedRows:
-    """The rows that have been taken in.
+    """The number of rows accepted from each telemetry stream.
 
     Args:
-        agents: whose.
-        marks: what an earlier recorder of the same run has on file.
+        agents: the recorded agents.
+        marks: acknowledgements issued by an earlier recorder of the same run.
 
     Attributes:
-        missing: agents whose last batch has not come.
-        lost: agent -> rows that it dropped before they could be taken in.
-        repeated, gaps: batches not taken in: because they had been, or because others must come first.
+        missing: agents whose final batch has not arrived.
+        lost: agent -> number of rows that it discarded before they were received.
+        repeated, gaps: numbers of batches rejected as duplicates, and for following a gap.
     """
 
     def __init__(self, agents: Iterable[str], marks: Iterable[Mark] = ()) -> None:
@@ -45,17 +44,18 @@ class AcknowledgedRows:
             self._rows[agent][epoch, origin] = rows
 
     def next_row(self, batch: Batch) -> int:
-        """The number of the first row of this batch's stream that is not there yet and may still come."""
+        """Return the number of the next row expected in this batch's stream."""
         return max(self._rows[batch.agent].get(batch.stream, 0), batch.floor)
 
     def accept(self, batch: Batch) -> Batch | None:
-        """What of this batch is new; None if nothing, or if rows before it must come first.
+        """Return the new rows of a batch, or None if it is a duplicate or follows a gap.
 
-        A batch of an agent that is not one of ``agents`` is a KeyError.
+        Raises:
+            KeyError: if the batch comes from an unknown agent.
         """
         known = self._rows[batch.agent]
         had, row = known.get(batch.stream, 0), self.next_row(batch)
-        # Told about in any case: the receipt may have been lost, or the agent would not repeat itself.
+        # Acknowledge duplicates too: a retransmission suggests that the last acknowledgement was lost.
         self._touched.add((batch.agent, batch.stream))
         if batch.first > row:
             self.gaps += 1
@@ -72,7 +72,7 @@ class AcknowledgedRows:
         return batch.since(row)
 
     def receipts(self) -> list[Mark]:
-        """How much of every stream is there, for those of which something came since the last call."""
+        """Return acknowledgements for the streams that received a batch since the last call."""
         touched, self._touched = self._touched, set()
         return [
             (agent, *stream, self._rows[agent][stream])

@@ -1,27 +1,25 @@
-"""The passive recorder: ``python -m vicinal.runner.record.recorder`` writes the telemetry of a run to its
-directory.
+"""The recorder process, which writes a run's telemetry to the run directory.
 
-It may read everything and publish nothing, and no agent waits for it. One JSON line on stdin configures it:
+It runs as ``python -m vicinal.runner.record.recorder``. It may read all topics but cannot publish, and the
+protocol never waits for it. It is configured by one JSON line on stdin:
 
     {"run", "directory", "client", "client_id", "user", "password", "place", "agents"}
 
-and optionally "marks", the receipts of an earlier recorder of the same run, and "patient", whether the broker
-may be away at first. It answers in JSON lines on stdout:
+The keys "marks" and "patient" are optional (see ``Config``). It reports events as JSON lines on stdout:
 
-    {"event": "ready"}                                    subscribed, for the first time or again
-    {"event": "away", "reason"}                           the connection was lost; it is made again
-    {"event": "recorded", "marks"}                        receipts: rows that are on file
-    {"event": "progress", "rows", "rejected"}             at most twice a second, when something arrived
+    {"event": "ready"}                           subscribed, initially or after reconnecting
+    {"event": "away", "reason"}                  connection lost; reconnecting
+    {"event": "recorded", "marks"}               acknowledgements of stored rows
+    {"event": "progress", "rows", "rejected"}    new data arrived; at most twice per second
     {"event": "closed", "rows", "parts", "rejected", "complete", "missing", "lost"}
-                                                          the last line, exit code 0
-    {"event": "failed", "error"}                          the last line, exit code 1
+                                                 last line, exit code 0
+    {"event": "failed", "error"}                 last line, exit code 1
 
-A receipt is [agent, epoch, origin, rows]: so many rows of that stream (``vicinal.node.driver.telemetry``) are
-on file. What was on its way when a connection broke is published again by its agent, which waits for the
-receipt.
+An acknowledgement [agent, epoch, origin, rows] gives the number of stored rows of a stream
+(``vicinal.node.driver.telemetry``). Agents retransmit unacknowledged rows, so a broken connection loses none.
 
-It ends when every agent's last batch has come, on the line {"event": "stop"} on stdin or its end, and on
-SIGTERM. A Ctrl-C reaches the runner, which then stops it in its own time.
+The recorder exits after every agent's final batch, on {"event": "stop"} or end of file on stdin, and on
+SIGTERM. It ignores Ctrl-C, because the runner stops it during shutdown.
 """
 
 from __future__ import annotations
@@ -52,18 +50,18 @@ if TYPE_CHECKING:
     from vicinal.node.process.connection import MakeTransport
 
 REPORT_EVERY = 0.5  # seconds
-FLUSH_EVERY = 1.0  # seconds: what a killed recorder may lose
-# Rows kept while the disk is slower than the network: 80 MB. Beyond it batches are dropped and counted; their
-# agents get no receipt and publish them again.
+FLUSH_EVERY = 1.0  # seconds between writes, and so the most data that a killed recorder can lose
+# Maximum number of buffered rows (80 MB) when the disk is slower than the network. Further batches are
+# counted and dropped without acknowledgement, so agents retransmit them.
 HOLD_ROWS = 2_000_000
-# How long the broker may take to hand over what was published before the order to stop.
+# Seconds to wait, after the stop command, for messages that the broker still has queued.
 DRAIN_SECONDS = 2.0
-# Ids in the last line, which whoever reads line by line takes as a whole.
+# Maximum number of agent ids in the "closed" event, to keep the line within the reader's limit.
 MISSING_SHOWN = 100
-# Receipts in one line, likewise.
+# Maximum number of acknowledgements per output line.
 RECEIPTS = 500
 STOP = {"event": "stop"}
-# A configuration line with 100,000 agent ids fits.
+# Large enough for a configuration line with 100,000 agent ids.
 _LINE_LIMIT = 8 * 1024 * 1024
 
 Report = Callable[[Mapping[str, Any]], None]
@@ -71,18 +69,18 @@ Report = Callable[[Mapping[str, Any]], None]
 
 @dataclass(frozen=True, slots=True)
 class Config:
-    """What the recorder is told.
+    """The recorder's configuration.
 
     Attributes:
-        run: the run's id.
-        directory: the run's directory; it must exist.
-        client: name of the MQTT client, for ``vicinal.broker.mqtt.make_transport``.
+        run: the run id.
+        directory: the run directory, which must exist.
+        client: name of the MQTT client library, for ``vicinal.broker.mqtt.make_transport``.
         client_id: MQTT client id.
-        user, password: as in ``vicinal.broker.transport.Address``.
-        place: where the broker is, an ``Address.place``.
-        agents: ids of all agents of the run.
-        marks: receipts of an earlier recorder of this run.
-        patient: whether the broker may be away at first.
+        user, password: broker credentials.
+        place: the broker's address, from ``Address.place``.
+        agents: ids of the agents to record.
+        marks: acknowledgements issued by an earlier recorder of this run.
+        patient: whether to keep retrying if the broker is unreachable at the start.
     """
 
     run: str
@@ -98,10 +96,10 @@ class Config:
 
     @classmethod
     def from_json(cls, line: bytes | str) -> Config:
-        """Read the configuration line.
+        """Parse the configuration line.
 
         Raises:
-            ValueError: naming what is missing or unknown.
+            ValueError: if keys are missing or unknown.
         """
         data = json.loads(line)
         names = {f.name for f in fields(cls)}
@@ -114,12 +112,12 @@ class Config:
 
 
 class Recorder:
-    """Takes messages in, checks them and keeps their batches for the writer. No I/O of its own.
+    """Handler that validates telemetry messages and buffers them in the writer, without doing I/O.
 
     Args:
-        config: run and agents.
-        writer: where accepted batches go; it must not flush by itself.
-        changed: called when a flush is due or the last agent has sent its last batch.
+        config: the recorder's configuration.
+        writer: receives the accepted batches. It must not flush automatically.
+        changed: called when a flush is due or all agents have sent their final batch.
     """
 
     def __init__(self, config: Config, writer: ChunkWriter, changed: Callable[[], None]) -> None:
@@ -132,7 +130,7 @@ class Recorder:
         self._changed = changed
 
     def receive(self, topic: str, payload: bytes) -> None:
-        """Take one message; whatever is wrong with it is counted in ``rejected`` by kind. Never raises."""
+        """Handle one message. Invalid messages are counted by kind in ``rejected`` and never raise."""
         try:
             source = topics.Topic.parse(topic)
             if source.run != self.run or source.channel != topics.TELEMETRY:
@@ -158,27 +156,27 @@ class Recorder:
 
 
 class _Session:
-    """One recorder from connection to last line: what the parts of ``record`` share."""
+    """The state shared by the concurrent tasks of ``record``."""
 
     def __init__(self, config: Config, report: Report, make: MakeTransport) -> None:
         self.writer = ChunkWriter(config.directory, config.run, limit=None)
         self.wake = asyncio.Event()
         self.recorder = Recorder(config, self.writer, self.wake.set)
         self.report = report
-        self.ending: str | None = None  # why: complete, stop, terminated, failed
+        self.ending: str | None = None  # exit reason: complete, stop, terminated or failed
         self.error: str | None = None
         self.filter, self.patient = topics.all_telemetry(config.run), config.patient
         address = Address.at(config.place, config.user, config.password)
         self.connection = Connection(config.client, address, config.client_id, self.recorder.receive, make)
 
     def end(self, why: str, error: str | None = None) -> None:
-        """Only the first reason counts."""
+        """Request shutdown. Only the first reason is kept."""
         if self.ending is None:
             self.ending, self.error = why, error
             self.wake.set()
 
     async def connect(self) -> None:
-        """Be subscribed, again after every loss; end if the broker says no."""
+        """Stay subscribed, reconnecting as needed. End the session if the broker refuses the connection."""
         try:
             await self.connection.keep(
                 [self.filter],
@@ -190,7 +188,7 @@ class _Session:
             self.end("failed", str(error))
 
     async def listen(self, stdin: asyncio.StreamReader) -> None:
-        """Wait for the order to stop, or the end of ``stdin``. Other lines mean nothing to this version."""
+        """Wait for the stop command or end of file on ``stdin``, ignoring other lines."""
         order: Any = None
         while order != STOP:
             try:
@@ -198,19 +196,19 @@ class _Session:
                 order = json.loads(line) if line else STOP
             except ValueError:
                 order = None
-        # A subscription repeated: its acknowledgement comes behind all that the broker holds for us. If the
-        # broker is gone or silent, what has arrived is all there is.
+        # Drain the broker's queue by subscribing again: the acknowledgement arrives after all pending
+        # messages. If the broker does not answer, stop with the data received so far.
         with contextlib.suppress(BrokerError):
             await self.connection.subscribe([self.filter], DRAIN_SECONDS)
         self.end("stop")
 
     async def keep(self) -> None:
-        """Write parts and report until the end.
+        """Write chunks and report progress until the session ends.
 
         Raises:
-            RecordError: if a part cannot be written.
+            RecordError: if a chunk cannot be written.
         """
-        # Costs a tenth of a second and is not needed before the first part.
+        # Import in a thread: it takes 0.1 s, and nothing needs it before the first chunk.
         await asyncio.to_thread(importlib.import_module, "pyarrow.parquet")
         clock = asyncio.get_running_loop().time
         flushed = reported = clock()
@@ -233,22 +231,23 @@ class _Session:
 
     async def _write(self) -> None:
         batches, receipts = self.writer.take(), self.recorder.ledger.receipts()
-        # Compression and the disk take their time in a thread; messages go on arriving meanwhile.
+        # Compress and write in a thread, so that messages are still received meanwhile.
         await asyncio.to_thread(self.writer.write, batches)
         for start in range(0, len(receipts), RECEIPTS):
             self.report({"event": "recorded", "marks": receipts[start : start + RECEIPTS]})
 
 
 async def record(config: Config, stdin: asyncio.StreamReader, report: Report, make: MakeTransport) -> bool:
-    """Record until the end; every outcome is reported as described at the top of this module.
+    """Record a run, reporting the events listed in the module docstring.
 
     Args:
-        config: what to record and where.
-        stdin: where the order to stop comes from, behind the configuration line.
-        report: takes the events; must not raise.
-        make: ``vicinal.broker.mqtt.make_transport`` or a stand-in.
+        config: the recorder's configuration.
+        stdin: the stream that carries the stop command, positioned after the configuration line.
+        report: called with each event; must not raise.
+        make: transport factory, normally ``vicinal.broker.mqtt.make_transport``.
+
     Returns:
-        Whether it ended as it should; False after a ``failed`` event.
+        True after a normal shutdown, False after a ``failed`` event.
     """
     try:
         session = _Session(config, report, make)
@@ -298,15 +297,15 @@ async def _standard_input() -> asyncio.StreamReader:
 
 
 def _to_stdout(event: Mapping[str, Any]) -> None:
-    # Past Python's buffer, which would be flushed once more at exit. If nobody listens any more the end of
-    # stdin will say so, and the record is still completed.
+    # Bypass Python's buffer, whose flush at exit would fail again on a closed pipe. If the runner is gone,
+    # stdin closes too, and the record is still completed.
     with contextlib.suppress(OSError):
         os.write(1, json.dumps(event).encode() + b"\n")
 
 
 async def _main() -> bool:
     kind = os.fstat(0).st_mode
-    if not (stat.S_ISFIFO(kind) or stat.S_ISSOCK(kind)):  # nothing else tells when its end has come
+    if not (stat.S_ISFIFO(kind) or stat.S_ISSOCK(kind)):  # only these signal the runner's exit
         _to_stdout({"event": "failed", "error": "no pipe on stdin; expected one, with a configuration"})
         return False
     stdin = await _standard_input()
@@ -321,12 +320,12 @@ async def _main() -> bool:
 
 
 def main() -> int:
-    """Run as a process; see the top of this module."""
+    """Run the recorder process and return its exit code."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     return 0 if asyncio.run(_main()) else 1
 
 
 if __name__ == "__main__":
     code = main()
-    gc.freeze()  # the verdict waits for this process, whose end would search all objects for garbage
+    gc.freeze()  # skip garbage collection at exit, because the runner is waiting for this process
     sys.exit(code)

@@ -1,4 +1,4 @@
-"""The recorder process as the runner sees it. Whatever happens to it, the run goes on."""
+"""The runner's handle on the recorder process. A recorder failure never stops the run."""
 
 from __future__ import annotations
 
@@ -13,28 +13,27 @@ if TYPE_CHECKING:
 
     from vicinal.runner.record.receipts import Mark
 
-# Half a second, most of it imports; on an overloaded machine twenty times that.
+# Start-up normally takes 0.5 s, mostly for imports, and twenty times as long on an overloaded machine.
 READY_TIMEOUT = 60.0
 STOP_TIMEOUT = 15.0
-# One that dies over and over has a cause that no restart mends.
+# Give up on the recorder after this many restarts, since more are unlikely to help.
 MOST_RESTARTS = 20
 _LINE_LIMIT = 1 << 20
 
 
 class RecorderProcess:
-    """Starts ``vicinal.runner.record.recorder``, waits until it listens, and lets it finish.
+    """Supervisor that starts, restarts and stops the recorder process.
 
     Args:
-        config: the recorder's configuration, see ``vicinal.runner.record.recorder``.
-        warn: called with a text when the record will be incomplete.
-        restart: whether one that a signal has killed is started again. It goes on where the receipts end.
-        recorded: called with receipts: which rows are on file.
-        again: called when the recorder listens, for the first time or again: what was published before it has
-            not heard.
-        over: called when nothing more will be recorded: all is on file, or the recorder is lost.
+        config: the recorder's configuration; see ``vicinal.runner.record.recorder``.
+        warn: called with a message if the record will be incomplete.
+        restart: whether to restart a recorder killed by a signal. It resumes after the acknowledged rows.
+        recorded: called with acknowledgements of stored rows.
+        again: called each time the recorder subscribes. It has missed anything published before then.
+        over: called when recording ends, because it is complete or the recorder has failed.
 
     Attributes:
-        recording: whether receipts may still come.
+        recording: whether more acknowledgements may arrive.
     """
 
     def __init__(
@@ -60,14 +59,14 @@ class RecorderProcess:
 
     @property
     def starting(self) -> bool:
-        """Whether it has neither listened nor failed yet."""
+        """Whether the recorder has neither subscribed nor failed yet."""
         return not self._ready.is_set()
 
     async def start(self) -> None:
-        """Start the recorder and wait until it has subscribed, has failed to, or is late.
+        """Start the recorder and wait until it subscribes, fails or exceeds ``READY_TIMEOUT``.
 
-        One that is late is asked no more: the run goes on, and when it listens agents say again what it has
-        not heard.
+        After a timeout the run continues. If the recorder subscribes later, agents retransmit the missed
+        rows.
         """
         await self._spawn()
         self._life = asyncio.create_task(self._live(), name="recorder")
@@ -81,7 +80,7 @@ class RecorderProcess:
             )
 
     async def stop(self) -> None:
-        """Let the recorder write what has arrived and end it. Safe to call twice, and to cancel."""
+        """Flush and stop the recorder. This is safe to call twice and safe to cancel."""
         if self._process is None or self._life is None:
             return
         self._stopping = True
@@ -89,7 +88,7 @@ class RecorderProcess:
             self._warn("the recorder never became ready; the run is not recorded")
             self._end_at_once()
         elif not self._ready.is_set():
-            # Called off while everything starts: nobody has published anything that could be lost.
+            # The run was cancelled during start-up, so the recorder has no data to flush.
             self._end_at_once()
         else:
             self._order_to_stop()
@@ -101,7 +100,7 @@ class RecorderProcess:
             await self._life
             self._warn("the recorder did not end; the record may be incomplete")
         except asyncio.CancelledError:
-            self._end_at_once()  # who is asked twice does not leave a process behind
+            self._end_at_once()  # leave no process behind if the shutdown is cancelled
             raise
         self._process = None
         if self._closed is None:
@@ -128,12 +127,12 @@ class RecorderProcess:
             limit=_LINE_LIMIT,
         )
         assert self._process.stdin is not None
-        with contextlib.suppress(ConnectionError):  # ended already; its exit code will tell
+        with contextlib.suppress(ConnectionError):  # the recorder has exited, which _live reports
             self._process.stdin.write(json.dumps(self._config).encode() + b"\n")
 
     def _end_at_once(self) -> None:
         assert self._process is not None
-        self._failed = True  # its end is no news, and nobody takes its place
+        self._failed = True  # suppresses the exit warning and the restart
         with contextlib.suppress(ProcessLookupError):
             self._process.kill()
 
@@ -145,7 +144,7 @@ class RecorderProcess:
             self._process.stdin.close()
 
     async def _live(self) -> None:
-        """Listen to the recorder, and to the next one if it was killed, until there is none."""
+        """Handle the recorder's events, restarting it after a kill, until recording ends."""
         while True:
             code = await self._listen()
             if self._closed is not None or self._failed:
@@ -167,12 +166,12 @@ class RecorderProcess:
         self._ready.set()
 
     async def _listen(self) -> int:
-        """Take in what one recorder says; returns its exit code."""
+        """Handle the events of one recorder process and return its exit code."""
         assert self._process is not None
         assert self._process.stdout is not None
         while line := await self._process.stdout.readline():
             if not line.endswith(b"\n"):
-                break  # killed in the middle of it
+                break  # the recorder was killed in the middle of a line
             event = json.loads(line)
             match event.get("event"):
                 case "ready":
