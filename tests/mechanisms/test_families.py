@@ -131,7 +131,7 @@ def test_a_check_of_words_that_raises_is_found_with_the_word():
     found = malformed.answered(parts)
     assert found.number == 2  # the validator raises for a dict and for an array
     assert found.reason.startswith("agent a, round 0 (wishes): TypeError")
-    assert found.reason.endswith("when b says ({},)")
+    assert found.reason.endswith("when b sends ({},)")
 
 
 class Entry:
