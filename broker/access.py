@@ -1,9 +1,9 @@
-"""The graph turned into broker permissions: who may publish and who may subscribe what.
+"""Derive broker permissions from the graph: the topics on which each user may publish and subscribe.
 
-A ``Grant`` is one user of the broker. ``nats_config`` and ``mosquitto_config`` write a set of grants down in
-the words of the two servers. Both deny whatever is not granted. A denied publish looks like success to an
-MQTT 3.1.1 client on either server, and Mosquitto acknowledges even a denied subscription and filters at
-delivery, so permissions can only be verified by what arrives.
+A ``Grant`` describes one broker user. ``nats_config`` and ``mosquitto_config`` produce the configuration of
+the two supported servers, which deny everything that is not granted. In MQTT 3.1.1 a denied publish looks
+successful to the client, and Mosquitto even acknowledges a denied subscription and filters at delivery.
+Permissions can therefore be verified only by observing which messages arrive.
 """
 
 from __future__ import annotations
@@ -24,41 +24,41 @@ if TYPE_CHECKING:
 
     from vicinal.broker.cluster import Member
 
-# What a broker lets through in one message. Larger than the codec's limit, so that an oversized message
-# reaches the receiver that counts it and does not just break its sender's connection.
+# The broker's payload limit. It exceeds the codec's limit, so that the receiver counts an oversized message
+# and the sender keeps its connection.
 PAYLOAD_LIMIT = 4 * 1024 * 1024
-# How long a client may take from its connection to its first packet, in seconds.
+# Seconds that a client may take between connecting and sending its first packet.
 AUTH_TIMEOUT = 60
 
-# Mosquitto's own default. The passwords are 144 random bits: stretching them would only slow the start.
+# Mosquitto's default. Passwords have 144 random bits, so more rounds would only slow down the start.
 _PBKDF2_ROUNDS = 101
 
 
 class GraphPosition(Protocol):
-    """An agent's place in the graph; ``vicinal.node.protocol.part.AgentConfig`` is one."""
+    """An agent's id and neighbours. ``AgentConfig`` implements this interface."""
 
     @property
     def agent(self) -> str:
-        """Its id."""
+        """The agent's id."""
 
     @property
     def hears(self) -> Sequence[str]:
-        """Ids of the agents it listens to."""
+        """The ids of the agent's in-neighbours."""
 
     @property
     def heard_by(self) -> Sequence[str]:
-        """Ids of the agents that listen to it."""
+        """The ids of the agent's out-neighbours."""
 
 
 @dataclass(frozen=True, slots=True)
 class Grant:
-    """One user of the broker and all that it may do.
+    """A broker user and its permissions.
 
     Attributes:
-        user: its name, unique at the broker.
-        password: its password; never shown by ``repr``.
-        publish: the topics it may publish on; no wildcards.
-        subscribe: the topic filters it may subscribe to, and hear.
+        user: the user name, unique at the broker.
+        password: the password, which ``repr`` omits.
+        publish: the topics on which the user may publish, without wildcards.
+        subscribe: the topic filters to which the user may subscribe.
     """
 
     user: str
@@ -68,16 +68,16 @@ class Grant:
 
 
 def agent_user(agent: str) -> str:
-    """The name of an agent's user at the broker: none of those that hosts and onlookers have."""
+    """Return an agent's broker user name. The prefix avoids clashes with hosts and observers."""
     return f"agent-{agent}"
 
 
 def agent_grant(run: str, agent: str, hears: Sequence[str], heard_by: Sequence[str]) -> Grant:
-    """What one agent may do: speak as itself only, and hear its own neighbours only.
+    """Return permissions that let an agent publish only as itself and receive only from its neighbours.
 
-    An edge i -> j (i listens to j) lets i hear what j says to all. Private messages and the status of a
-    neighbour pass along an edge in both directions, since acknowledgements travel against it. An agent also
-    hears its own status: that is how it notices another process that claims its id.
+    An edge i -> j (i listens to j) lets i receive j's broadcasts. Direct messages and statuses pass in both
+    directions, because acknowledgements travel against the data. An agent also receives its own status, to
+    detect another process that claims its id.
     """
     peers = sorted({*hears, *heard_by})
     return Grant(
@@ -99,23 +99,22 @@ def agent_grant(run: str, agent: str, hears: Sequence[str], heard_by: Sequence[s
 
 
 def host_grant(run: str, name: str, seats: Iterable[GraphPosition]) -> Grant:
-    """What a host process may do whose agents share one connection: all that any of them may.
+    """Return the union of the agents' permissions, for a host whose agents share one connection.
 
-    The broker then separates hosts, not agents: within a host an agent could speak as its house-mates.
+    The broker then isolates hosts, not agents: an agent could impersonate others in the same process.
     """
     grants = [agent_grant(run, seat.agent, seat.hears, seat.heard_by) for seat in seats]
     return Grant(
         user=f"host-{name}",
         password=new_password(),
-        # dict.fromkeys: each topic once and in a fixed order.
+        # dict.fromkeys removes duplicates and keeps the order.
         publish=tuple(dict.fromkeys(topic for grant in grants for topic in grant.publish)),
         subscribe=tuple(dict.fromkeys(topic for grant in grants for topic in grant.subscribe)),
     )
 
 
 def party_grant(run: str, host: str, seat: GraphPosition, agents: Iterable[str]) -> Grant:
-    """What a host may do that plays its agents as one: speak as itself and hear its neighbours, like an agent
-    among hosts, and tell what its own agents measure."""
+    """Return the permissions of a host group: those of a single agent, plus its members' telemetry topics."""
     own = agent_grant(run, seat.agent, seat.hears, seat.heard_by)
     measured = topics.telemetry(run, seat.agent)
     return replace(
@@ -129,43 +128,43 @@ def party_grant(run: str, host: str, seat: GraphPosition, agents: Iterable[str])
 
 
 def recorder_grant(run: str) -> Grant:
-    """What a recorder may do: hear every topic of the run and say nothing."""
+    """Return the recorder's permissions: read-only access to every topic of the run."""
     return Grant("recorder", new_password(), (), (topics.everything_of(run),))
 
 
 def observer_grant(run: str) -> Grant:
-    """What an onlooker may do: hear who is there and what they measure, and say nothing.
+    """Return an observer's permissions: read-only access to statuses and telemetry.
 
-    Less than a recorder: what agents say to one another is not for it.
+    Unlike the recorder, an observer cannot read the messages between agents.
     """
     return Grant("observer", new_password(), (), (topics.all_telemetry(run), topics.all_status(run)))
 
 
 def reporting(grant: Grant, run: str, agents: Iterable[str]) -> Grant:
-    """The same grant, of these agents or their host, where reports travel over the broker, too.
+    """Extend a grant with the permission to publish these agents' reports.
 
-    Under a runner they do not: it asks its processes. A report says what an agent gets and pays, so nobody
-    but a judge may hear it.
+    This is needed only without a runner, which collects reports over sockets. A report contains the agent's
+    allocation and payment, so only the judge may read it.
     """
     reports = (topics.report(run, agent) for agent in agents)
     return replace(grant, publish=(*grant.publish, *reports))
 
 
 def judge_grant(run: str) -> Grant:
-    """What a judge may do: hear who is there and what they report, and say nothing."""
+    """Return the judge's permissions: read-only access to statuses and reports."""
     return Grant("judge", new_password(), (), (topics.all_reports(run), topics.all_status(run)))
 
 
 def new_password() -> str:
-    """A password of 144 random bits, in letters, digits, ``-`` and ``_``."""
+    """Return a password of 144 random bits, written in letters, digits, ``-`` and ``_``."""
     return secrets.token_urlsafe(18)
 
 
 def nats_subjects(topic: str) -> list[str]:
-    """The NATS subjects that an MQTT topic filter of this project stands for."""
-    # A dot inside a level would need more care; topics.LEVEL has none.
+    """Translate one of vicinal's MQTT topic filters into NATS subjects."""
+    # Dots need no escaping because topics.LEVEL does not allow them.
     subject = topic.replace("/", ".").replace("+", "*").replace("#", ">")
-    # MQTT's a/# also matches a, and the server asks for the permission to both.
+    # In MQTT the filter a/# also matches the topic a, and the server requires permission for both.
     return [subject, subject[:-2]] if subject.endswith(".>") else [subject]
 
 
@@ -179,26 +178,25 @@ def nats_config(
     ca: str | None = None,
     member: Member | None = None,
 ) -> str:
-    """The configuration file of a nats-server with an MQTT listener and these users, and nobody else.
+    """Return the configuration of a nats-server that has an MQTT listener and admits only these users.
 
-    No user gets any right under ``$MQTT`` or ``$JS``. Tried on 2.15.1: QoS 0 publish and subscribe, retained
-    messages and last wills work without, as the server does its part of them under an identity of its own;
-    while a user with ``$MQTT.>`` can, through the native listener, read everybody's retained messages
-    (subscribe) and write into their store (publish).
+    No user gets rights under ``$MQTT`` or ``$JS``. As tested on 2.15.1, QoS 0 messages, retained messages and
+    last wills work without them, because the server handles these under its own identity. A user with
+    ``$MQTT.>`` could read and overwrite all retained messages through the native listener.
 
     Args:
         grants: the users.
-        host: address to listen on.
-        port: port of the MQTT listener.
-        store_dir: directory for JetStream, which MQTT on NATS needs even at QoS 0.
-        files: paths of a certificate and its key, for TLS.
-        ca: path of the certificate that signed it and those of the other servers.
-        member: which server of a cluster it is; None: it is alone.
+        host: the address to listen on.
+        port: the port of the MQTT listener.
+        store_dir: the directory for JetStream, which MQTT on NATS needs even at QoS 0.
+        files: the paths of a certificate and its key, for TLS.
+        ca: the path of the authority that signed the certificates of all servers.
+        member: the server's position in a cluster, or None for a single server.
     """
     replicas = mqtt_section(member) if member is not None else ""
     together = cluster_section(member, files, ca) if member is not None else ""
-    # The native listener cannot be switched off; it takes any free port and the same users, and speaks in the
-    # clear: nobody elsewhere is to find it.
+    # The native NATS listener cannot be disabled. It admits the same users without encryption, so bind it to
+    # a random loopback port.
     return f"""\
 server_name: {server_name(member)}
 listen: "127.0.0.1:-1"
@@ -210,7 +208,7 @@ max_payload: {PAYLOAD_LIMIT}
 
 
 def nats_users(grants: Sequence[Grant]) -> str:
-    """The part of a nats-server's configuration that lets these users in, and nobody else."""
+    """Return the authorization section of a nats-server's configuration."""
     users = ",\n".join(_nats_user(grant) for grant in grants)
     return f"""\
 # The default of 2 s would drop a client if it, or the server, stalls before authentication.
@@ -221,12 +219,12 @@ authorization {{ timeout: {AUTH_TIMEOUT}, users: [
 
 
 def mosquitto_config(host: str, port: int, acl_file: str, password_file: str) -> str:
-    """The configuration file of a Mosquitto 2 with these permission and password files.
+    """Return the configuration of a Mosquitto 2 server that uses these ACL and password files.
 
-    Version 3 will not know ``acl_file`` and ``password_file`` any more.
+    Mosquitto 3 will drop the options ``acl_file`` and ``password_file``.
 
-    User names serve as client ids (so no user can take over the connection of another), hence every
-    connection needs a user of its own.
+    User names serve as client ids, so that no user can take over another's connection. Every connection
+    therefore needs its own user.
     """
     return f"""\
 listener {port} {host}
@@ -248,11 +246,10 @@ persistence false
 
 
 def mosquitto_acl(grants: Sequence[Grant]) -> str:
-    """The permissions as a Mosquitto ACL file.
+    """Return the permissions as a Mosquitto ACL file.
 
-    The server goes through a user's list from its beginning at every message that it takes or delivers, so
-    what is said in every round stands first. For a host that shares one connection among 500 agents, a list
-    of nearly 8,000 lines, that makes a message five times cheaper.
+    The server scans a user's list linearly for every message, so the broadcast topics come first. For a host
+    with 500 agents on one connection (nearly 8,000 lines), this makes a message five times cheaper.
     """
     lines = []
     for grant in grants:
@@ -264,7 +261,7 @@ def mosquitto_acl(grants: Sequence[Grant]) -> str:
 
 
 def mosquitto_passwords(grants: Sequence[Grant]) -> str:
-    """The users as a Mosquitto password file: salted PBKDF2-SHA512 hashes, ``$7$`` in its notation."""
+    """Return a Mosquitto password file with salted PBKDF2-SHA512 hashes (format ``$7$``)."""
     lines = []
     for grant in grants:
         salt = secrets.token_bytes(12)
@@ -284,10 +281,10 @@ def _nats_user(grant: Grant) -> str:
 
 
 def _nats_allow(filters: Sequence[str]) -> dict[str, list[str]]:
-    # An empty list of allowed subjects would read as no restriction at all.
+    # NATS treats an empty allow list as unrestricted access, so deny explicitly.
     return {"allow": [s for f in filters for s in nats_subjects(f)]} if filters else {"deny": [">"]}
 
 
 def _quoted(value: object) -> str:
-    """For the server's configuration language, which reads JSON but for escapes of letters."""
+    """Quote a value for the NATS configuration format, which accepts JSON except for Unicode escapes."""
     return json.dumps(value, ensure_ascii=False)

@@ -1,9 +1,11 @@
-"""The transport on aiomqtt 2.5: the widespread client, at several times the CPU of the other adapter.
+"""A transport based on aiomqtt 2.5, which is widely used but takes several times the CPU of gmqtt.
 
-aiomqtt makes a task for every message that is awaited, so messages are taken where they enter its queue.
-Its ``publish`` is a coroutine, so one sender task feeds it, in order and one call at a time: it warns of more
-than ten. Its sockets collect small writes unless told otherwise. It does not notice a connection that is
-closed before CONNACK, nor close one whose CONNACK did not come; both are mended here.
+The adapter works around the following behaviour of aiomqtt:
+
+- It creates a task for each awaited message, so messages are intercepted as they enter its queue.
+- It warns about more than ten concurrent ``publish`` calls, so a single task sends all messages in order.
+- It leaves Nagle's algorithm enabled by default.
+- It misses a connection that closes before CONNACK, and leaks one on which CONNACK never arrives.
 """
 
 from __future__ import annotations
@@ -34,23 +36,23 @@ if TYPE_CHECKING:
 
     from vicinal.broker.transport import Address
 
-# After 1.5 times this many seconds without a packet of ours the broker publishes the will.
+# The MQTT keep-alive in seconds. The broker publishes the last will after 1.5 times this much silence.
 KEEPALIVE = 30
-# What a message in the outbox takes beside its text: without it, empty ones would be without bound.
+# Bytes charged per queued message in addition to its content, so that empty messages are bounded too.
 OVERHEAD = 100
-# How long what was published, and then the goodbye, may wait for a peer that does not read.
+# Seconds to wait for pending messages, and then for DISCONNECT, if the peer does not read.
 CLOSE_TIMEOUT = 5.0
 
-# What aiomqtt and paho log as errors is raised here as exceptions.
+# Silence aiomqtt and paho, because this adapter raises their errors as exceptions.
 _QUIET = logging.getLogger(f"{__name__}.aiomqtt")
 _QUIET.setLevel(logging.CRITICAL)
 
 
 class AiomqttTransport(Transport):
-    """``Transport`` on aiomqtt, MQTT 3.1.1.
+    """An MQTT 3.1.1 ``Transport`` that uses aiomqtt.
 
-    An exception out of ``on_message`` goes to the event loop's exception handler and ends the connection,
-    of which ``on_lost`` tells: it is a bug, and going on would hide it.
+    An exception from ``on_message`` is a bug that must not be hidden. It goes to the event loop's exception
+    handler, closes the connection and triggers ``on_lost``.
     """
 
     _client: _Client | None = None
@@ -59,7 +61,7 @@ class AiomqttTransport(Transport):
     _lost = False
 
     async def open(self, timeout: float = 5.0) -> None:
-        """See ``Transport``. Connecting and CONNACK have ``timeout`` seconds each."""
+        """Connect, allowing ``timeout`` seconds each for the TCP connection and for CONNACK."""
         client = _Client(self, timeout)
         try:
             await client.__aenter__()
@@ -67,7 +69,7 @@ class AiomqttTransport(Transport):
         except aiomqtt.exceptions.MqttConnectError as error:
             raise BrokerRefused(f"{self.address}, user {self.address.user!r}: {error}") from None
         except aiomqtt.MqttError as error:
-            # aiomqtt hides what it is about behind its own error.
+            # aiomqtt wraps the underlying error in its own exception.
             cause = error.__context__ or error
             bad = tls.explained(cause, self.address) if self.address.tls else None
             hangs_up = isinstance(cause, ConnectionResetError) or "before CONNACK" in str(error)
@@ -82,7 +84,7 @@ class AiomqttTransport(Transport):
         self._watcher = asyncio.create_task(self._watch(client), name=f"{self.client_id}-watcher")
 
     async def subscribe(self, topics: Sequence[str], timeout: float = 5.0) -> None:
-        """See ``Transport``. A connection lost meanwhile shows when the time is over."""
+        """Subscribe to topics. A connection lost during the call is reported only after the timeout."""
         if not topics:
             return
         if self._client is None or self._lost:
@@ -118,11 +120,11 @@ class AiomqttTransport(Transport):
                 await asyncio.wait(
                     {sender, watcher}, timeout=CLOSE_TIMEOUT, return_when=asyncio.FIRST_COMPLETED
                 )
-            self._lost = True  # from here on the end of the connection is no news
+            self._lost = True  # the disconnect is intended, so do not call on_lost
             sender.cancel()
             watcher.cancel()
             await asyncio.wait({sender, watcher})
-            with contextlib.suppress(aiomqtt.MqttError):  # broken meanwhile, or the peer does not read
+            with contextlib.suppress(aiomqtt.MqttError):  # the connection broke, or the peer does not read
                 await client.__aexit__(None, None, None)
         finally:
             await client.cut()
@@ -133,12 +135,12 @@ class AiomqttTransport(Transport):
             try:
                 await client.publish(topic, payload, qos=0, retain=retain, timeout=math.inf)
             except aiomqtt.MqttError:
-                self.dropped += 1  # the connection is gone; the watcher will say so
+                self.dropped += 1  # the watcher task reports the lost connection
             self._waiting -= len(topic) + len(payload) + OVERHEAD
 
     async def _watch(self, client: _Client) -> None:
         try:
-            async for _ in client.messages:  # its queue stays empty: this waits for the end
+            async for _ in client.messages:  # the queue stays empty, so this waits for the disconnect
                 pass
         except aiomqtt.MqttError as error:
             if self._lost:
@@ -158,7 +160,7 @@ class AiomqttTransport(Transport):
 
 
 def _secured(address: Address, timeout: float, sock: socket.socket) -> ssl.SSLSocket:
-    """TLS over a connection that stands. paho's own forgets to close it when the handshake fails."""
+    """Wrap a connected socket in TLS. Unlike paho's version, close the socket if the handshake fails."""
     secured = tls.context(address).wrap_socket(
         sock, server_hostname=address.host, do_handshake_on_connect=False
     )
@@ -172,10 +174,10 @@ def _secured(address: Address, timeout: float, sock: socket.socket) -> ssl.SSLSo
 
 
 class _Client(aiomqtt.Client):
-    """aiomqtt's client with the settings and the two mends that this adapter needs.
+    """An aiomqtt client that delivers messages directly and cleans up after a missing CONNACK.
 
     Attributes:
-        failure: what ``on_message`` raised, if it did.
+        failure: the exception that ``on_message`` raised, or None.
     """
 
     def __init__(self, owner: AiomqttTransport, timeout: float) -> None:
@@ -197,7 +199,7 @@ class _Client(aiomqtt.Client):
             queue_type=self._inbox(owner.on_message),
             logger=_QUIET,
         )
-        # aiomqtt connects in a thread, which nothing can interrupt: it has to give up by itself.
+        # aiomqtt connects in a thread that cannot be cancelled, so the thread needs its own timeout.
         self._client.connect_timeout = timeout
         if address.tls:
             self._client._ssl_wrap_socket = partial(_secured, address, timeout)  # type: ignore[method-assign]
@@ -206,7 +208,7 @@ class _Client(aiomqtt.Client):
         client = self
 
         class Inbox(asyncio.Queue[aiomqtt.Message]):
-            """A queue that passes on at once what is put into it."""
+            """A queue that passes each message straight to ``on_message``."""
 
             def put_nowait(self, item: aiomqtt.Message) -> None:
                 if client.failure is not None:
@@ -214,7 +216,7 @@ class _Client(aiomqtt.Client):
                 try:
                     on_message(item.topic.value, bytes(item.payload))
                 except Exception as error:
-                    # Not raised: paho would read the same packet again, for ever. The watcher reports it.
+                    # Raising would make paho reread this packet forever. The watcher task reports the error.
                     client.failure = error
                     client.shut()
 
@@ -222,12 +224,12 @@ class _Client(aiomqtt.Client):
 
     def _on_disconnect(self, *args: Any, **kwargs: Any) -> None:
         super()._on_disconnect(*args, **kwargs)
-        # The lock is held from __aenter__ on. Without this, it waits for CONNACK on a closed connection.
+        # Fail a pending __aenter__ (which holds the lock), or it would await CONNACK on a closed connection.
         if self._lock.locked() and not self._connected.done():
             self._connected.set_exception(aiomqtt.MqttError("connection closed before CONNACK"))
 
     def shut(self) -> None:
-        """Break the connection, if there is one; paho then reads the end of it and cleans up."""
+        """Shut down the socket, if any. paho then sees the end of the stream and cleans up."""
         if isinstance(sock := self._client.socket(), socket.socket):
             with contextlib.suppress(OSError):
                 sock.shutdown(socket.SHUT_RDWR)

@@ -1,8 +1,8 @@
-"""Several nats-servers as one broker: whatever reaches one of them is heard at all.
+"""Configure several nats-servers as one clustered broker.
 
-Each knows all users and their permissions. What agents say travels once between two servers, as plain
-messages. Retained statuses and sessions are kept by up to three of the servers together, so a cluster goes on
-while more than half of its servers are there: three bear the loss of one, two bear none.
+Every server knows all users and permissions. An agent's message crosses between two servers once, as a plain
+message. Retained statuses and sessions are replicated on up to three servers, so the cluster needs a
+majority: three servers tolerate one failure, and two tolerate none.
 """
 
 from __future__ import annotations
@@ -14,25 +14,25 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-# Copies of what is retained: NATS' own choice for a cluster, which it makes when the first client comes. Then
-# not all servers need be there yet.
+# The maximum number of replicas of retained messages. It is set explicitly because NATS would choose it when
+# the first client connects, possibly before all servers are up.
 _MOST_REPLICAS = 3
-# A request to whoever decides is lost while that changes, as at the start and when a server has died, and a
-# client waits for so many seconds before its connection is refused and tried again. By default 5.
+# The JetStream request timeout in seconds (default 5). Requests are lost during leader elections, at start-up
+# or after a crash, and a connecting client waits this long before it can retry.
 ASK_AGAIN = 1
-# What a server prints when the servers have agreed who of them decides.
+# The log text that shows that the cluster has elected a leader.
 LED = "metadata leader"
-# How long servers may take to greet each other, in seconds; by default 2.
+# The handshake timeout between servers, in seconds (default 2).
 PATIENCE = 60
 
 
 @dataclass(frozen=True, slots=True)
 class Identity:
-    """What a server shows of itself where it speaks TLS.
+    """A server's TLS credentials.
 
     Attributes:
-        certificate, key: PEM; between the servers of a cluster it serves on both sides of a connection.
-        ca: path of the certificate that signed it, for clients and for other servers.
+        certificate, key: in PEM format. Within a cluster they serve as both server and client credentials.
+        ca: the path of the signing authority's certificate, for clients and other servers.
     """
 
     certificate: bytes
@@ -45,9 +45,9 @@ class Member:
     """One server of a cluster.
 
     Attributes:
-        number: which one, from 0.
-        places: of each, host and port at which the other servers reach it.
-        password: what they know one another by; never shown by ``repr``.
+        number: the server's index, from 0.
+        places: the (host, port) at which each server listens for the other servers.
+        password: the shared password between servers, which ``repr`` omits.
     """
 
     number: int
@@ -56,20 +56,20 @@ class Member:
 
     @property
     def replicas(self) -> int:
-        """How many servers keep what is retained."""
+        """The number of servers that store each retained message."""
         return min(_MOST_REPLICAS, len(self.places))
 
 
 def server_name(member: Member | None) -> str:
-    """Unique in its cluster."""
+    """Return a server name that is unique within the cluster."""
     return "vicinal" if member is None else f"vicinal-{member.number}"
 
 
 def tls_section(files: tuple[str, str] | None) -> str:
-    """Of a listener for clients.
+    """Return the TLS settings of the client listener.
 
     Args:
-        files: paths of certificate and key; None: it speaks in the clear.
+        files: the paths of the certificate and the key, or None for no TLS.
     """
     if files is None:
         return ""
@@ -78,12 +78,12 @@ def tls_section(files: tuple[str, str] | None) -> str:
 
 
 def mqtt_section(member: Member) -> str:
-    """Of the listener for clients: what concerns the cluster."""
+    """Return the cluster settings of the MQTT listener."""
     return f', stream_replicas: {member.replicas}, js_api_timeout: "{ASK_AGAIN}s"'
 
 
 def cluster_section(member: Member, files: tuple[str, str] | None, ca: str | None) -> str:
-    """How a server finds the others and is found; they show each other certificates if it has one."""
+    """Return the settings that connect a server to its cluster, with mutual TLS if it has a certificate."""
     host, port = member.places[member.number]
     others = [place for k, place in enumerate(member.places) if k != member.number]
     routes = [f"nats://route:{member.password}@{_bracketed(there)}:{number}" for there, number in others]

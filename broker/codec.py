@@ -1,8 +1,8 @@
-"""Messages as bytes: MessagePack, arrays as one extension value of raw little-endian float64.
+"""The wire format: MessagePack, with arrays as an extension type of raw little-endian float64.
 
-``decode`` checks what can be checked without knowing the protocol: size before anything else, then form,
-types of the header, and that every number is finite. What it returns is immutable. What it refuses raises
-``Malformed`` with a one-word kind that the receiver counts; nothing else is ever raised.
+``decode`` performs the checks that do not depend on the protocol, in this order: size, structure, header
+types and finiteness. Decoded values are immutable. Invalid input raises only ``Malformed``, whose ``kind``
+the receiver counts.
 """
 
 from __future__ import annotations
@@ -25,28 +25,28 @@ if TYPE_CHECKING:
 
 # 1 MiB holds 131,000 numbers: a full routing table of 10,000 agents with room to spare.
 SIZE_LIMIT = 1 << 20
-# Two of them sent again as one, and what holds them together.
+# The size limit of a retransmission, which bundles two messages.
 AGAIN_LIMIT = 2 * SIZE_LIMIT + 16
-# How these begin: MessagePack's arrays of two and three. A message is one of nine.
+# The first byte of a retransmission: a MessagePack array of two or three. A message is an array of nine.
 _AGAIN = (b"\x92", b"\x93")
-# Incarnations, epochs and rounds stay below; clocks in nanoseconds reach it in the year 2116.
+# The exclusive upper bound on incarnations, epochs and rounds. A nanosecond clock reaches it in 2116.
 COUNT_LIMIT = 1 << 62
 _ARRAY = 1  # MessagePack extension code: ndim (u8), dims (u32 each), then the values
 _MAX_DIMS = 4
 _SEQUENCES = (tuple, list)
 _FLOAT = np.dtype("<f8")
-# Values in values: a body of ours has five levels. Python's own stack ends at some 300 of them, wherever the
-# reader stands on it: what is deeper is refused before anybody walks through it.
+# The maximum nesting depth; bundled protocols use five levels. Deeper values are rejected before any code
+# traverses them, because Python's stack overflows at about 300 levels.
 NEST_LIMIT = 64
-_FEW = 500  # numbers up to which a look at their bytes is faster than asking NumPy of each
-_every = np.logical_and.reduce  # what ndarray.all calls, a microsecond sooner
+_FEW = 500  # up to this array size, inspecting exponent bytes is faster than np.isfinite
+_every = np.logical_and.reduce  # equivalent to ndarray.all, but a microsecond faster
 
 
 class Malformed(Exception):
-    """A payload that is not a message of ours.
+    """A payload is not a valid message.
 
     Attributes:
-        kind: what to count it under: ``oversized``, ``undecodable``, ``header`` or ``not-finite``.
+        kind: the counter to increment: ``oversized``, ``undecodable``, ``header`` or ``not-finite``.
     """
 
     def __init__(self, kind: str, text: str) -> None:
@@ -56,20 +56,21 @@ class Malformed(Exception):
 
 @dataclass(slots=True)
 class Message:
-    """One agent's message of one round, as received. Nobody changes it; a frozen dataclass would cost a third
-    of what it takes to decode one.
+    """A decoded message from one agent for one round.
+
+    Treat it as read-only. The dataclass is not frozen because that would slow decoding by a third.
 
     Attributes:
-        run, src: run id and sender, as the sender wrote them; compare with the topic.
-        incarnation: which life of the sender speaks; grows at each restart.
-        since: the round of the epoch in which this life began; 0 unless it came back from a store.
-        epoch: computation within the run; 0 unless the run restarted one.
-        round: from 0; in free-running mode the sender's own count of ticks.
-        kind: which protocol speaks.
-        body: what every listener reads.
-        told: what only this reader reads, or None.
-        raw: the bytes it was decoded from.
-        again: whether it was sent again, not for the first time.
+        run, src: the run id and sender that the message claims. Receivers compare them with the topic.
+        incarnation: the sender's incarnation number, which grows at each restart.
+        since: the round in which this incarnation started; 0 unless it was restored from a store.
+        epoch: the number of the computation; 0 unless the computation was restarted.
+        round: the round, from 0. In asynchronous mode, the sender's tick count.
+        kind: the name of the sending protocol.
+        body: the broadcast content.
+        told: the content addressed to this receiver alone, or None.
+        raw: the encoded bytes.
+        again: whether this is a retransmission.
     """
 
     run: str
@@ -96,13 +97,13 @@ def pack(value: Any) -> bytes:
 
 
 def unpack(payload: bytes, limit: int = SIZE_LIMIT) -> Any:
-    """Inverse of ``pack``; lists come back as tuples, arrays read-only and without a copy.
+    """Decode the output of ``pack``. Lists become tuples, and arrays are read-only views.
 
     Args:
-        payload: what ``pack`` returned, or anything at all.
-        limit: the largest size that is read, in bytes.
+        payload: any bytes, including untrusted input.
+        limit: the maximum size, in bytes.
     Raises:
-        Malformed: kinds ``oversized``, ``undecodable``.
+        Malformed: with kind ``oversized`` or ``undecodable``.
     """
     if len(payload) > limit:
         raise Malformed("oversized", f"{len(payload)} bytes exceed the limit of {limit}")
@@ -111,17 +112,17 @@ def unpack(payload: bytes, limit: int = SIZE_LIMIT) -> Any:
     except Malformed:
         raise
     except (ValueError, TypeError, RecursionError, msgpack.UnpackException) as error:
-        # TypeError: a map with an unhashable key; RecursionError: nesting as an attack.
+        # TypeError comes from an unhashable map key, and RecursionError from excessive nesting.
         raise Malformed("undecodable", f"{type(error).__name__}: {error}") from None
 
 
 def encode(src: Prefix, epoch: int, round: int, kind: str, body: Any, told: Any = None) -> bytes:
-    """One message as bytes; ``decode`` is the inverse.
+    """Encode one message; ``decode`` is the inverse.
 
     Raises:
-        ValueError: for what every receiver would drop: a number that is not finite, values nested deeper than
-            NEST_LIMIT, or more than SIZE_LIMIT.
-        TypeError: for values that ``pack`` does not take.
+        ValueError: if receivers would drop the message, because it holds a number that is not finite or
+            exceeds NEST_LIMIT or SIZE_LIMIT.
+        TypeError: for values that ``pack`` does not support.
     """
     if not (finite(body) and (told is None or finite(told))):
         raise ValueError("a number in the message is not finite")
@@ -132,11 +133,11 @@ def encode(src: Prefix, epoch: int, round: int, kind: str, body: Any, told: Any 
 
 
 def encode_again(asks: bool, payloads: Sequence[bytes]) -> bytes:
-    """What was said before, as one message; ``decode_all`` reads it.
+    """Bundle earlier messages into one retransmission; ``decode_all`` is the inverse.
 
     Args:
-        asks: whether the sender lacks the reader's message of the round that it is in.
-        payloads: one or two encoded messages, oldest first; the last one is of that round.
+        asks: whether the sender also requests the receiver's message for the current round.
+        payloads: one or two encoded messages, oldest first. The last belongs to the current round.
     """
     return pack((asks, *payloads))
 
@@ -147,15 +148,15 @@ class Prefix:
     __slots__ = ("head",)
 
     def __init__(self, run: str, src: str, incarnation: int, since: int = 0) -> None:
-        # 0x99: array of nine. The four below and the five of `encode` fill it.
+        # 0x99 starts a MessagePack array of nine values: these four and five from `encode`.
         self.head = b"\x99" + pack(run) + pack(src) + pack(incarnation) + pack(since)
 
 
 def decode(payload: bytes) -> Message:
-    """Read a message.
+    """Decode and check a message.
 
     Raises:
-        Malformed: and nothing else, whatever the bytes are.
+        Malformed: for any invalid payload. No other exception is raised.
     """
     values = unpack(payload)
     if type(values) is not tuple or len(values) != 9:
@@ -164,7 +165,8 @@ def decode(payload: bytes) -> Message:
     if not (
         type(run) is type(src) is type(kind) is str
         and type(incarnation) is type(since) is type(epoch) is type(round_) is int
-        and 0 <= incarnation | since | epoch | round_ < COUNT_LIMIT  # each of them: it is a power of two
+        # the limit is a power of two, so the bitwise OR checks all four numbers
+        and 0 <= incarnation | since | epoch | round_ < COUNT_LIMIT
     ):
         raise Malformed("header", f"header of unexpected types: {reprlib.repr(values[:7])}")
     try:
@@ -177,10 +179,10 @@ def decode(payload: bytes) -> Message:
 
 
 def decode_all(payload: bytes) -> tuple[tuple[Message, ...], bool]:
-    """(the messages in a payload, oldest first; whether the sender asks, see ``encode_again``).
+    """Decode a message or a retransmission. Return the messages, oldest first, and the request flag.
 
     Raises:
-        Malformed: and nothing else, whatever the bytes are.
+        Malformed: for any invalid payload. No other exception is raised.
     """
     if payload[:1] not in _AGAIN:
         return (decode(payload),), False
@@ -194,11 +196,11 @@ def decode_all(payload: bytes) -> tuple[tuple[Message, ...], bool]:
 
 
 def finite(value: Any, nest: int = NEST_LIMIT) -> bool:
-    """Whether every number in a value is finite.
+    """Return whether every number in a value is finite.
 
     Raises:
         ValueError: if values are nested deeper than ``nest``.
-        TypeError: for a dict with a key that no reader takes.
+        TypeError: for a dict key that is neither str nor bytes.
     """
     if not nest:
         raise ValueError(f"values nested deeper than {NEST_LIMIT}")
@@ -207,10 +209,10 @@ def finite(value: Any, nest: int = NEST_LIMIT) -> bool:
         if value.size <= _FEW and value.dtype is _FLOAT:
             highest = value.tobytes()[7::8]  # the sign and seven bits of the exponent
             if 0x7F not in highest and 0xFF not in highest:
-                return True  # otherwise one of them is not finite, or beyond 2^1009
+                return True  # all numbers are below 2^1009; otherwise the exact check follows
         return bool(_every(np.isfinite(value), axis=None))
     if kind is tuple or isinstance(value, _SEQUENCES):
-        # Most bodies are a few words and numbers in tuples: looked at here, not one call each.
+        # Most bodies are short tuples of strings and numbers, so check those inline, without recursion.
         for item in value:
             kind = type(item)
             if kind is float:
@@ -222,7 +224,7 @@ def finite(value: Any, nest: int = NEST_LIMIT) -> bool:
     if isinstance(value, float):
         return math.isfinite(value)
     if isinstance(value, dict):
-        # MessagePack readers refuse other keys: whoever chooses them could make all of them collide.
+        # MessagePack decoders refuse other key types to prevent hash collision attacks.
         if wrong := [key for key in value if not isinstance(key, str | bytes)]:
             raise TypeError(f"cannot encode a dict with the key {wrong[0]!r:.100}; expected str or bytes")
         return all(finite(item, nest - 1) for item in value.values())
@@ -230,7 +232,7 @@ def finite(value: Any, nest: int = NEST_LIMIT) -> bool:
 
 
 def largest(value: Any) -> float:
-    """The size of the largest number in a decoded value; 0 if there is none."""
+    """Return the largest absolute number in a decoded value, or 0 if it holds no number."""
     kind = type(value)
     if kind is np.ndarray:
         return float(np.abs(value).max()) if value.size else 0.0
@@ -243,13 +245,13 @@ def largest(value: Any) -> float:
 
 def _pack_array(value: Any) -> msgpack.ExtType:
     if type(value) is np.ndarray and value.dtype == _FLOAT and value.ndim <= _MAX_DIMS:
-        # The constructor checks its arguments in Python, for as long as all the packing takes.
+        # Bypass the ExtType constructor, whose argument checks take as long as the packing itself.
         return tuple.__new__(msgpack.ExtType, (_ARRAY, _array_head(value.shape) + value.tobytes()))
     raise TypeError(f"cannot encode {type(value).__name__}: {value!r:.100}")
 
 
 class _Local(threading.local):
-    """A packer is made once a thread: making one takes as long as packing a short message."""
+    """One cached packer per thread. Creating a packer costs as much as packing a short message."""
 
     def __init__(self) -> None:
         self.packer = msgpack.Packer(default=_pack_array)
@@ -274,6 +276,6 @@ def _unpack_array(code: int, data: bytes) -> NDArray[np.float64]:
 
 @functools.lru_cache(maxsize=256)
 def _array_shape(head: bytes) -> tuple[tuple[int, ...], int]:
-    """Inverse of ``_array_head``, and the bytes of head and values together."""
+    """Decode an array header. Return the shape and the total size of header and values in bytes."""
     shape = struct.unpack_from(f"<{head[0]}I", head, 1)
     return shape, len(head) + 8 * math.prod(shape)

@@ -1,7 +1,7 @@
-"""How deliveries of the virtual network fare when it is not well: fates of (generator, src, dst, topic, now).
+"""Delivery models that inject link faults into the virtual network.
 
-``FaultyLinks`` loses, repeats, delays, holds back and blocks. It keeps nothing from one delivery to the
-next: what it does depends on its arguments and on the generator alone, so a run is replayed by its seed.
+``FaultyLinks`` drops, duplicates, delays, reorders and blocks messages. It is stateless and depends only on
+its arguments (random generator, src, dst, topic, now), so a seed reproduces a run.
 """
 
 from __future__ import annotations
@@ -18,20 +18,20 @@ if TYPE_CHECKING:
 
     Link = tuple[str, str]
 
-# A reordered message is held back by up to so many seconds: long enough to be overtaken by the copies that
-# a sender makes of it and by its next messages.
+# The longest extra delay of a reordered message, in seconds. This is long enough for retransmissions and
+# later messages to overtake it.
 HELD_BACK = 0.5
 
 
 @dataclass(frozen=True, slots=True)
 class Rates:
-    """What may happen to one delivery.
+    """The fault probabilities for each delivery on a link.
 
     Attributes:
-        loss: probability that it never arrives.
-        duplicate: probability that it arrives twice, the second copy after a time of its own.
-        reorder: probability that it is held back by up to ``HELD_BACK`` seconds.
-        delay: (lo, hi): seconds on top of the network's own delay.
+        loss: the probability that the message is dropped.
+        duplicate: the probability that it arrives twice, with independent delays.
+        reorder: the probability that it is held back by up to ``HELD_BACK`` seconds.
+        delay: the (low, high) range of extra delay, in seconds.
     """
 
     loss: float = 0.0
@@ -40,19 +40,19 @@ class Rates:
     delay: tuple[float, float] = (0.0, 0.0)
 
     def changed(self, **others: float | tuple[float, float] | None) -> Rates:
-        """The same rates but for those that are given."""
+        """Return a copy with the given rates replaced. None keeps a rate."""
         return replace(self, **{key: value for key, value in others.items() if value is not None})  # type: ignore[arg-type]
 
 
 @dataclass(frozen=True, slots=True)
 class Barrier:
-    """What does not pass between two times.
+    """A link cut or network partition that lasts for a time interval.
 
     Attributes:
-        start, end: virtual seconds; it stands in start <= now < end.
-        links: (src, dst) pairs that are cut, one direction each.
-        side: client -> number of its group; between different numbers nothing passes. A client that is not
-            named is in a group of its own kind, -1. Empty: no partition.
+        start, end: the barrier applies while start <= now < end, in virtual seconds.
+        links: the directed (src, dst) links that are cut.
+        side: client -> group number; messages between groups are blocked. Unlisted clients form group -1.
+            Empty if there is no partition.
     """
 
     start: float
@@ -61,24 +61,24 @@ class Barrier:
     side: Mapping[str, int] = field(default_factory=dict)
 
     def stops(self, src: str, dst: str) -> bool:
-        """Whether a message of ``src`` does not reach ``dst``."""
+        """Return whether messages from ``src`` to ``dst`` are blocked."""
         return (src, dst) in self.links or (
             bool(self.side) and self.side.get(src, -1) != self.side.get(dst, -1)
         )
 
 
 class FaultyLinks:
-    """A fate: rates that hold until a time, and barriers that come and go.
+    """A delivery model with random link faults and scheduled cuts and partitions.
 
     Args:
-        rates: of every link.
-        by_link: (src, dst) -> its own rates.
-        slow: client -> how many times longer than others' what it sends takes.
-        barriers: cuts and partitions.
-        until: when rates cease to hold; slowness and barriers do not.
-        base: (lo, hi): the healthy network's delay, in seconds.
+        rates: the default fault rates of all links.
+        by_link: (src, dst) -> the rates of that link.
+        slow: client -> the factor on the delay of its outgoing messages.
+        barriers: the cuts and partitions.
+        until: the time at which random faults end. Slow clients and barriers are not affected.
+        base: the (low, high) delay of the healthy network, in seconds.
     Attributes:
-        slowest: seconds that a message takes at most once the rates have ceased.
+        slowest: the longest possible delay after the random faults have ended, in seconds.
     """
 
     def __init__(
@@ -93,7 +93,7 @@ class FaultyLinks:
         self._rates, self._by_link, self._slow = rates, dict(by_link or {}), dict(slow or {})
         self._barriers = tuple(barriers)
         self._until, self._base = until, base
-        # Most deliveries happen after the last barrier or outside any.
+        # The time span of all cuts and partitions. Most deliveries fall outside it and skip the check.
         self._standing = (
             min((b.start for b in self._barriers), default=math.inf),
             max((b.end for b in self._barriers), default=-math.inf),
@@ -101,11 +101,11 @@ class FaultyLinks:
         self.slowest = base[1] * max(self._slow.values(), default=1.0)
 
     def __call__(self, rng: random.Random, src: str, dst: str, topic: str, now: float) -> Sequence[float]:
-        """The delays of every copy that arrives; none is a loss."""
+        """Return the delay of each delivered copy. An empty result means that the message is lost."""
         low, high = self._base
         if (
             self._standing[0] <= now < self._standing[1]
-            and src != dst  # what an agent hears of itself passes no link
+            and src != dst  # the echo of an agent's own message crosses no link
             and any(b.start <= now < b.end and b.stops(src, dst) for b in self._barriers)
         ):
             return ()

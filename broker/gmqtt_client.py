@@ -1,10 +1,10 @@
-"""The transport of the hot path: gmqtt with a shorter way in and out.
+"""The default transport: gmqtt with a fast path for PUBLISH packets.
 
-gmqtt carries a received packet through a StreamReader, a reading coroutine, a Package object, logging
-calls, a property parser and an inspection of the callback; and it writes every packet by itself. Here
-PUBLISH packets go from the socket's callback straight to ``on_message``, and all that is published in one
-turn of the event loop leaves in one write. Everything else of MQTT (CONNECT, SUBSCRIBE, keep-alive) stays
-gmqtt's. This leans on gmqtt's internals, hence the upper bound on its version in pyproject.toml.
+gmqtt passes each received packet through a StreamReader, a coroutine, a Package object, logging, a property
+parser and callback inspection, and writes each outgoing packet separately. This adapter passes PUBLISH
+packets from the socket callback straight to ``on_message``, and combines all messages from one event loop
+iteration into one write. gmqtt still handles CONNECT, SUBSCRIBE and keep-alive. The adapter depends on
+gmqtt's internals, so pyproject.toml caps its version.
 """
 
 from __future__ import annotations
@@ -40,23 +40,23 @@ if TYPE_CHECKING:
     import ssl
     from collections.abc import Sequence
 
-# After 1.5 times this many seconds without a packet of ours the broker publishes the will.
+# The MQTT keep-alive in seconds. The broker publishes the last will after 1.5 times this much silence.
 KEEPALIVE = 30
-# CONNACK code of a broker that is starting or stopping: ask again later.
+# The CONNACK code of a broker that is starting or stopping. The client should retry later.
 _UNAVAILABLE = 3
-# How long a goodbye may wait for a peer that does not read.
+# Seconds to wait for a clean disconnect if the peer does not read.
 CLOSE_TIMEOUT = 5.0
 
-# What gmqtt logs as errors is raised here as exceptions; unconfigured logging would print it as well.
+# Silence gmqtt's logger, because this adapter raises its errors as exceptions.
 _QUIET = logging.getLogger(f"{__name__}.gmqtt")
 _QUIET.setLevel(logging.CRITICAL)
 
 
 class GmqttTransport(Transport):
-    """``Transport`` on gmqtt, MQTT 3.1.1.
+    """An MQTT 3.1.1 ``Transport`` that uses gmqtt.
 
-    An exception out of ``on_message`` goes to the event loop's exception handler and ends the connection,
-    of which ``on_lost`` tells: it is a bug, and going on would hide it.
+    An exception from ``on_message`` is a bug that must not be hidden. It goes to the event loop's exception
+    handler, closes the connection and triggers ``on_lost``.
     """
 
     _client: _Client | None = None
@@ -71,7 +71,7 @@ class GmqttTransport(Transport):
             async with asyncio.timeout(timeout):
                 await client.connect(self.address.host, self.address.port, secured, KEEPALIVE, MQTTv311)
             if (reason := client.link.lost) is not None:
-                # A broker that wants another client certificate says so only now.
+                # A broker's rejection of the client certificate arrives only after the TLS handshake.
                 bad = tls.explained(reason, self.address) if self.address.tls else None
                 raise bad or BrokerUnreachable(
                     f"{self.address}: connection lost before CONNACK: {reason}{hint}"
@@ -130,7 +130,7 @@ class GmqttTransport(Transport):
             async with asyncio.timeout(CLOSE_TIMEOUT):
                 await link.goodbye()
         except TimeoutError:
-            pass  # the peer does not read: what is still buffered is lost
+            pass  # the peer does not read, so the buffered messages are lost
         finally:
             await link.abort()
 
@@ -143,11 +143,11 @@ class GmqttTransport(Transport):
 
 
 class _Client(gmqtt.Client):  # type: ignore[misc]  # gmqtt ships no types
-    """gmqtt's client on our connection class, without its reconnection.
+    """A gmqtt client that uses ``_Link`` as its connection and never reconnects.
 
     Attributes:
-        link: the connection; also while it is being made.
-        awaited: packet id of each SUBSCRIBE sent -> its answer.
+        link: the connection, which exists even before it is established.
+        awaited: packet id of each pending SUBSCRIBE -> the future for its SUBACK.
     """
 
     def __init__(self, owner: GmqttTransport) -> None:
@@ -173,16 +173,16 @@ class _Client(gmqtt.Client):  # type: ignore[misc]  # gmqtt ships no types
         return self.link.connection
 
     async def reconnect(self, delay: bool = False) -> None:
-        """Nothing: by the contract a lost connection stays lost."""
+        """Disable gmqtt's automatic reconnection, as the ``Transport`` interface requires."""
 
 
 class _Link(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no types
-    """One connection, from the first byte to the last.
+    """The asyncio protocol for one MQTT connection.
 
     Attributes:
-        lost: why the connection ended; None before that.
-        made: whether the event loop has handed it over.
-        on_lost: called with ``lost`` when it does.
+        lost: the reason why the connection ended, or None.
+        made: whether ``create_connection`` has completed.
+        on_lost: called with the reason when the connection ends.
     """
 
     def __init__(self, client: _Client, on_message: OnMessage) -> None:
@@ -194,20 +194,20 @@ class _Link(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no types
         self.on_lost: OnLost | None = None
         self._client = client
         self._on_message = on_message
-        self._incomplete = bytearray()  # read and not handed on: a packet that is not whole, or too many
-        self._expected = 0  # its length, as far as known
-        self._out: list[bytes] = []  # published in this turn of the loop
-        self._room = 0  # bytes that may still be published in this turn
-        # Not `_paused`: asyncio keeps under that name whether writing is, and both may be at once.
+        self._incomplete = bytearray()  # undispatched input: a partial packet, or a backlog
+        self._expected = 0  # the length of the partial packet, if known
+        self._out: list[bytes] = []  # output of the current event loop iteration
+        self._room = 0  # bytes that still fit in the write buffer
+        # `_held` means that reading is paused. asyncio already uses the name `_paused` for writing.
         self._reading = self._held = False
 
     @property
     def connection(self) -> Any:
-        """gmqtt's view of this connection: keep-alive and the dispatch of everything but PUBLISH."""
+        """The gmqtt connection object, which handles keep-alive and all packets except PUBLISH."""
         return self._connection
 
     def connection_made(self, transport: asyncio.Transport) -> None:
-        # gmqtt's own would start the reading coroutine.
+        # Do not call the base method, which would start gmqtt's reading coroutine.
         self._transport = transport
         if (sock := transport.get_extra_info("socket")) is not None:
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -215,24 +215,24 @@ class _Link(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no types
 
     def data_received(self, data: bytes) -> None:
         self._connection._last_data_in = time.monotonic()
-        if self._held:  # read before the pause took hold
+        if self._held:  # this data was read before pause_reading took effect
             self._incomplete += data
         else:
             self._take(data)
 
     def _take(self, data: bytes) -> None:
-        # What on_message publishes in answer is written at the end of this read: one turn of the loop less.
+        # Flush replies from on_message at the end of this read, which saves one event loop iteration.
         self._reading = True
         self._dispatch(data)
         self._reading = False
         self.flush()
 
     def _pause(self, rest: bytes) -> None:
-        """Leave the rest for the next turn of the loop, and read no more until then."""
+        """Defer the remaining input to the next event loop iteration, and pause reading until then."""
         self._incomplete += rest
         self._held = True
         if not self._transport.is_closing():
-            self._transport.pause_reading()  # does nothing the second time
+            self._transport.pause_reading()  # safe to call when reading is already paused
         self._loop.call_soon(self._go_on)
 
     def _go_on(self) -> None:
@@ -243,24 +243,24 @@ class _Link(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no types
         try:
             self._take(data)
         except BaseException:
-            self._transport.abort()  # as the loop does when data_received raises
+            self._transport.abort()  # the event loop does the same when data_received raises
             raise
         if not self._held and not self._transport.is_closing():
             self._transport.resume_reading()
 
     def _dispatch(self, data: bytes) -> None:
-        """Hand on every whole packet, ``TURN`` at most; keep the rest."""
+        """Dispatch up to ``TURN`` complete packets and buffer the remaining bytes."""
         if self._incomplete:
             self._incomplete += data
             if len(self._incomplete) < self._expected:
-                return  # a large packet is put together once, not once per read
+                return  # wait for the whole packet, to avoid copying it on every read
             data = bytes(self._incomplete)
             self._incomplete.clear()
         on_message, left = self._on_message, TURN
         start, end = 0, len(data)
         self._expected = 0
         while end - start >= 2:
-            # Fixed header: type and flags, then the length, seven bits a byte, lowest first.
+            # The fixed header is one byte of type and flags, then the length as a little-endian varint.
             size = data[start + 1]
             body = start + 2
             if size >= 0x80:
@@ -300,7 +300,7 @@ class _Link(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no types
             self._incomplete += data[start:]
 
     def eof_received(self) -> None:
-        """The broker closed its side; returning None closes ours."""
+        """Return None, so that asyncio closes the connection after the broker's EOF."""
 
     def connection_lost(self, exc: Exception | None) -> None:
         if self.lost is None:
@@ -309,13 +309,13 @@ class _Link(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no types
         self._connection._keep_connection_callback.cancel()
         if not self._closed.done():
             self._closed.set_result(None)
-        # Client.connect waits for nothing else, and would wait for ever.
+        # Wake up Client.connect, which would otherwise wait for CONNACK forever.
         self._client._connack_received.set()
         if self.on_lost is not None:
             self.on_lost(self.lost)
 
     def publish(self, topic: str, payload: bytes, retain: bool) -> bool:
-        """Send at QoS 0 by the end of this turn of the loop; False if it was dropped."""
+        """Queue a QoS 0 message for the next flush. Return False if it was dropped."""
         if self.lost is not None:
             return False
         out = self._out
@@ -333,23 +333,23 @@ class _Link(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no types
         return True
 
     def flush(self) -> None:
-        """Write what was published in this turn of the loop."""
+        """Write all queued packets to the socket in one call."""
         if self._out:
             self._connection._last_data_out = time.monotonic()
             self._transport.write(b"".join(self._out))
             self._out.clear()
 
     def write_data(self, data: bytes) -> None:
-        """Write one of gmqtt's own packets, after what was published before it."""
+        """Write one of gmqtt's control packets, after any queued messages."""
         if self.lost is None:
             self._out.append(bytes(data))
             self.flush()
 
     async def goodbye(self) -> None:
-        """Say DISCONNECT after all that was published, and wait until the broker has closed the connection.
+        """Send DISCONNECT after all queued messages, and wait until the broker closes the connection.
 
-        Closing a socket that still has unread input makes the kernel reset the connection, and the broker
-        then drops what it has not read yet. So we only close our half, and read on.
+        Closing a socket with unread input resets the connection, and the broker would then discard its own
+        unread input. Only the write side is closed, and reading continues.
         """
         if self.lost is None:
             self._connection.send_disconnect()
@@ -357,14 +357,14 @@ class _Link(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no types
                 try:
                     self._transport.write_eof()
                 except OSError:
-                    return  # reset by the peer, which the event loop has not told yet: nobody is left to hear
+                    return  # the peer has reset the connection, but the event loop has not noticed yet
             await asyncio.shield(self._closed)
 
     async def abort(self) -> None:
-        """Cut the connection, if there is one, without a goodbye."""
+        """Abort the connection, if any, without sending DISCONNECT."""
         if self._transport is not None and not self._closed.done():
             self._transport.abort()
-            if self.made:  # uvloop never tells of the end of a connection that was cancelled in the making
+            if self.made:  # uvloop never calls connection_lost for a cancelled connection attempt
                 await self._closed
 
     def _break(self, reason: str) -> None:
@@ -372,10 +372,10 @@ class _Link(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no types
         self._transport.abort()
 
 
-# Few topics and few lengths make up nearly all messages of a run.
+# Cache the headers, since most messages of a run share a few topics and lengths.
 @functools.lru_cache(maxsize=4096)
 def _publish_head(topic: str, payload_size: int, retain: bool) -> bytes:
-    """All of a QoS 0 PUBLISH packet that comes before the payload."""
+    """Return the header of a QoS 0 PUBLISH packet, including the topic."""
     name = topic.encode()
     size = 2 + len(name) + payload_size
     head = bytearray([0x31 if retain else 0x30])

@@ -1,16 +1,15 @@
-"""A process of its own that keeps a server from outliving its owner. Standard library only, starts in 15 ms.
+"""A guard process that stops a server when its owner dies. It uses only the standard library (15 ms start).
 
     python -I -S guard.py DIRECTORY COMMAND...
 
-Starts COMMAND with its output in DIRECTORY/log, of which the last few MB are kept, and tells the owner on
-standard output: ``pid N``, or ``error TEXT`` if it cannot be started; ``unstored TEXT`` when the server says
-that it cannot write what it is to keep; and ``exit CODE`` (negative: killed by that signal) when it has
-ended. When standard input ends, because the owner closed it or died however suddenly, the server is stopped
-and DIRECTORY removed.
+The guard starts COMMAND and keeps the last few MB of its output in DIRECTORY/log. It reports on standard
+output: ``pid N`` or ``error TEXT`` after the start, ``unstored TEXT`` if the server cannot write its store,
+and ``exit CODE`` when the server exits (negative for a signal). When standard input closes, because the owner
+closed it or died, the guard stops the server and removes DIRECTORY.
 
-The output comes through a pipe: that a disk is full must be heard though it leaves no room for a log.
+The server's output goes through a pipe, so a full disk is detected even if the log cannot be written.
 
-The owner's own ``finally`` cannot do this: nothing runs in a process that was killed with SIGKILL.
+A ``finally`` block in the owner is not enough, because it does not run after SIGKILL.
 """
 
 from __future__ import annotations
@@ -22,29 +21,29 @@ import signal
 import sys
 import time
 
-# A server that has not ended so many seconds after SIGTERM is killed.
+# Seconds between SIGTERM and SIGKILL when stopping the server.
 GRACE = 3.0
-# Bytes after which a log becomes the log before, and that is removed: it may be in memory, and a user who
-# publishes what it may not has a line written each time.
+# The log is rotated at this size in bytes, keeping one old file. It may be stored in memory, and every denied
+# publish adds a line.
 LOG_LIMIT = 4_000_000
-# A nats-server's own lines on a store that fails, after process id and time; a client's begin with its
-# address, and quote what it sent.
+# Prefixes of nats-server's store errors, after the process id and time. Clients cannot forge them: lines that
+# quote a client start with the client's address.
 _UNSTORED = (
     b"[ERR] JetStream failed to store ",
     b"[WRN] Stream create failed for ",
     b"[WRN] Filesystem permission denied while writing ",
 )
-# A consumer may be refused for other reasons, too.
+# Creating a JetStream consumer can fail for other reasons too, so both fragments must match.
 _CONSUMER = b"[WRN] Consumer create failed for ", b": error creating store for consumer: "
-_LONGEST = 100_000  # bytes of a line that is looked at
+_LONGEST = 100_000  # the maximum number of bytes buffered per log line
 
 
 class ServerLog:
-    """What the server prints: into a file, and looked through for what the owner has to know.
+    """A reader that copies the server's output to a file and scans it for store errors.
 
     Attributes:
-        source, sink: descriptors of the pipe; the server writes into the sink.
-        over: whether nothing more can come.
+        source, sink: the pipe's descriptors. The server writes to the sink.
+        over: whether the pipe has reached EOF.
     """
 
     def __init__(self, path: str) -> None:
@@ -54,9 +53,9 @@ class ServerLog:
         os.set_blocking(self.source, False)
 
     def take(self) -> bool:
-        """Take some of what there is; whether there was any.
+        """Process one chunk of output, and return whether there was any.
 
-        Not all: a server that never stops printing must not keep the guard from its other business.
+        Reading only one chunk keeps a noisy server from blocking the guard's other work.
         """
         try:
             text = os.read(self.source, 65536)
@@ -73,7 +72,7 @@ class ServerLog:
         return bool(text)
 
     def _keep(self, text: bytes) -> None:
-        with contextlib.suppress(OSError):  # no room: the server must not wait for it
+        with contextlib.suppress(OSError):  # drop the output if the disk is full
             if self._size > LOG_LIMIT:
                 os.replace(self._path, f"{self._path}.before")
                 self._size = 0
@@ -85,7 +84,7 @@ class ServerLog:
 
 
 def main(directory: str, command: list[str]) -> None:
-    """Start the server, watch it and the owner, clean up."""
+    """Start the server, monitor it and the owning process, and clean up afterwards."""
     wake, waker = os.pipe()
     os.set_blocking(wake, False)
     os.set_blocking(waker, False)
@@ -110,7 +109,7 @@ def main(directory: str, command: list[str]) -> None:
                 while log.take():
                     pass
                 _tell(f"exit {code}")
-        while os.read(0, 64):  # the log stays until the owner has had the time to read it
+        while os.read(0, 64):  # keep the log readable until the owner closes standard input
             pass
     except OSError as error:
         _tell(f"error {command[0]}: {error.strerror}")
@@ -122,13 +121,14 @@ def main(directory: str, command: list[str]) -> None:
 
 
 def _wait_for_turns() -> None:
-    """Ask Linux not to interrupt an agent when a message wakes the server, which inherits this.
+    """Select SCHED_BATCH on Linux, so that the server, which inherits it, does not preempt agents on wake-up.
 
-    Its share of the machine stays the same, and it carries more messages each time that it runs: 31 processes
-    on 2 cores play a sixth more rounds, an eighth more beside four busy loops. Agents gain nothing by it.
+    The server keeps its CPU share and handles more messages per time slice. 31 processes on 2 cores then run
+    a sixth more rounds, or an eighth more beside four busy loops. The policy does not help the agents' own
+    processes.
     """
     if sys.platform == "linux":
-        with contextlib.suppress(OSError):  # a sandbox may refuse: rounds are slower then, and the same
+        with contextlib.suppress(OSError):  # a sandbox may refuse this, which affects only speed
             if os.sched_getscheduler(0) == os.SCHED_OTHER:
                 os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
 
@@ -155,7 +155,7 @@ def _stop(pid: int, wake: int, log: ServerLog) -> int:
         if time.monotonic() >= end:
             os.kill(pid, signal.SIGKILL)
             end += GRACE
-        # It may have much to say before it ends, and waits for somebody to take it.
+        # Keep draining the pipe, or a server that logs a lot during shutdown would block.
         if log.source in ready:
             log.take()
         _signals(wake)
@@ -175,12 +175,12 @@ def _signals(wake: int) -> bytes:
 
 
 def _tell(line: str) -> None:
-    with contextlib.suppress(BrokenPipeError):  # a dead owner needs no telling
+    with contextlib.suppress(BrokenPipeError):  # the owning process has already died
         os.write(1, f"{line}\n".encode())
 
 
 def _remove(directory: str) -> None:
-    # The owner may be removing the same files.
+    # Ignore errors, since the owning process may be removing the same files.
     for path, folders, files in os.walk(directory, topdown=False):
         for name in files:
             with contextlib.suppress(OSError):
@@ -193,7 +193,7 @@ def _remove(directory: str) -> None:
 
 
 def _noted(number: int, frame: object) -> None:
-    """Handle a signal by not ignoring it: the wakeup descriptor carries its number to the loop."""
+    """Do nothing. Installing a handler makes Python write the signal number to the wakeup descriptor."""
 
 
 if __name__ == "__main__":

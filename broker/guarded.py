@@ -1,4 +1,4 @@
-"""A server process under guard: the owner's side of ``broker/guard.py``."""
+"""Start and monitor a server through the guard process in ``broker/guard.py``."""
 
 from __future__ import annotations
 
@@ -17,26 +17,25 @@ from vicinal.broker.transport import BrokerError
 if TYPE_CHECKING:
     from vicinal.broker.transport import Address
 
-# The guard itself kills a server 3 s after it was told to stop it.
+# Seconds to wait for the server to stop. The guard process itself sends SIGKILL after 3 s.
 _STOP_TIMEOUT = 6.0
 _LOG_QUOTED = 2000
 
 
 class GuardedServer:
-    """One server and its guard, from start to end. It dies with this process, however this process ends.
-
-    Attributes:
-        address: where it listens.
-        directory: its private directory; the guard removes it.
-        pid: the server's process id.
-        ended: done when the server has ended; the reason.
-        unstored: done when the server has said that it cannot write its store; its words.
+    """A server and its guard process. The server stops when this process ends, even by SIGKILL.
 
     Args:
-        address: where it is to listen.
-        avoid: a place where its directory should rather not be.
+        address: the address on which the server will listen.
+        avoid: a folder to use for the private directory only as a last resort.
+    Attributes:
+        address: the server's address.
+        directory: the server's private directory, which the guard removes.
+        pid: the server's process id.
+        ended: a future for the reason why the server exited.
+        unstored: a future for the log line in which the server reports a store failure.
     Raises:
-        BrokerError: if there is no place for its directory.
+        BrokerError: if the private directory cannot be created.
     """
 
     def __init__(self, address: Address, avoid: Path | None = None) -> None:
@@ -62,11 +61,11 @@ class GuardedServer:
         return self.log[-_LOG_QUOTED:].strip() or "(it printed nothing)"
 
     async def start(self, command: list[str], **environment: str) -> None:
-        """Start the guard, and it the server.
+        """Start the guard process, which starts the server.
 
         Args:
             command: the server's binary and arguments.
-            environment: defaults for its environment variables; our own go before.
+            environment: default environment variables. This process's variables take precedence.
         Raises:
             BrokerError: if the binary cannot be executed.
         """
@@ -80,13 +79,12 @@ class GuardedServer:
                     stdin=end,
                     stdout=asyncio.subprocess.PIPE,
                     env={**environment, **os.environ},
-                    # A session of its own: Ctrl-C in the terminal is for the runner, which ends the broker
-                    # last.
+                    # Use a new session so that Ctrl-C reaches only the runner, which stops the broker last.
                     start_new_session=True,
                 )
             )
             try:
-                # Cancelled half-way, asyncio would kill the guard, and the server it had started would stay.
+                # Without the shield, cancellation would kill the guard process and orphan the server.
                 self._guard = await asyncio.shield(spawning)
             except asyncio.CancelledError:
                 self._guard = await spawning
@@ -100,17 +98,17 @@ class GuardedServer:
         self._watch = asyncio.create_task(self._watch_guard(), name="embedded-broker")
 
     async def quit(self) -> None:
-        """Stop the server if it runs and wait for that; its directory stays."""
+        """Kill the server and wait for its exit, but keep its directory."""
         if not self.ended.done():
             _kill(self.pid)
             async with asyncio.timeout(_STOP_TIMEOUT):
                 await asyncio.wait({self.ended})
 
     async def end(self) -> None:
-        """Stop the server if it runs, wait for that, and remove its directory."""
+        """Stop the server, wait for its exit and remove its directory."""
         if self._lifeline >= 0:
             _lifelines.discard(self._lifeline)
-            os.close(self._lifeline)  # the guard sees its standard input end
+            os.close(self._lifeline)  # EOF on standard input makes the guard process stop the server
             self._lifeline = -1
         try:
             if self._guard is not None:
@@ -142,7 +140,7 @@ class GuardedServer:
         self.ended.set_result(reason)
 
     async def _hear(self) -> tuple[str, str]:
-        """The next word and its argument from the guard; ("", ...) if it has ended."""
+        """Read one (keyword, argument) line from the guard process. The keyword is empty at EOF."""
         assert self._guard is not None
         assert self._guard.stdout is not None
         word, _, argument = (await self._guard.stdout.readline()).decode().strip().partition(" ")
@@ -155,8 +153,8 @@ def _kill(pid: int) -> None:
             os.kill(pid, signal.SIGKILL)
 
 
-# Write ends of the pipes that keep the guards waiting. A forked child must not hold one: it would keep the
-# broker alive after the owner's death. (Children by exec do not inherit them.)
+# The write ends of the guard processes' input pipes. A forked child must close them, or the broker would
+# survive this process. They are closed automatically on exec.
 _lifelines: set[int] = set()
 
 

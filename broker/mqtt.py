@@ -1,4 +1,4 @@
-"""Any MQTT 3.1.1 broker, through one of two client libraries behind the same contract."""
+"""Create a transport to any MQTT 3.1.1 broker, using either gmqtt or aiomqtt."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ Client = Literal["gmqtt", "aiomqtt"]
 
 
 def module_of(client: Client) -> str:
-    """The module with the transport on this client library, for whoever wants it imported before."""
+    """Return the name of the adapter module for a client library, so that it can be preloaded."""
     return f"vicinal.broker.{client}_client"
 
 
@@ -23,17 +23,16 @@ def make_transport(
     on_lost: OnLost | None = None,
     will: Will | None = None,
 ) -> Transport:
-    """A transport, not yet opened, on the named client library; the other one is not imported.
+    """Create an unopened transport, importing only the chosen client library.
 
     Args:
-        client: ``"gmqtt"``: several times less CPU per message. ``"aiomqtt"``: the widespread one.
-        address, client_id, on_message, on_lost, will: see ``Transport``. On NATS and Mosquitto any
-            authenticated user who connects with the client id of another takes its place: choose ids
-            that cannot be guessed.
+        client: ``"gmqtt"``, or ``"aiomqtt"``, which is more widely used but takes several times the CPU.
+        address, client_id, on_message, on_lost, will: see ``Transport``. Choose client ids that cannot be
+            guessed: on NATS and Mosquitto, any authenticated user can displace a client by reusing its id.
     Raises:
         ValueError: for any other client.
     """
-    # Imported late: an agent process pays for the start and the memory of one library, not of both.
+    # Import lazily, so that an agent process loads only one client library.
     if client == "gmqtt":
         from vicinal.broker.gmqtt_client import GmqttTransport
 

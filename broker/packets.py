@@ -1,4 +1,4 @@
-"""MQTT 3.1.1 as far as a proxy must understand it: whole packets out of bytes, their topics, who connects."""
+"""A minimal MQTT 3.1.1 parser for the fault proxy: packet framing, topics and client identity."""
 
 from __future__ import annotations
 
@@ -15,28 +15,28 @@ class BadStream(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Client:
-    """Who is at the other end of a connection, by its own account."""
+    """The client id and user name that a client states in its CONNECT packet."""
 
     client_id: str
     user: str | None = None
 
 
 class Splitter:
-    """Cuts a stream of bytes into whole MQTT packets."""
+    """A parser that splits a byte stream into complete MQTT packets."""
 
     def __init__(self) -> None:
         self._rest = b""
         self._pieces: list[bytes] = []
-        self._missing = 0  # bytes until the packet that has begun may be whole
+        self._missing = 0  # bytes still needed to complete the current packet
 
     def feed(self, data: bytes) -> list[bytes]:
-        """Every packet that is complete with this.
+        """Add bytes to the stream and return the packets that they complete.
 
         Raises:
-            BadStream: if the bytes so far cannot be the beginning of a packet, or only of an oversized one.
+            BadStream: if the stream is not valid MQTT framing, or a packet is too large.
         """
         if self._missing > len(data):
-            # A large packet is put together once, not once per read.
+            # Collect the pieces and join them once, to avoid copying a large packet on every read.
             self._pieces.append(data)
             self._missing -= len(data)
             return []
@@ -66,7 +66,7 @@ class Splitter:
 
 
 def _body(packet: bytes) -> int:
-    """Where the variable header of a whole packet begins."""
+    """Return the offset of a complete packet's variable header."""
     body = 2
     while packet[body - 1] & 0x80:
         body += 1
@@ -74,7 +74,7 @@ def _body(packet: bytes) -> int:
 
 
 def _text(packet: bytes, start: int) -> tuple[str, int]:
-    """A length-prefixed string and where it ends.
+    """Read a length-prefixed string, and return it with its end offset.
 
     Raises:
         BadStream: if the packet ends before it.
@@ -86,7 +86,7 @@ def _text(packet: bytes, start: int) -> tuple[str, int]:
 
 
 def topic_of(packet: bytes) -> str:
-    """The topic of a whole PUBLISH packet.
+    """Return the topic of a complete PUBLISH packet.
 
     Raises:
         BadStream: if it has none.
@@ -95,7 +95,7 @@ def topic_of(packet: bytes) -> str:
 
 
 def client_of(packet: bytes) -> Client:
-    """Who a whole CONNECT packet says it is from.
+    """Return the client identity stated in a complete CONNECT packet.
 
     Raises:
         BadStream: if it cannot be read.
@@ -104,8 +104,8 @@ def client_of(packet: bytes) -> Client:
     if start + 4 > len(packet):
         raise BadStream("a CONNECT packet that is too short")
     flags = packet[start + 1]
-    client_id, start = _text(packet, start + 4)  # level, flags and keep-alive lie between
-    if flags & 0x04:  # a will: topic and payload
+    client_id, start = _text(packet, start + 4)  # skip the protocol level, flags and keep-alive
+    if flags & 0x04:  # skip the last will's topic and payload
         _, start = _text(packet, start)
         _, start = _text(packet, start)
     return Client(client_id, _text(packet, start)[0] if flags & 0x80 else None)

@@ -1,7 +1,7 @@
-"""Where a server of one's own keeps its files: in memory if the system has a folder for that, else on disk.
+"""Choose the directory for the embedded broker's files: in memory if possible, otherwise on disk.
 
-A broker keeps a few hundred bytes an agent for those who come later. They must outlive its death and no more
-than the run, so they need no disk; and a run must not stop because somebody else has filled the disk.
+The broker retains a few hundred bytes per agent. They must survive a broker crash but not the run, so memory
+is enough, and a full disk then cannot stop the run.
 """
 
 from __future__ import annotations
@@ -13,21 +13,20 @@ from pathlib import Path
 
 from vicinal.broker.transport import BrokerError
 
-# Linux keeps it in memory, up to half of what the machine has. macOS has nothing like it.
+# An in-memory file system on Linux, limited to half of the RAM. macOS has no equivalent.
 MEMORY = Path("/dev/shm")
-# Bytes that must be free. The retained messages of 1,023 agents take 0.4 MB; a nats-server removes outdated
-# ones a few MB at a time, and was seen with up to 4.6 MB (docs/checks/broker_store.py). Its log keeps up to
-# 8 MB.
+# The required free space in bytes. Retained messages of 1,023 agents take 0.4 MB. nats-server removes old
+# ones a few MB at a time, and peaked at 4.6 MB (docs/checks/broker_store.py). Its log takes up to 8 MB.
 ROOM = 16_000_000
 
 
 def make(avoid: Path | None = None) -> Path:
-    """Make a directory that nobody else may enter (mode 0700), in the first place that has room for it.
+    """Create a private directory (mode 0700) in the first candidate folder with enough space.
 
     Args:
-        avoid: a place that failed before; tried last.
+        avoid: a folder that failed before, which is tried last.
     Raises:
-        BrokerError: if there is no such place; naming each and what is wrong with it.
+        BrokerError: if no folder is usable. The text gives the reason for each.
     """
     wrong = []
     for place in sorted(_places(), key=lambda place: place == avoid):
@@ -45,7 +44,7 @@ def _places() -> list[Path]:
     places = [MEMORY] if MEMORY.is_dir() else []
     try:
         return [*places, Path(tempfile.gettempdir())]
-    except OSError as error:  # it has tried to write in several
+    except OSError as error:  # gettempdir found no writable folder
         if places:
             return places
         raise BrokerError(f"cannot store the broker's files: {error.strerror or error} (TMPDIR)") from None
@@ -54,7 +53,7 @@ def _places() -> list[Path]:
 def _made(place: Path) -> Path:
     directory = Path(tempfile.mkdtemp(prefix="vicinal-broker-", dir=place))
     try:
-        # What counts is whether it can be written, which the numbers of a file system do not say for sure.
+        # Write a test file, because file system statistics do not prove that writing works.
         probe = directory / "probe"
         probe.write_bytes(bytes(4096))
         probe.unlink()

@@ -1,4 +1,4 @@
-"""How many processors this process may keep busy."""
+"""Count the processors that are available to this process."""
 
 from __future__ import annotations
 
@@ -6,18 +6,18 @@ import math
 import os
 from pathlib import Path
 
-# Of the control group that a container sees as its own.
+# The path at which a container sees its own control group.
 CGROUP = Path("/sys/fs/cgroup")
 
 
 def processors() -> int:
-    """At least 1: those it may run on, and no more than its container's share of the machine."""
+    """Return the number of usable processors (at least 1), limited by CPU affinity and container quota."""
     there = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
     return max(1, math.ceil(min(there, _share())))
 
 
 def _share() -> float:
-    """How many processors' time the container may take, by either version of control groups; or infinite."""
+    """Return the cgroup v2 or v1 CPU quota as a number of processors, or infinity if there is none."""
     try:
         quota, period = (CGROUP / "cpu.max").read_text().split()
     except (OSError, ValueError):
@@ -28,5 +28,5 @@ def _share() -> float:
             return math.inf
     try:
         return int(quota) / int(period) if int(quota) > 0 else math.inf
-    except (ValueError, ZeroDivisionError):  # "max"
+    except (ValueError, ZeroDivisionError):  # the quota "max" means unlimited
         return math.inf

@@ -1,9 +1,8 @@
-"""A proxy between MQTT clients and their broker that loses, delays, repeats and reorders messages.
+"""An MQTT proxy that drops, delays, duplicates and reorders messages, for tests and fault injection.
 
-It reads the framing of MQTT 3.1.1 (``vicinal.broker.packets``) and touches PUBLISH packets at QoS 0 only;
-every other packet passes as it came and in its order. What becomes of a PUBLISH a ``Fate`` decides
-(``vicinal.broker.weather``), which may be exchanged at any time. For tests and for faults on purpose: it
-listens on the loopback interface only, unless it has a certificate to be known by.
+The proxy parses MQTT 3.1.1 framing (``vicinal.broker.packets``) and affects only PUBLISH packets at QoS 0.
+Other packets pass unchanged and in order. A replaceable delivery model (``vicinal.broker.weather``) chooses
+the faults. Without a TLS certificate, the proxy listens only on loopback addresses.
 """
 
 from __future__ import annotations
@@ -35,33 +34,29 @@ if TYPE_CHECKING:
 
     from vicinal.broker.weather import Fate
 
-# What one direction of one connection may hold back. Beyond it packets are lost and counted: as in a network
-# whose buffers are full.
+# The maximum bytes of delayed packets per connection and direction. Further packets are dropped and counted.
 HELD_BYTES = 16 * 1024 * 1024
 CONNECT_TIMEOUT = 5.0
 
 
 class Proxy:
-    """Listens and connects every client to the broker; an async context manager.
+    """A fault-injecting proxy in front of a broker, usable as an async context manager.
 
-    A client of the broker's own kind notices nothing but the faults: if one side closes its connection or
-    dies, the other side's is closed.
+    Apart from the faults the proxy is transparent: when one side closes or dies, it closes the other side.
 
     Args:
         target: the broker.
-        fate: of every PUBLISH at QoS 0.
-        seed: with it, the k-th PUBLISH of a user in one direction draws the same numbers in every run.
-        host: the address to listen on; without a certificate a loopback address.
-        port: to listen on; 0: any that is free.
-        context: the certificate that clients are shown, who then speak TLS up to here; needed for a broker
-            behind TLS.
-
+        fate: the delivery model for PUBLISH packets at QoS 0.
+        seed: fixes the random numbers for each user's k-th PUBLISH in each direction.
+        host: the address to listen on, which must be a loopback address without a certificate.
+        port: the port to listen on; 0 selects a free port.
+        context: the TLS context for client connections. Required if the broker uses TLS.
     Attributes:
-        fate: may be exchanged at any time.
-        counts: ``passed``, ``lost``, ``delayed``, ``repeated``: what became of PUBLISH packets; ``overflow``:
-            lost because too much was held back; ``broken``: connections cut because they did not speak MQTT.
+        fate: the delivery model, which may be replaced at any time.
+        counts: PUBLISH packets that were ``passed``, ``lost``, ``delayed``, ``repeated`` or dropped by buffer
+            ``overflow``, and connections closed as ``broken`` for invalid MQTT.
     Raises:
-        ValueError: if there is no certificate, and the broker is behind TLS or ``host`` no loopback address.
+        ValueError: if a certificate is required but missing.
     """
 
     def __init__(
@@ -86,7 +81,7 @@ class Proxy:
         self._generators: dict[tuple[str, bool], random.Random] = {}
 
     async def start(self) -> Address:
-        """Listen; returns where, without user and password."""
+        """Start listening, and return the proxy's address without credentials."""
         loop = asyncio.get_running_loop()
         self._server = await loop.create_server(
             lambda: _End(self, up=True), self._host, self._port, ssl=self._context
@@ -94,7 +89,7 @@ class Proxy:
         return Address(self._host, self._server.sockets[0].getsockname()[1])
 
     async def stop(self) -> None:
-        """Cut every connection and listen no longer. Safe to call twice."""
+        """Abort all connections and stop listening. Safe to call twice."""
         if self._server is None:
             return
         self._server.close()
@@ -121,7 +116,7 @@ class Proxy:
         for end in list(self._ends):
             end.abort()
 
-    # -- for connections -----------------------------------------------------------------------------
+    # Connection handling
 
     def _accepted(self, client: _End) -> None:
         self._ends.add(client)
@@ -137,11 +132,12 @@ class Proxy:
         try:
             async with asyncio.timeout(CONNECT_TIMEOUT):
                 await loop.create_connection(lambda: client.peer, target.host, target.port, ssl=context)
-        except OSError:  # a TimeoutError is one
+        except OSError:  # this includes TimeoutError
             client.abort()
 
     def _generator(self, client: Client, up: bool) -> random.Random:
-        # Kept from one connection to the next, or each would begin with the same losses.
+        # Reuse the random generator after a reconnection, or every connection would start with the same
+        # losses.
         name = client.user if client.user is not None else client.client_id
         if (name, up) not in self._generators:
             self._generators[name, up] = random.Random(f"{self._seed} {name} {up}")
@@ -149,10 +145,10 @@ class Proxy:
 
 
 class _End(asyncio.Protocol):
-    """One end of one connection: reads, and has its peer write.
+    """One side of a proxied connection, which forwards its input to the other side.
 
     Args:
-        up: whether what is read here goes to the broker.
+        up: whether this side's input goes to the broker.
     """
 
     peer: _End
@@ -165,7 +161,7 @@ class _End(asyncio.Protocol):
         self._splitter = Splitter()
         self._client = Client("")
         self._rng: random.Random | None = None
-        # To be written by the peer: (when, order, packet).
+        # A heap of delayed packets: (due time, sequence number, packet).
         self._held: list[tuple[float, int, bytes]] = []
         self._held_bytes = self._order = 0
         self._timer: asyncio.TimerHandle | None = None
@@ -174,7 +170,7 @@ class _End(asyncio.Protocol):
         assert isinstance(transport, asyncio.Transport)
         self._transport = transport
         if self._up:
-            transport.pause_reading()  # until the broker is there
+            transport.pause_reading()  # reading resumes once the broker is connected
             self._proxy._accepted(self)
         else:
             self._proxy._ends.add(self)
@@ -197,7 +193,7 @@ class _End(asyncio.Protocol):
             self.peer._write(b"".join(out))
 
     def _treat(self, packet: bytes, out: list[bytes]) -> None:
-        """Append what is to leave at once; hold what is to leave later."""
+        """Append a packet to ``out``, delay it or drop it, according to the delivery model."""
         kind = packet[0] >> 4
         if kind == PUBLISH and not packet[0] & 0x06:
             proxy = self._proxy
@@ -216,7 +212,7 @@ class _End(asyncio.Protocol):
         if kind == CONNECT and self._up:
             self._client = self.peer._client = client_of(packet)
         if kind == DISCONNECT and self._held:
-            # A goodbye does not overtake what was said before it.
+            # DISCONNECT must not overtake delayed messages.
             self._hold(packet, max(self._held)[0] - self._loop.time() + 1e-4)
         else:
             out.append(packet)
@@ -255,8 +251,8 @@ class _End(asyncio.Protocol):
         if self._transport is not None and not self._closed:
             self._transport.write(data)
 
-    # A peer that does not read fast enough is not read for either: the proxy buffers no more than one write
-    # buffer and what it holds back on purpose.
+    # Apply backpressure: stop reading from one side while the other cannot keep up. The proxy then holds only
+    # one write buffer and the deliberately delayed packets.
     def pause_writing(self) -> None:
         if self.peer._transport is not None:
             self.peer._transport.pause_reading()
@@ -269,11 +265,11 @@ class _End(asyncio.Protocol):
         self._closed = True
         self._proxy._ends.discard(self)
         self.peer._drop_held()
-        if not self._held:  # what is under way to the other side still arrives, then the end
+        if not self._held:  # otherwise the other side is closed after the delayed packets are delivered
             self.peer._close()
 
     def _drop_held(self) -> None:
-        """Forget what would have gone to the peer, which has gone."""
+        """Discard the delayed packets, because their receiver has disconnected."""
         self._held.clear()
         self._held_bytes = 0
         if self._timer is not None:

@@ -1,7 +1,7 @@
-"""TLS on a connection to a broker: what is trusted, what is shown, and what went wrong, in one line.
+"""Build TLS contexts for broker connections, and explain certificate errors in one line.
 
-Every text names the file or the broker, what was seen and what is expected. A certificate that does not
-fit today does not fit in a second either, so these errors are never tried again.
+Each error names the file or broker, the problem and the expected value. Certificate errors are permanent, so
+they are never retried.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from vicinal.broker.transport import BadCertificate
 if TYPE_CHECKING:
     from vicinal.broker.transport import Address
 
-# Ends of alerts in OpenSSL's words, sent by a broker that has seen our certificate, or none.
+# OpenSSL alert text -> explanation, for a broker that rejects or misses the client certificate.
 _ALERTS = {
     "certificate required": "the broker asks for a client certificate and got none",
     "certificate expired": "the broker refuses the client certificate {cert}: it has expired",
@@ -28,9 +28,9 @@ _ALERTS = {
     "unknown ca": "the broker refuses the client certificate {cert}: its issuer is unknown",
     "handshake failure": "the broker refuses the handshake; it may ask for a client certificate",
 }
-# OpenSSL's X509_V_ERR_*: an authority that was not given.
+# The OpenSSL X509_V_ERR_* codes for an unknown certificate authority.
 _UNTRUSTED = {2, 18, 19, 20, 21}
-# Said when a connection breaks before a word: the alert that told why is often lost with the connection.
+# A hint for connections that close before any reply. The TLS alert with the reason is often lost.
 HANGS_UP = (
     "; a broker hangs up like this if the port does not speak TLS or if it wants a client certificate (cert "
     "and key) and received none"
@@ -40,7 +40,7 @@ _SEQUENCE, _UTC_TIME = 0x30, 0x17  # DER tags
 
 
 def context(address: Address) -> ssl.SSLContext:
-    """What a connection to this broker trusts and shows.
+    """Return the TLS context for a broker, with the trusted authority and any client certificate.
 
     Raises:
         BadCertificate: naming the file that cannot be used.
@@ -50,7 +50,7 @@ def context(address: Address) -> ssl.SSLContext:
     return _context(address.ca, address.cert, address.key, stamps)
 
 
-# A process with many connections reads its files once, unless they change.
+# Cache contexts, so that a process with many connections rereads certificate files only if they change.
 @functools.lru_cache(maxsize=8)
 def _context(ca: str | None, cert: str | None, key: str | None, stamps: tuple[int, ...]) -> ssl.SSLContext:
     try:
@@ -58,12 +58,12 @@ def _context(ca: str | None, cert: str | None, key: str | None, stamps: tuple[in
     except ssl.SSLError:
         raise BadCertificate(f"ca = {ca}: holds no certificate; expected PEM") from None
     if ca is not None:
-        # Python 3.13 asks for extensions that an authority made by `openssl req -x509` lacks. They guard
-        # against what strangers sign; this authority was named.
+        # Python 3.13's strict mode requires extensions that `openssl req -x509` omits. They protect against
+        # third-party authorities, and the user has chosen this authority explicitly.
         made.verify_flags &= ~ssl.VERIFY_X509_STRICT
     if cert is not None:
         try:
-            # Without a function OpenSSL would ask the terminal.
+            # Without a password callback, OpenSSL would prompt on the terminal.
             made.load_cert_chain(cert, key, password=lambda: b"")
         except ssl.SSLError as error:
             if error.reason == "KEY_VALUES_MISMATCH":
@@ -83,7 +83,7 @@ def _context(ca: str | None, cert: str | None, key: str | None, stamps: tuple[in
 
 
 def explained(error: BaseException | str, address: Address) -> BadCertificate | None:
-    """The same failure in the user's words, if it is one of certificates; None if it is something else."""
+    """Translate a TLS failure into a readable BadCertificate. Return None for other errors."""
     if isinstance(error, ssl.SSLCertVerificationError):
         return BadCertificate(f"{address}: {_verification(error, address)}")
     text = str(error).lower().replace("_", " ")
@@ -120,28 +120,28 @@ def _stamp(name: str, path: str) -> int:
 
 
 def _validity(pem: str) -> tuple[datetime.datetime, datetime.datetime]:
-    """From when and until when the first certificate of a file is valid. OpenSSL has parsed it before.
+    """Return the validity period of the first certificate in a PEM file that OpenSSL has already loaded.
 
-    Python's ``ssl`` tells that of a peer's certificate only. RFC 5280, section 4.1: Certificate ::=
+    Python's ``ssl`` module exposes this only for a peer's certificate. RFC 5280, section 4.1: Certificate ::=
     SEQUENCE { SEQUENCE { [0] version, serial, algorithm, issuer, SEQUENCE { from, until }, ... } ... }.
     """
     begin, end = _CERTIFICATE
     der = ssl.PEM_cert_to_DER_cert(begin + pem.partition(begin)[2].partition(end)[0] + end)
     inside = _parts(_parts(der)[0][1])[0][1]
-    # Version and serial number are no sequences: algorithm, issuer and validity are the first three.
+    # The validity is the third SEQUENCE, after algorithm and issuer. Version and serial have other types.
     times = _parts([value for tag, value in _parts(inside) if tag == _SEQUENCE][2])
     first, last = (_time(tag, value.decode("ascii")) for tag, value in times)
     return first, last
 
 
 def _time(tag: int, text: str) -> datetime.datetime:
-    if tag == _UTC_TIME:  # two digits of the year: 1950 to 2049
+    if tag == _UTC_TIME:  # a two-digit year means 1950 to 2049
         text = ("20" if int(text[:2]) < 50 else "19") + text
     return datetime.datetime.strptime(text, "%Y%m%d%H%M%SZ").replace(tzinfo=datetime.UTC)
 
 
 def _parts(der: bytes) -> list[tuple[int, bytes]]:
-    """The DER values that stand one after another: (tag, content) each."""
+    """Split concatenated DER values into (tag, content) pairs."""
     found, at = [], 0
     while at < len(der):
         tag, size = der[at], der[at + 1]

@@ -1,10 +1,10 @@
-"""Topics, built and parsed in one place. ``Topic.parse(str(topic)) == topic`` for every topic.
+"""Build and parse MQTT topics. ``Topic.parse(str(topic)) == topic`` holds for every topic.
 
-<run>/<src>/say            what src says to all who listen to it
-<run>/<src>/to/<dst>       what src says to dst alone
-<run>/<src>/status         retained: up, done; down by last will
-<run>/<src>/telemetry      batches of measurements for whoever records
-<run>/<src>/report         where no runner asks: how far it is and, retained, what came of it
+<run>/<src>/say            broadcasts from src
+<run>/<src>/to/<dst>       direct messages from src to dst
+<run>/<src>/status         the retained status, and the last will
+<run>/<src>/telemetry      batches of measurements for the recorder
+<run>/<src>/report         progress and the retained result, in runs without a runner
 """
 
 from __future__ import annotations
@@ -12,14 +12,14 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
-# One level of a topic. Nothing that MQTT (/ + #) or NATS (. > * and blanks) gives a meaning to.
+# A valid topic level. It excludes the special characters of MQTT (/ + #) and NATS (. > * and blanks).
 LEVEL = re.compile(r"[A-Za-z0-9_-]{1,64}\Z")
 
 SAY, TO, STATUS, TELEMETRY, REPORT = "say", "to", "status", "telemetry", "report"
 
 
 class BadTopic(ValueError):
-    """A topic that none of ours looks like."""
+    """A topic does not match any of vicinal's topic patterns."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,45 +62,45 @@ class Topic:
 
 
 def say(run: str, src: str) -> str:
-    """Where ``src`` says what all its listeners may read."""
+    """Return the topic for broadcasts from ``src``."""
     return f"{run}/{src}/{SAY}"
 
 
 def to(run: str, src: str, dst: str) -> str:
-    """Where ``src`` says what only ``dst`` may read."""
+    """Return the topic for direct messages from ``src`` to ``dst``."""
     return f"{run}/{src}/{TO}/{dst}"
 
 
 def status(run: str, src: str) -> str:
-    """Where ``src`` keeps its retained status."""
+    """Return the topic for the retained status of ``src``."""
     return f"{run}/{src}/{STATUS}"
 
 
 def telemetry(run: str, src: str) -> str:
-    """Where ``src`` publishes measurements of itself."""
+    """Return the topic for measurements from ``src``."""
     return f"{run}/{src}/{TELEMETRY}"
 
 
 def report(run: str, src: str) -> str:
-    """Where ``src`` reports how far it is and keeps its retained result."""
+    """Return the topic for the progress reports and retained result of ``src``."""
     return f"{run}/{src}/{REPORT}"
 
 
 def everything_of(run: str) -> str:
-    """The filter of a recorder: every topic of a run."""
+    """Return the filter that matches every topic of a run."""
     return f"{run}/#"
 
 
 def all_telemetry(run: str) -> str:
-    """The filter for the telemetry of every agent of a run."""
+    """Return the filter that matches the telemetry of all agents in a run."""
     return f"{run}/+/{TELEMETRY}"
 
 
 def all_status(run: str) -> str:
-    """The filter for the status of every agent of a run."""
+    """Return the filter that matches the statuses of all agents in a run."""
     return f"{run}/+/{STATUS}"
 
 
 def all_reports(run: str) -> str:
-    """The filter for the reports of every agent of a run."""
+    """Return the filter that matches the reports of all agents in a run."""
     return f"{run}/+/{REPORT}"

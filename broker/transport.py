@@ -1,8 +1,7 @@
-"""The contract between an agent's process and whatever carries its messages.
+"""The interface between an agent's process and an MQTT client library.
 
-A transport delivers opaque payloads on topics, at most once and in no promised order: agents retransmit
-what matters themselves. Every MQTT client sits behind this one page; ``vicinal.broker.mqtt.make_transport``
-chooses among them.
+A transport delivers opaque payloads on topics, at most once and in no guaranteed order. Agents do their own
+retransmission. ``vicinal.broker.mqtt.make_transport`` selects an implementation.
 """
 
 from __future__ import annotations
@@ -17,20 +16,17 @@ from urllib.parse import unquote, urlsplit
 OnMessage = Callable[[str, bytes], None]
 OnLost = Callable[[str], None]
 
-# What may wait in a connection's write buffer. A publish beyond it is dropped and counted, never queued
-# without bound: the protocol's own retransmission heals the loss.
+# The size of a connection's write buffer. Further messages are dropped and counted; agents retransmit them.
 WRITE_LIMIT = 8 * 1024 * 1024
-# A packet that comes in may be so long; our own brokers pass payloads of half of it. One that is longer ends
-# the connection.
+# A larger incoming packet closes the connection. The embedded broker limits payloads to half this size.
 PACKET_LIMIT = 8 * 1024 * 1024
-# Messages of one connection that are handed on in one turn of the event loop. A flood on one connection must
-# not keep the loop from timers, from the control socket and from other connections: 256 take a few
-# milliseconds.
+# The maximum messages dispatched per connection and event loop iteration, which takes a few milliseconds. A
+# flood on one connection then cannot starve timers, the control socket or other connections.
 TURN = 256
 
 
 class BrokerError(Exception):
-    """Something between this process and the broker is wrong; the text names the broker and what it said."""
+    """The base class of broker connection errors. The text names the broker and its response."""
 
 
 class BrokerUnreachable(BrokerError):
@@ -38,39 +34,36 @@ class BrokerUnreachable(BrokerError):
 
 
 class BrokerRefused(BrokerError):
-    """The broker answered and said no: wrong user or password, client id rejected, protocol not spoken.
+    """The broker refused the connection because of the credentials, client id or protocol version.
 
     Attributes:
-        transient: whether it may say yes later: a broker that is just starting is "unavailable".
+        transient: whether a retry may succeed, as with a broker that is still starting.
     """
 
     transient: bool = False
 
 
 class BadCertificate(BrokerError):
-    """TLS cannot be spoken as asked: a file that cannot be used, or a certificate that one side refuses.
-
-    Trying again does not mend it.
-    """
+    """TLS failed because a file is unusable or one side rejected a certificate. Retrying does not help."""
 
 
 class NotPermitted(BrokerError):
-    """The broker refused a subscription. (Not every broker tells: Mosquitto filters at delivery instead.)"""
+    """The broker refused a subscription. Mosquitto never reports this, and filters at delivery instead."""
 
 
 @dataclass(frozen=True, slots=True)
 class Address:
-    """Where a broker listens and who we are there.
+    """A broker's address, with credentials and TLS settings.
 
     Attributes:
-        host: name or address.
+        host: the host name or IP address.
         port: 1-65535.
-        user: user name, or None for an anonymous connection.
-        password: its password; never shown by ``repr``.
-        tls: whether the connection is encrypted and the broker's certificate verified.
-        ca: path of the certificates that the broker's must be signed by; None: those the system trusts.
-        cert, key: paths of a certificate to show to the broker and of its private key; None shows none.
-        others: hosts and ports of further servers of the same cluster, for when this one cannot be reached.
+        user: the user name, or None for an anonymous connection.
+        password: the password, which ``repr`` omits.
+        tls: whether to encrypt the connection and verify the broker's certificate.
+        ca: the path of the trusted authorities; None uses the system's.
+        cert, key: the paths of a client certificate and its private key, or None.
+        others: (host, port) of fallback servers in the same cluster.
     """
 
     host: str
@@ -87,20 +80,20 @@ class Address:
         return f"{'mqtts' if self.tls else 'mqtt'}://{self.host}:{self.port}"
 
     def turn(self, attempt: int) -> Address:
-        """Where to try it for the so-manieth time, from 0: at one server of the cluster after the other."""
+        """Return the address for a connection attempt (from 0), cycling through the cluster's servers."""
         if not self.others:
             return self
         host, port = ((self.host, self.port), *self.others)[attempt % (1 + len(self.others))]
         return replace(self, host=host, port=port, others=())
 
     def place(self) -> dict[str, Any]:
-        """Where it is and how TLS is spoken there, without user and password; JSON-able."""
+        """Return the address and TLS settings as JSON data, without user and password."""
         others = {"others": [list(other) for other in self.others]} if self.others else {}
         return {**{name: getattr(self, name) for name in _PLACE}, **others}
 
     @classmethod
     def at(cls, place: Mapping[str, Any], user: str | None, password: str | None) -> Address:
-        """The address of this user at a ``place``."""
+        """Build an address from the output of ``place`` and a user's credentials."""
         others = tuple((str(host), int(port)) for host, port in place.get("others", ()))
         return cls(user=user, password=password, others=others, **{name: place[name] for name in _PLACE})
 
@@ -109,16 +102,16 @@ _PLACE = ("host", "port", "tls", "ca", "cert", "key")
 
 
 def parse_url(url: str, *, ca: str | None = None, cert: str | None = None, key: str | None = None) -> Address:
-    """Read ``mqtt://[user[:password]@]host[:port]``; ``mqtts://`` means TLS.
+    """Parse ``mqtt://[user[:password]@]host[:port]``. The scheme ``mqtts://`` enables TLS.
 
     Args:
         url: the URL.
-        ca, cert, key: as in ``Address``; for TLS only.
+        ca, cert, key: as in ``Address``; allowed only with TLS.
     Raises:
-        ValueError: naming what is wrong with the URL.
+        ValueError: if the URL or the combination of options is invalid.
     """
     parts = urlsplit(url)
-    shown = re.sub(r"//.*@", "//***@", url)  # errors are shared, passwords are not
+    shown = re.sub(r"//.*@", "//***@", url)  # keep passwords out of error messages
     if parts.scheme not in ("mqtt", "mqtts"):
         raise ValueError(f"broker URL {shown!r}: expected mqtt://HOST:PORT or mqtts://HOST:PORT")
     if not parts.hostname:
@@ -131,7 +124,7 @@ def parse_url(url: str, *, ca: str | None = None, cert: str | None = None, key: 
         raise ValueError(f"broker URL {shown!r}: nothing may follow the port")
     tls = parts.scheme == "mqtts"
     for name, value in (("ca", ca), ("cert", cert), ("key", key)):
-        if value is not None and not tls:  # whoever names a certificate wants no connection in the clear
+        if value is not None and not tls:  # a user that passes a certificate expects encryption
             raise ValueError(
                 f"broker URL {shown!r}: {name} = {value} is of no use without TLS; expected mqtts://"
             )
@@ -151,7 +144,7 @@ def parse_url(url: str, *, ca: str | None = None, cert: str | None = None, key: 
 
 @dataclass(frozen=True, slots=True)
 class Will:
-    """What the broker publishes, retained, when this connection is lost without a goodbye."""
+    """An MQTT last will: the retained message that the broker publishes after an unclean disconnect."""
 
     topic: str
     payload: bytes
@@ -186,11 +179,11 @@ class Transport(abc.ABC):
 
     @abc.abstractmethod
     async def open(self, timeout: float = 5.0) -> None:
-        """Connect and wait for the broker's acceptance.
+        """Connect and wait until the broker accepts the connection.
 
         Raises:
-            BrokerUnreachable: nobody answered within ``timeout`` seconds, or the connection broke first.
-            BrokerRefused: the broker said no.
+            BrokerUnreachable: if there is no answer within ``timeout`` seconds, or the connection breaks.
+            BrokerRefused: if the broker refuses the connection.
         """
 
     @abc.abstractmethod
@@ -204,15 +197,15 @@ class Transport(abc.ABC):
 
     @abc.abstractmethod
     def publish(self, topic: str, payload: bytes, *, retain: bool = False) -> None:
-        """Hand a message to the connection at QoS 0 and return at once.
+        """Queue a message at QoS 0 without blocking. Delivery is not guaranteed.
 
-        Never blocks and never raises for a lost connection or a full buffer: such a message counts in
-        ``dropped``. That it was handed over says nothing about delivery.
+        If the connection is lost or the buffer is full, the message is counted in ``dropped`` and no error is
+        raised.
         """
 
     @abc.abstractmethod
     async def close(self) -> None:
-        """Write out what was published, say goodbye (so that the will does not fire) and disconnect.
+        """Flush pending messages and disconnect cleanly, so that the last will is not published.
 
         Safe to call twice and on a connection that was never opened or is already lost.
         """

@@ -1,8 +1,7 @@
-"""A network in memory and in virtual time: topics, retained messages, last wills, random delays, seeded.
+"""A seeded in-memory broker in virtual time, with topics, retained messages and last wills.
 
-Behaves as a broker would towards its clients, but every delivery takes a random time of its own, so
-messages overtake one another. Time advances from event to event; nothing waits. Two networks with the same
-seed, driven alike, deliver the same messages in the same order at the same times.
+Each delivery has an independent random delay, so messages can be reordered. Time jumps from event to event.
+The same seed and the same inputs give the same deliveries at the same times.
 """
 
 from __future__ import annotations
@@ -15,15 +14,15 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from vicinal.broker.transport import OnMessage, Will
 
-# How a message fares between two clients: the delays, in virtual seconds, of every copy that arrives.
-# An empty sequence is a loss, two values are a duplicate. This is where faults plug in.
+# A delivery model, the hook for link faults. It returns the delay of each delivered copy in virtual seconds:
+# an empty sequence is a loss, and two values are a duplicate.
 Fate = Callable[[random.Random, str, str, str, float], Sequence[float]]
 
 DEFAULT_DELAY = (0.0005, 0.02)
 
 
 def uniform_delay(low: float = DEFAULT_DELAY[0], high: float = DEFAULT_DELAY[1]) -> Fate:
-    """Every message arrives once, after a time uniform in [low, high] virtual seconds.
+    """Return a model that delivers each message once, after a uniform delay in [low, high] virtual seconds.
 
     Raises:
         ValueError: unless 0 <= low <= high.
@@ -38,19 +37,18 @@ def uniform_delay(low: float = DEFAULT_DELAY[0], high: float = DEFAULT_DELAY[1])
 
 
 class Stalled(Exception):
-    """Nothing is left to happen, or time is up, and what was waited for has not come."""
+    """A simulation cannot reach its goal: no events remain, time ran out, or an agent is blocked."""
 
 
 class VirtualNetwork:
-    """The broker and the network around it.
+    """A simulated broker and its network links.
 
     Args:
-        seed: of all delays.
-        fate: how each delivery fares; called with (generator, sender's name, receiver's name, topic, now).
-
+        seed: the seed for all delays.
+        fate: the delivery model, called with (random generator, sender, receiver, topic, now).
     Attributes:
         now: virtual seconds since the start.
-        delivered: messages handed to clients.
+        delivered: the number of messages delivered to clients.
     """
 
     def __init__(self, seed: int, fate: Fate | None = None) -> None:
@@ -65,23 +63,23 @@ class VirtualNetwork:
         self._retained: dict[str, tuple[str, bytes]] = {}
 
     def clock(self) -> float:
-        """The virtual time, as a function to hand to whoever reads a clock."""
+        """Return the virtual time. This method can stand in for ``time.monotonic``."""
         return self.now
 
     def connect(self, name: str, on_message: OnMessage, will: Will | None = None) -> VirtualClient:
-        """A client by this name; see ``VirtualClient``."""
+        """Connect and return a new client with this name."""
         return VirtualClient(self, name, on_message, will)
 
     def call_later(self, delay: float, action: Callable[[], None]) -> None:
-        """Run ``action`` in ``delay`` >= 0 virtual seconds; actions of equal time in order of asking."""
+        """Run ``action`` after ``delay`` >= 0 virtual seconds. Ties run in the order of scheduling."""
         heapq.heappush(self._events, (self.now + delay, self._order, action))
         self._order += 1
 
     def run(self, until: Callable[[], bool], limit: float) -> None:
-        """Let time pass until ``until()`` holds.
+        """Process events until ``until()`` holds.
 
         Raises:
-            Stalled: if nothing is left to happen or ``limit`` virtual seconds have passed before.
+            Stalled: if no events remain or virtual time passes ``limit``.
         """
         while not until():
             if not self._events:
@@ -93,10 +91,10 @@ class VirtualNetwork:
             action()
 
     def forget(self) -> None:
-        """Drop all that is retained, as a broker does whose store is lost."""
+        """Drop all retained messages, like a broker that has lost its store."""
         self._retained.clear()
 
-    # -- for clients ---------------------------------------------------------------------------------
+    # Operations called by VirtualClient
 
     def _publish(self, src: str, topic: str, payload: bytes, retain: bool) -> None:
         if retain:
@@ -153,9 +151,9 @@ class VirtualClient:
     """One client of a virtual network.
 
     Attributes:
-        name: how the network's fate calls it.
+        name: the client's name in the delivery model.
         on_message: called with (topic, payload).
-        connected: whether messages still reach it.
+        connected: whether the client still receives messages.
     """
 
     def __init__(self, network: VirtualNetwork, name: str, on_message: OnMessage, will: Will | None) -> None:
@@ -163,22 +161,22 @@ class VirtualClient:
         self._network = network
 
     def subscribe(self, topics: Sequence[str]) -> None:
-        """Read these topics or filters from now on; what is retained there comes after its delay."""
+        """Subscribe to topics or filters. Retained messages arrive after the usual delay."""
         self._network._subscribe(self, topics)
 
     def publish(self, topic: str, payload: bytes, *, retain: bool = False) -> None:
-        """Send to whoever reads the topic; a lost client's messages go nowhere."""
+        """Send a message to the topic's subscribers. Do nothing if this client is disconnected."""
         if self.connected:
             self._network._publish(self.name, topic, payload, retain)
 
     def close(self) -> None:
-        """Leave with a goodbye: the will does not fire."""
+        """Disconnect cleanly, without publishing the last will."""
         if self.connected:
             self.connected = False
             self._network._disconnect(self)
 
     def abort(self) -> None:
-        """Leave without one: the will is published, retained."""
+        """Disconnect abruptly, which publishes the last will as a retained message."""
         if self.connected:
             self.close()
             if self.will is not None:

@@ -1,4 +1,4 @@
-"""What becomes of messages that pass a proxy: lost, repeated, delayed, overtaken by others."""
+"""Delivery models for the fault proxy: random loss, duplication, delay and reordering."""
 
 from __future__ import annotations
 
@@ -8,29 +8,30 @@ from dataclasses import dataclass
 
 from vicinal.broker.packets import Client
 
-# How much later a reordered packet leaves, in seconds: some rounds' worth of others overtake it.
+# The range of extra delay for a reordered packet, in seconds. It spans several rounds.
 REORDER = (0.001, 0.02)
 
-# (generator, client, whether it goes up to the broker, topic) -> the delays, in seconds, of every copy that
-# arrives; none is a loss, two are a duplicate. The generator belongs to this client and direction.
+# A delivery model: (random generator, client, whether the packet goes to the broker, topic) -> the delay of
+# each delivered copy in seconds. An empty result is a loss, and two values are a duplicate. Each client and
+# direction has its own generator.
 Fate = Callable[[random.Random, Client, bool, str], Sequence[float]]
 AT_ONCE = (0.0,)
 
 
 def unharmed(rng: random.Random, client: Client, up: bool, topic: str) -> Sequence[float]:
-    """The fate of a network without faults."""
+    """Deliver every message once and immediately."""
     return AT_ONCE
 
 
 @dataclass(frozen=True, slots=True)
 class RandomDelivery:
-    """Independent probabilities for every message.
+    """Fault probabilities that apply independently to each message.
 
     Attributes:
-        loss: that it does not arrive.
-        duplicate: that it arrives twice.
-        reorder: that it is held back while others overtake it.
-        delay: (lo, hi), seconds, drawn for each copy; None: as fast as can be.
+        loss: the probability that the message is dropped.
+        duplicate: the probability that it arrives twice.
+        reorder: the probability that it is held back while others overtake it.
+        delay: the (low, high) range of each copy's delay in seconds, or None for no delay.
     """
 
     loss: float = 0.0
@@ -39,7 +40,7 @@ class RandomDelivery:
     delay: tuple[float, float] | None = None
 
     def delays(self, rng: random.Random) -> Sequence[float]:
-        """What happens to one message."""
+        """Sample the delays of a message's delivered copies. An empty result is a loss."""
         if self.loss and rng.random() < self.loss:
             return ()
         copies = 1 + (self.duplicate > 0 and rng.random() < self.duplicate)
@@ -54,5 +55,5 @@ class RandomDelivery:
         return late
 
     def everywhere(self, rng: random.Random, client: Client, up: bool, topic: str) -> Sequence[float]:
-        """The ``Fate`` of a network with this weather on every connection, in both directions."""
+        """Apply these fault rates to every connection in both directions. This method is a ``Fate``."""
         return self.delays(rng)
