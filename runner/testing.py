@@ -179,7 +179,7 @@ class Trace:
             assert d.src in (*part.hears, *part.heard_by, d.dst), f"{d} crossed a non-edge"
 
     def assert_kinds(self, *expected: str) -> None:
-        """The message kinds came in this order, each for at least a round.
+        """Assert that exactly these message kinds were used, in this order.
 
         Raises:
             AssertionError: with the order that was seen.

@@ -1,6 +1,6 @@
-"""A real broker for a small graph, and clients that are closed whatever happens.
+"""Fixtures for a real broker on a small graph, and for clients that are always closed afterwards.
 
-The graph: b hears a (edge b -> a), c hears b and b hears c. So a may not speak as b, and a hears nobody.
+In the graph, b receives from a (edge b -> a), b and c receive from each other, and a receives no broadcasts.
 """
 
 from __future__ import annotations
@@ -23,17 +23,17 @@ if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Callable, Iterator
 
 RUN = "run1"
-# Only what hangs takes so long: a machine that is busy, or a process that stood still, does not.
+# The timeout in seconds. It is generous, so that only a hang exceeds it, even on a busy machine.
 WAIT = 30.0
 
 
 class Client:
-    """A transport and what reached it."""
+    """A transport that records the messages that it receives."""
 
     def __init__(self, make: Callable[..., Transport], address: Address, will: Will | None = None) -> None:
         self.received: list[tuple[str, bytes]] = []
         self.lost: list[str] = []
-        self.bug: Exception | None = None  # to be raised out of on_message
+        self.bug: Exception | None = None  # if set, on_message raises this exception
         self._changed = asyncio.Event()
         self.transport = make(address, secrets.token_hex(8), self._on_message, self._on_lost, will)
 
@@ -48,7 +48,7 @@ class Client:
         self._changed.set()
 
     async def until(self, condition: Callable[[], Any]) -> None:
-        """Wait until the condition on what was received holds."""
+        """Wait until a condition on the received messages holds."""
         async with asyncio.timeout(WAIT):
             while not condition():
                 self._changed.clear()
@@ -68,7 +68,7 @@ def server(request: pytest.FixtureRequest) -> Literal["nats", "mosquitto"]:
     try:
         find_server(request.param)
     except BrokerError as error:
-        if request.param == "nats":  # pip installed it: its absence is a failure
+        if request.param == "nats":  # nats-server is a dependency, so a missing binary is a failure
             raise
         pytest.skip(str(error))
     return request.param
@@ -108,7 +108,7 @@ async def make(library: Any) -> AsyncIterator[Callable[..., Client]]:
 def connect(
     make: Callable[..., Client], broker: EmbeddedBroker, grants: dict[str, access.Grant]
 ) -> Callable[..., Any]:
-    """Open a connection as one of the users; by way of another address if one is given."""
+    """Return a function that connects as a given user, optionally through another address."""
 
     async def opened(name: str, will: Will | None = None, via: Address | None = None) -> Client:
         grant = grants[name]
@@ -121,7 +121,7 @@ def connect(
 
 
 class Peer(asyncio.Protocol):
-    """The server's side of a connection that is not a broker's: accepts, and does nothing unless told to."""
+    """The server side of a fake broker connection, with an optional scripted reply."""
 
     def __init__(self, answer: bytes | None, then: Literal["wait", "close", "deaf"]) -> None:
         self.answer, self.then = answer, then
@@ -143,7 +143,7 @@ class Peer(asyncio.Protocol):
 
 @contextlib.contextmanager
 def nobody() -> Iterator[Address]:
-    """An address at which nobody listens, and nobody else can while this lasts."""
+    """Reserve a local port without listening on it, and yield its address."""
     with socket.socket() as held:
         held.bind(("127.0.0.1", 0))
         yield Address("127.0.0.1", held.getsockname()[1])
@@ -153,7 +153,7 @@ def nobody() -> Iterator[Address]:
 async def fake_server(
     answer: bytes | None = None, then: Literal["wait", "close", "deaf"] = "wait"
 ) -> AsyncIterator[Address]:
-    """A TCP server that answers the first bytes with ``answer``, if any."""
+    """Run a TCP server that replies to the first bytes with ``answer``, if given."""
     peers: list[Peer] = []
 
     def peer() -> Peer:
@@ -171,7 +171,7 @@ async def fake_server(
 
 
 class Wire:
-    """A connection that a test can cut: passes bytes on between its own address and a broker."""
+    """A TCP relay to the broker whose connections a test can break."""
 
     def __init__(self, target: Address) -> None:
         self.target = target

@@ -1,4 +1,4 @@
-"""A server whose store cannot be written beyond a few kB, as with a full disk."""
+"""Simulate a full disk by limiting the size of a server's files to a few kB."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ REASON = "file too large"
 
 
 def spoil(monkeypatch: pytest.MonkeyPatch, folder: Path, servers: int = 1, blocks: int = 8) -> None:
-    """Let the nats-servers started next write small files only.
+    """Limit the file size of the next nats-servers that start.
 
     Args:
-        folder: for the program that limits it.
-        servers: how many of them; those after it are whole.
-        blocks: how much they may write into a file: in 512 bytes, or with some shells in 1024.
+        folder: where to put the wrapper script that sets the limit.
+        servers: the number of servers to limit. Later servers are unaffected.
+        blocks: the limit, in blocks of 512 bytes (1024 in some shells).
     """
     real = embedded.find_server
     program = folder / "limited-server"

@@ -1,4 +1,4 @@
-"""What the graph permits, and that the servers' own languages say the same."""
+"""Tests of the permissions derived from the graph, and of their NATS and Mosquitto configurations."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def test_agent_speaks_as_itself_and_hears_its_neighbours():
         "r/b/status",
         *("r/a/say", "r/a/status", "r/a/to/b"),
         *("r/c/say", "r/c/status", "r/c/to/b"),
-        # d only listens to b: its answers come back, its public words do not.
+        # The link is one-way, so b receives d's acknowledgements but not its broadcasts.
         *("r/d/status", "r/d/to/b"),
     }
 
@@ -41,7 +41,7 @@ def test_host_may_what_its_agents_may_and_no_more():
     agents = [access.agent_grant("r", place.agent, place.hears, place.heard_by) for place in places]
     assert set(host.publish) == {topic for agent in agents for topic in agent.publish}
     assert set(host.subscribe) == {topic for agent in agents for topic in agent.subscribe}
-    assert len(host.subscribe) == len(set(host.subscribe))  # each once: overlaps would arrive twice
+    assert len(host.subscribe) == len(set(host.subscribe))  # duplicate filters would deliver twice
 
 
 def test_reports_may_be_published_only_where_no_runner_asks_and_only_of_oneself():
@@ -100,16 +100,16 @@ def test_no_permissions_are_not_all_permissions():
 
 
 async def native_port(broker) -> int:
-    """Where the server listens besides; it does, and says so, after it has begun to listen for MQTT."""
+    """Wait for the server to log the port of its native NATS listener, which opens after the MQTT port."""
     said = r"Listening for client connections on 127\.0\.0\.1:(\d+)"
     async with asyncio.timeout(WAIT):
-        while not (port := re.search(said, broker.log)):  # noqa: ASYNC110  # nothing tells of it
+        while not (port := re.search(said, broker.log)):  # noqa: ASYNC110  # no event to await
             await asyncio.sleep(0.01)
     return int(port[1])
 
 
 async def ask_natively(broker, grant, *lines: str) -> str:
-    """Send commands to the native listener as this user; return what the server said up to its PONG."""
+    """Send commands to the native NATS listener as this user, and return the replies up to PONG."""
     reader, writer = await asyncio.open_connection("127.0.0.1", await native_port(broker))
     try:
         hello = {"user": grant.user, "pass": grant.password, "verbose": False}
@@ -121,7 +121,7 @@ async def ask_natively(broker, grant, *lines: str) -> str:
         await writer.wait_closed()
 
 
-# The other way into a nats-server: past MQTT, with the same users.
+# These tests use the native NATS protocol, which admits the same users as the MQTT listener.
 natively = pytest.mark.parametrize("server", ["nats"], indirect=True)
 
 

@@ -1,4 +1,4 @@
-"""Three servers on this machine as one broker."""
+"""Tests of a local cluster of three nats-servers."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def library():
 
 
 def leads(server):
-    """Whether clients cannot connect while another is elected in its place, which takes up to 9 s."""
+    """Return whether this server is a leader. Losing a leader blocks new connections for up to 9 s."""
     return "Self is new JetStream cluster metadata leader" in server.log or "$MQTT_sess'" in server.log
 
 
@@ -61,7 +61,7 @@ async def test_neighbours_hear_each_other_across_servers_and_strangers_do_not(gr
         await b.transport.subscribe([topics.say(RUN, "a"), topics.say(RUN, "c")], WAIT)
         with pytest.raises(BrokerError):
             await c.transport.subscribe([topics.say(RUN, "a")], WAIT)  # c does not listen to a
-        # Servers tell each other who listens where, after they have told the listener.
+        # Retry, because a subscription reaches the other servers only after it is acknowledged.
         while not b.received:
             a.transport.publish(topics.say(RUN, "b"), b"as b")
             a.transport.publish(topics.say(RUN, "a"), b"as a")

@@ -1,4 +1,4 @@
-"""The embedded broker: starts when it should, says why when it cannot, and never outlives its owner."""
+"""The embedded broker starts, explains start-up failures, and never outlives its owning process."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ pytestmark = [pytest.mark.broker, pytest.mark.processes]
 
 @pytest.fixture
 def scratch(tmp_path, monkeypatch):
-    """Where brokers made in this test keep their directories."""
+    """Put the directories of this test's brokers under a temporary folder, and return the folder."""
     monkeypatch.setattr(place, "MEMORY", tmp_path)
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
     return tmp_path
@@ -37,14 +37,13 @@ def scratch(tmp_path, monkeypatch):
 
 @pytest.fixture
 def heard_first(monkeypatch):
-    """The time that a server has to answer begins when it has printed something: a stand-in for one is a
-    Python, which starts as fast as the machine lets it."""
+    """Delay the start timeout until the server first prints, since fake servers in Python start slowly."""
     start = guarded.GuardedServer.start
 
     async def started(run, *command, **environment):
         await start(run, *command, **environment)
         async with asyncio.timeout(WAIT):
-            while not run.log:  # noqa: ASYNC110  # nothing tells of it
+            while not run.log:  # noqa: ASYNC110  # no event to await
                 await asyncio.sleep(0.01)
 
     monkeypatch.setattr(guarded.GuardedServer, "start", started)
@@ -103,7 +102,7 @@ async def test_files_are_private_and_passwords_are_gone_once_it_runs(server, scr
         for path in everything:
             try:
                 content = path.read_bytes()
-            except FileNotFoundError:  # the server has taken it away meanwhile
+            except FileNotFoundError:  # the server has deleted the file in the meantime
                 continue
             assert not any(grant.password.encode() in content for grant in grants.values())
         assert not [path for path in everything if path.name.startswith("secret")]
@@ -143,7 +142,7 @@ async def test_requested_port_is_used(server):
                 assert broker.address.port == free.port
                 return
         except PortInUse:
-            pass  # somebody else was faster
+            pass  # another program took the port first
 
 
 async def test_requested_port_in_use_is_named(server, scratch):
@@ -288,7 +287,7 @@ async def test_wait_ended_may_be_abandoned(server):
         with pytest.raises(asyncio.CancelledError):
             await waiting
         transport = make_transport("gmqtt", broker.address, "x", lambda *_: None)
-        with pytest.raises(BrokerError):  # it still answers
+        with pytest.raises(BrokerError):  # the broker is still running, and refuses the client
             await transport.open()
 
 
@@ -384,7 +383,7 @@ async def test_log_that_grows_keeps_its_end_only(monkeypatch, scratch, tmp_path_
     try:
         await run.start([str(program)])
         async with asyncio.timeout(WAIT):
-            while "all said" not in run.log_end:  # noqa: ASYNC110  # nothing tells of it
+            while "all said" not in run.log_end:  # noqa: ASYNC110  # no event to await
                 await asyncio.sleep(0.01)
         kept = sum(path.stat().st_size for path in run.directory.iterdir())
         assert 4e6 < kept < 9e6
@@ -412,7 +411,7 @@ async def test_server_with_much_to_say_at_its_end_is_heard_out(monkeypatch, scra
     said_all = tmp_path_factory.mktemp("said") / "all"
     await run.start([str(program), str(said_all)])
     async with asyncio.timeout(WAIT):
-        while not run.log:  # noqa: ASYNC110  # nothing tells of it
+        while not run.log:  # noqa: ASYNC110  # no event to await
             await asyncio.sleep(0.01)
     await run.end()
     assert said_all.exists()

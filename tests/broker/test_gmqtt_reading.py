@@ -1,4 +1,4 @@
-"""The short way in: packets come out whole however the bytes were cut."""
+"""The gmqtt fast path reassembles packets however the byte stream is split."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ messages = st.lists(
 
 
 class Socket:
-    """Just enough of an asyncio transport."""
+    """A minimal fake of an asyncio transport."""
 
     def __init__(self) -> None:
         self.written = b""
@@ -152,7 +152,7 @@ async def test_a_flood_is_handed_on_in_turns_of_the_loop_and_in_its_order():
     link.data_received(stream[:-3])
     while not sock.reading:
         seen.append(len(received))
-        link.data_received(b"")  # what was read before the pause took hold
+        link.data_received(b"")  # simulate a read that completes while reading is paused
         await asyncio.sleep(0)
     link.data_received(stream[-3:])
     assert seen == [TURN, 2 * TURN, 3 * TURN]
@@ -192,7 +192,7 @@ async def test_cancellation_that_comes_with_the_answer_is_not_lost():
     client._connection = client.link.connection
     transport._client, transport._link = client, client.link
     task = asyncio.create_task(transport.subscribe(["a"]))
-    while not client.awaited:  # noqa: ASYNC110  # nothing tells of it
+    while not client.awaited:  # noqa: ASYNC110  # no event to await
         await asyncio.sleep(0)
     (answer,) = client.awaited.values()
     answer.set_result([0])
@@ -220,7 +220,7 @@ async def test_goodbye_to_a_peer_that_has_just_reset_the_connection():
 
 
 def test_who_may_not_write_for_a_while_goes_on_reading():
-    """A full socket pauses writing; if that paused reading, too, two that write to each other would hang."""
+    """A full socket must pause only writing, or two peers that write to each other would deadlock."""
 
     async def paused() -> list[bytes]:
         received: list[bytes] = []
@@ -228,7 +228,7 @@ def test_who_may_not_write_for_a_while_goes_on_reading():
         link = _Client(transport).link
         link.connection_made(Socket())
         link.data_received(b"".join(packet("t", b"%d" % k, False) for k in range(TURN + 1)))
-        link.pause_writing()  # while the rest of what was read waits for its turn
+        link.pause_writing()  # some input is still waiting to be dispatched
         await asyncio.sleep(0)
         link.data_received(packet("t", b"last", False))
         link.resume_writing()

@@ -1,4 +1,4 @@
-"""A broker's files are put where there is room for them, and first where no disk can be full."""
+"""The broker's files go to a folder with enough space, preferably in memory."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from vicinal.broker.transport import BrokerError
 
 @pytest.fixture
 def places(tmp_path, monkeypatch):
-    """Folders for the place in memory and for the one on disk."""
+    """Substitute temporary folders for the in-memory and on-disk locations."""
     memory, disk = tmp_path / "memory", tmp_path / "disk"
     memory.mkdir()
     disk.mkdir()
@@ -26,7 +26,7 @@ def places(tmp_path, monkeypatch):
 
 @pytest.fixture
 def free(monkeypatch):
-    """Bytes that are free in a place, by its path; the others have as much as they have."""
+    """Return a dict that overrides the free bytes reported for a path. Other paths are unaffected."""
     free = {}
 
     class Room:

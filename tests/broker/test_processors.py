@@ -1,4 +1,4 @@
-"""A container's share of a machine, in both versions of control groups."""
+"""Tests of reading a container's CPU quota from cgroups v1 and v2."""
 
 import os
 

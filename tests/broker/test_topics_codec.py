@@ -1,4 +1,4 @@
-"""Laws of topics and codec: inverse functions, and nothing but their own error for anything else."""
+"""Topics and messages survive a round trip, and invalid input raises only the documented error."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ count = st.integers(0, codec.COUNT_LIMIT - 1)
 
 
 def same(a: object, b: object) -> bool:
-    """Equal in type and in every bit."""
+    """Return whether two values have the same type and identical bits."""
     if isinstance(a, np.ndarray):
         return isinstance(b, np.ndarray) and a.shape == b.shape and a.tobytes() == b.tobytes()
     if isinstance(a, tuple):
@@ -100,18 +100,19 @@ def survives(payload: bytes) -> None:
     try:
         decode(payload)
     except Malformed as error:
-        assert error.kind in {"oversized", "undecodable", "header", "not-finite"}  # noqa: PT017 - either way is right
+        # noqa: PT017 - decoding may succeed
+        assert error.kind in {"oversized", "undecodable", "header", "not-finite"}
 
 
 @given(st.binary(max_size=200))
 @example(b"\x91" * 100_000)  # nesting
-@example(b"\xdd\xff\xff\xff\xff")  # four thousand million values, none there
+@example(b"\xdd\xff\xff\xff\xff")  # an array header that announces four billion missing values
 @example(b"\x81\x80\x00")  # a map as a key
 @example(b"\xd4\x01\x05")  # an array of five dimensions
 @example(b"\xc7\x05\x01\x01\x00\x00\x00\x20")  # values missing
 @example(b"\xd6\xff\x00\x00\x00\x00")  # a timestamp
 @example(b"\xc7\x0c\xff" + b"\xff" * 12)  # an impossible timestamp
-@example(b"\xc7\x11\x01\x04" + b"\x00\x00\x00\x00" + b"\xff" * 12)  # empty, with huge sides
+@example(b"\xc7\x11\x01\x04" + b"\x00\x00\x00\x00" + b"\xff" * 12)  # an empty array with huge dimensions
 @example(b"\xa2\xff\xfe")  # not UTF-8
 @example(b"")
 def test_any_bytes_decode_or_are_malformed(payload):
@@ -226,7 +227,7 @@ def test_two_of_the_largest_messages_can_be_said_again_and_more_is_malformed():
     assert error.value.kind == "oversized"
 
 
-# -- nesting as an attack -------------------------------------------------------------------------------
+# Excessive nesting
 
 
 def nested(opening: bytes, depth: int) -> bytes:
@@ -235,7 +236,7 @@ def nested(opening: bytes, depth: int) -> bytes:
 
 @pytest.mark.parametrize("opening", [b"\x91", b"\x81\xa1a"], ids=["arrays", "maps"])
 def test_values_nested_too_deeply_are_malformed_wherever_they_stand(opening):
-    """Python's stack ends between 300 and 1,000 levels, MessagePack's own at 1,024."""
+    """The depths cover Python's recursion limit (300 to 1,000 levels) and MessagePack's (1,024)."""
     for depth in (codec.NEST_LIMIT + 1, 200, 400, 800, 1000, 1020, 1500, 100_000):
         value = nested(opening, depth)
         in_body = b"\x99\xa1r\xa1a\0\0\0\0\xa1k" + value + b"\xc0"

@@ -1,4 +1,4 @@
-"""The transport's contract, the same for every client on every broker."""
+"""Tests of the ``Transport`` interface, for every combination of client library and broker."""
 
 from __future__ import annotations
 
@@ -107,7 +107,7 @@ async def test_no_will_after_a_goodbye_and_what_was_published_before_it_arrives(
         a.transport.publish(SAY_A, b"%d" % i + b"." * 2000)
     await a.transport.close()
     assert not a.lost
-    # Not before all is there: Mosquitto lets a second connection of a user cut off what the first has sent.
+    # Wait before reconnecting: Mosquitto discards a user's unread messages when that user connects again.
     await b.until(lambda: len(b.received) == 100)
     again = await connect("a")
     again.transport.publish(SAY_A, b"end")
@@ -241,7 +241,7 @@ async def test_silent_server(make):
 async def test_server_that_hangs_up_before_connack(make, answer):
     async with fake_server(answer, then="close") as address:
         with pytest.raises(BrokerUnreachable):
-            async with asyncio.timeout(WAIT):  # found out, not waited out
+            async with asyncio.timeout(WAIT):  # the error must come before the connection timeout
                 await make(address).transport.open(timeout=10 * WAIT)
 
 
@@ -327,7 +327,7 @@ def test_a_flood_on_one_connection_leaves_the_loop_to_everything_else(library, l
                 counting.cancel()
                 await flooded.close()
                 await other.close()
-        # What is left of a read, and the first turn of the next one.
+        # One loop iteration may dispatch two batches: the backlog of one read and the start of the next.
         assert max(heard_in.values()) <= 2 * TURN
 
     with asyncio.Runner(loop_factory=factory) as runner:

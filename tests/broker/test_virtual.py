@@ -1,4 +1,4 @@
-"""The virtual network: what a broker would do, in seeded virtual time."""
+"""The virtual network behaves like a broker, and a seed reproduces its history."""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Real faults, and the same proof as in ``tests.processes`` that nothing outlives its test."""
+"""Fixtures for real fault injection. As in ``tests.processes``, they check that no process outlives
+a test.
+"""
 
 from __future__ import annotations
 
@@ -15,12 +17,12 @@ __all__ = ["Client", "_adoption", "_no_process_outlives_its_test", "spy"]
 
 @pytest.fixture(autouse=True)
 def _in_rounds(monkeypatch: pytest.MonkeyPatch) -> None:
-    """``at`` of every fault is a round."""
+    """Interpret each fault's ``at`` as a round number instead of a time."""
     strike_in_rounds(monkeypatch)
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """All but the pure tests start processes and need Linux's process table."""
+    """Mark the tests that start processes and need Linux's process table."""
     for item in items:
         path = item.path.as_posix()
         if "tests/chaos" in path and "test_packets" not in path:

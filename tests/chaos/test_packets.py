@@ -1,4 +1,4 @@
-"""The proxy's pure part: packets out of bytes, and what becomes of them."""
+"""Tests of the fault proxy's packet parser and delivery models, without any I/O."""
 
 from __future__ import annotations
 
@@ -82,7 +82,7 @@ def test_a_client_is_known_by_what_it_says_when_it_connects(will, user):
 def test_weather_keeps_its_probabilities():
     rng = random.Random(1)
     fates = [RandomDelivery(loss=0.3, duplicate=0.2).delays(rng) for _ in range(20_000)]
-    # Four standard deviations of a binomial of 20,000 are 0.013.
+    # The tolerance 0.013 is four standard deviations of a proportion over 20,000 samples.
     assert sum(not fate for fate in fates) / 20_000 == pytest.approx(0.3, abs=0.013)
     assert sum(len(fate) == 2 for fate in fates) / 20_000 == pytest.approx(0.7 * 0.2, abs=0.013)
     assert all(0.1 <= d <= 0.2 for d in RandomDelivery(delay=(0.1, 0.2)).delays(rng))

@@ -1,4 +1,4 @@
-"""The proxy between real clients and a real broker."""
+"""Tests of the fault proxy between real clients and a real broker."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ SPEAKER, READER = access.agent_grant(RUN, "a", [], ["b"]), access.agent_grant(RU
 
 
 class Net:
-    """A broker, a proxy in front of it, speaker a and reader b behind it."""
+    """A broker behind a proxy, used by publisher a and subscriber b."""
 
     def __init__(self, broker: EmbeddedBroker, proxy: Proxy) -> None:
         self.broker, self.proxy, self.clients = broker, proxy, list[Client]()
@@ -59,7 +59,7 @@ def only_down(weather: RandomDelivery) -> Any:
 
 
 async def say(net: Net, count: int, last: bytes = b"end") -> list[bytes]:
-    """What b hears of so many messages of a; the last one goes on a topic that nothing befalls."""
+    """Send ``count`` messages from a and return those that b receives. A fault-free topic marks the end."""
     b = await net.connect(READER, SAY, STATUS)
     a = await net.connect(SPEAKER)
     for k in range(count):
@@ -117,7 +117,7 @@ async def test_what_was_said_before_a_goodbye_arrives_before_it():
         a = await n.connect(SPEAKER)
         a.transport.publish(STATUS, b"up")
         await b.until_received(STATUS, b"up")
-        assert (STATUS, b"down") not in b.received  # the goodbye arrived, too: no will
+        assert (STATUS, b"down") not in b.received  # DISCONNECT arrived too, so no last will was sent
 
 
 async def test_faults_change_while_clients_are_connected():
@@ -182,7 +182,7 @@ async def test_a_broker_comes_back_with_its_store_or_without(keep):
 
 @asynccontextmanager
 async def raw(proxy: Proxy) -> AsyncIterator[tuple[asyncio.StreamReader, asyncio.StreamWriter]]:
-    """A connection that speaks whatever the test makes it speak."""
+    """Open a plain TCP connection to the proxy, for sending arbitrary bytes."""
     reader, writer = await asyncio.open_connection(proxy.address.host, proxy.address.port)
     try:
         yield reader, writer
@@ -197,7 +197,7 @@ async def test_a_client_that_stands_still_before_its_first_packet_is_let_in():
     fields = b"".join(len(field).to_bytes(2, "big") + field for field in (b"late", user, password))
     body = b"\x00\x04MQTT\x04\xc2\x00\x1e" + fields
     async with net() as n, raw(n.proxy) as (reader, writer):
-        await asyncio.sleep(2.5)  # the server's own limit would be 2 s
+        await asyncio.sleep(2.5)  # longer than the server's default authentication timeout of 2 s
         writer.write(b"\x10" + bytes([len(body)]) + body)
         assert await asyncio.wait_for(reader.readexactly(4), WAIT) == b"\x20\x02\x00\x00"
 
@@ -229,7 +229,7 @@ async def test_whoever_sends_to_a_reader_that_does_not_read_has_to_wait():
         writer.write(acknowledgements)
         assert await asyncio.wait_for(reader.readexactly(2), WAIT) == pong
         writer.write(acknowledgements * 400)
-        # 26 MB: more than the sockets hold. The rest waits here and not in the proxy.
+        # 26 MB exceeds the socket buffers. The excess must wait at the sender, not in the proxy.
         with pytest.raises(TimeoutError):
             await asyncio.wait_for(writer.drain(), 0.3)
         assert sum(end._transport.get_write_buffer_size() for end in proxy._ends) < 1 << 20

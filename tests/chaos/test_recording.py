@@ -1,4 +1,4 @@
-"""The record of a run in which agents, the broker and the recorder are killed."""
+"""Tests of recording a run while agents, the broker and the recorder are killed."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ BACK = "recovery.restart=true"
 
 
 def rows(directory: Path, epoch: int = 0) -> dict[tuple[str, int, str], float]:
-    """(agent, round, name) -> value, of one epoch."""
+    """Return (agent, round, name) -> value for one epoch of the record."""
     got = record.read(directory)
     columns = zip(got.agent, got.round, got.name, got.value, got.epoch, strict=True)
     return {(got.agents[i], int(r), got.names[k]): float(v) for i, r, k, v, e in columns if e == epoch}
@@ -42,7 +42,7 @@ async def test_record_is_complete_although_agents_and_twice_the_broker_were_kill
 ):
     kills = events(
         {"kind": "broker-kill", "at": 20, "down": 0.3, "forget": True},
-        {"kind": "crash", "at": 20, "agents": ["a01"], "down": 0.1},  # comes back while there is no broker
+        {"kind": "crash", "at": 20, "agents": ["a01"], "down": 0.1},  # restarts while the broker is down
         {"kind": "crash", "at": 40, "agents": ["a02", "a05"], "down": 0.1},
         {"kind": "broker-kill", "at": 50, "down": 0.1, "forget": False},
     )

@@ -1,4 +1,4 @@
-"""Runs over processes and a real broker, while signals and a proxy make things go wrong."""
+"""Tests of runs over processes and a real broker, with faults injected by signals and a proxy."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ BACK = ("recovery.restart=true", "recovery.durable=snapshot")
 
 @pytest.fixture(autouse=True)
 def made(monkeypatch: pytest.MonkeyPatch) -> list[Chaos]:
-    """The chaos of each run, as it is made."""
+    """Collect the fault injector (``Chaos``) of each run in the test."""
     kept: list[Chaos] = []
     real = Chaos.__init__
 
@@ -60,11 +60,11 @@ async def test_whoever_is_killed_stands_still_or_forgets_the_answer_is_the_same(
     spy: Spy, tmp_path: Path, made
 ):
     kinds = (
-        {"kind": "crash", "at": 0, "agents": ["a00"], "down": 0.2},  # before it has joined
+        {"kind": "crash", "at": 0, "agents": ["a00"], "down": 0.2},  # crashes before joining
         {"kind": "crash", "at": 20, "agents": ["a01", "a02"], "down": 0.1},
         {"kind": "amnesia", "at": 40, "agents": ["a05"], "down": 0.1},
         {"kind": "pause", "at": 60, "agents": ["a08"], "lasts": 0.5},
-        {"kind": "crash", "at": 60, "agents": ["a08"], "down": 0.1},  # it stands still and dies
+        {"kind": "crash", "at": 60, "agents": ["a08"], "down": 0.1},  # crashes while paused
     )
     told, warnings = await disturbed(RING, *BACK, SLOWLY, events(*kinds), "faults.slow.a03=3")
     assert told == await undisturbed(RING, tmp_path)
@@ -77,7 +77,7 @@ async def test_a_broker_killed_with_and_without_its_store_does_not_change_the_an
 ):
     kills = (
         {"kind": "broker-kill", "at": 20, "down": 0.1, "forget": False},
-        {"kind": "crash", "at": 20, "agents": ["a04"], "down": 0.01},  # comes back and finds no broker
+        {"kind": "crash", "at": 20, "agents": ["a04"], "down": 0.01},  # restarts while the broker is down
         {"kind": "broker-kill", "at": 50, "down": 0.1, "forget": True},
     )
     told, _ = await disturbed(RING, *BACK, SLOWLY, events(*kills))
@@ -99,7 +99,7 @@ async def test_lost_late_repeated_and_cut_messages_do_not_change_the_answer(spy:
     )
     assert told == await undisturbed(RING, tmp_path)
     counts = made[0].proxy.counts
-    # Of what went down to the agents; as much came up, unharmed.
+    # Only packets to the agents are dropped. The total also counts the lossless packets to the broker.
     assert 0.1 < counts["lost"] / (counts["lost"] + counts["passed"]) < 0.3
     assert counts["repeated"]
     assert counts["delayed"]
@@ -177,12 +177,12 @@ async def test_faults_that_the_run_was_too_short_for_are_named(spy: Spy):
 
 async def test_a_flood_of_malformed_messages_is_counted_and_costs_no_memory(spy: Spy, tmp_path: Path):
     loaded = load_scenario("star-9", PLAIN)
-    # The hub is flooded by one of its neighbours, through that one's own permissions.
+    # Flood the hub using the credentials of one of its neighbours.
     hub, neighbour = "a00", "a01"
-    # They play on until the flood is over and counted, and would for hours.
+    # Use enough rounds that the run outlasts the flood.
     parts = {i: replace(p, contract={"rounds": 10**8}) for i, p in loaded.parts("flood").items()}
     sent = [0]
-    heard: list[tuple[int, int, float]] = []  # of the hub: round, malformed messages counted, MiB
+    heard: list[tuple[int, int, float]] = []  # the hub's (round, malformed messages, memory in MiB)
 
     def watch(agent: str, info: dict[str, Any]) -> None:
         if agent == hub and info["state"] == "playing" and info["round"] >= 100:
@@ -204,7 +204,7 @@ async def test_a_flood_of_malformed_messages_is_counted_and_costs_no_memory(spy:
         target = topics.to("flood", neighbour, hub)
         flooding = asyncio.create_task(flood(spy.address, spy.grants[f"agent-{neighbour}"], target, sent))
         async with ending(flooding):
-            # The rounds go on while it lasts.
+            # Rounds must continue during the flood.
             await until(lambda: sent[0] > 5000 and heard[-1][0] > heard[0][0] + 100)
         # Where a client or the broker cannot keep up, messages may be lost.
         await until(lambda: heard[-1][1] > 0.9 * sent[0])
@@ -216,7 +216,7 @@ async def test_a_flood_of_malformed_messages_is_counted_and_costs_no_memory(spy:
 
 @contextlib.asynccontextmanager
 async def ending(task: asyncio.Task[Any]) -> AsyncIterator[None]:
-    """Cancel it at the end."""
+    """Cancel a task when the context exits."""
     try:
         yield
     finally:

@@ -1,4 +1,4 @@
-"""The driver: rounds whatever the network does, stepped by hand and over the virtual network."""
+"""Tests of the driver in rounds mode, with scripted messages and over a faulty virtual network."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ CYCLE = [("a", "b"), ("b", "c"), ("c", "d"), ("d", "a"), ("a", "c")]  # directed
 
 
 def whisper(part, resume=None, rounds=6):
-    """Like mix, with something private for every listener."""
+    """Run a protocol that sends a direct message to every out-neighbour in each round."""
     total = 0.0
     for k in range(rounds):
         private = {j: float(ord(j[0]) * (k + 1)) for j in part.heard_by}
@@ -99,7 +99,7 @@ def test_a_clean_network_needs_no_copies_and_one_message_a_link_and_round(virtua
 
 def test_on_a_directed_edge_contents_travel_one_way_and_pulses_the_other(virtual_network):
     edges = [("a", "b"), ("b", "c"), ("c", "a")]
-    # Copies are private messages, too.
+    # Use short delays to avoid retransmissions, which would also appear on the direct topics.
     net = virtual_network(edges, mix, directed=True, fate=uniform_delay(0.001, 0.002))
     seen = []
     spy = net.client("spy", lambda topic, payload: seen.append((topic, codec.decode(payload).body)))
@@ -109,7 +109,7 @@ def test_on_a_directed_edge_contents_travel_one_way_and_pulses_the_other(virtual
     assert all(body is None for _, body in seen)
 
 
-# -- by hand ------------------------------------------------------------------------------------------
+# Tests with scripted messages
 
 
 def test_nothing_is_said_before_every_neighbour_and_the_own_echo_were_heard():
@@ -161,7 +161,7 @@ def test_what_cannot_belong_here_is_counted_and_dropped(kind, arguments):
         wire.message("a", 0, incarnation=2)
         arguments = ("a", 1, None, "mix", 1)
     if kind == "stale-epoch":
-        wire.message("c", 0, epoch=2)  # everybody starts again in epoch 2
+        wire.message("c", 0, epoch=2)  # the agent restarts in epoch 2
         assert (wire.agent.epoch, wire.said()) == (2, [0, 0])
     wire.message(*arguments)
     assert wire.agent.rejected == {kind: 1}
@@ -235,7 +235,7 @@ def test_one_that_is_back_with_less_than_it_has_said_finds_out_from_neighbours_t
     net.kill("a", down=60.0)
     net.run_until(lambda: net.agents["b"].state == GONE and net.agents["c"].state == GONE)
     saved = net.world.stores["a"].saved
-    del saved.log[5:]  # the disk was full from then on
+    del saved.log[5:]  # simulate a disk that filled up after five log entries
     net.run(limit=200.0)
     net.assert_equals_lockstep()
     assert {agent.epoch for agent in net.agents.values()} == {1}
@@ -271,7 +271,7 @@ def test_who_leaves_a_silent_neighbour_says_its_last_words_once_more():
 def test_a_neighbour_that_asks_without_end_does_not_make_an_agent_speak_without_end():
     wire = Wire()
     wire.start()
-    for _ in range(1000):  # of a second
+    for _ in range(1000):  # 1,000 requests within one second
         wire.now += 0.001
         wire.hello_from("a", state="join")
     told = [topic for topic, _, _ in wire.out if topic.endswith("/status")]
@@ -439,13 +439,13 @@ def test_over_a_cut_link_nothing_comes_in_until_it_is_healed():
     switchboard.deliver(topics.status("test", "a"), b"\xc1")
     wire.message("c", 0)
     assert (wire.said(), wire.agent.rejected) == ([0], {})
-    assert switchboard.topics() == topics_  # it stays subscribed
+    assert switchboard.topics() == topics_  # cutting a link does not change the subscriptions
     switchboard.cut(())
     switchboard.deliver(topics.say("test", "a"), word)
     assert wire.said() == [0, 1]
 
 
-# -- what a broker has kept since an earlier launch of the same run -----------------------------------------
+# Messages that the broker has retained from an earlier launch with the same run id
 
 
 def test_words_and_statuses_of_an_earlier_launch_are_counted_and_dropped():
@@ -453,9 +453,10 @@ def test_words_and_statuses_of_an_earlier_launch_are_counted_and_dropped():
     earlier.agent.hello()
     (_, own, _) = earlier.out[-1]
     wire.agent.hello()
-    wire.agent.receive_status("b", own)  # not an impostor
+    wire.agent.receive_status("b", own)  # its own old status must not count as an impostor
     stale = status.sealed(wire.digest, "one")
-    wire.agent.receive_status("a", wire.status("theirs", "up", stale))  # whatever the rules were then
+    # the launch id is checked before the rules
+    wire.agent.receive_status("a", wire.status("theirs", "up", stale))
     assert wire.agent.rejected == {"foreign-run": 2}
     assert not wire.agent.neighbours.greeted
 

@@ -1,4 +1,4 @@
-"""Who lacks a message asks for it: when, whom, how often, and who answers."""
+"""Tests of when agents request retransmissions and how neighbours answer."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def test_a_neighbour_that_asks_is_answered_at_once_and_again_after_a_pause_only(
     wire = Wire()
     wire.start()
     wire.again("a", 0, asks=True)
-    answer = [("a", [0], False)] * AT_ONCE  # its copy came first, so messages get lost
+    answer = [("a", [0], False)] * AT_ONCE  # a retransmission arrived first, which indicates loss
     assert wire.copies() == answer
     wire.again("a", 0, asks=True)
     assert wire.copies() == answer
@@ -44,7 +44,7 @@ def test_a_neighbour_that_asks_is_answered_at_once_and_again_after_a_pause_only(
     wire.message("c", 0)
     assert wire.said() == [0, 1]
     wire.now += 0.001
-    wire.again("a", 0, asks=True)  # it lacks what led here
+    wire.again("a", 0, asks=True)  # neighbour a still lacks the message of round 0
     assert wire.copies() == [*answer, *answer, *[("a", [0, 1], False)] * AT_ONCE]
 
 
@@ -79,7 +79,7 @@ def test_what_is_no_question_of_now_is_not_answered(how):
 
 
 def ticks(wire, until, step=0.001):
-    """When something was said again until then."""
+    """Advance the clock to ``until``, and return the times of the retransmissions."""
     times = []
     while wire.now < until:
         before = len(wire.copies())
@@ -105,7 +105,7 @@ def test_a_gap_is_asked_for_unless_it_closes_in_the_time_of_one_way():
     wire.start()
     wire.message("a", 1)
     assert ticks(wire, 0.4 * QUESTION) == []
-    wire.message("a", 0)  # it was only late
+    wire.message("a", 0)  # the message was late, not lost
     wire.message("c", 0)
     assert ticks(wire, 1.0, 0.01) == []
     assert not wire.agent.eager
@@ -135,7 +135,7 @@ def test_eager_questions_keep_to_the_time_of_answers_be_it_long_or_short():
     wire.start()
     wire.agent.reconnected()
     for there_and_back, pause in ((0.3, 0.3), (0.002, EAGER)):
-        for _ in range(60):  # a's words get lost, and what it answers comes
+        for _ in range(60):  # a's original messages are lost, but its retransmissions arrive
             k = wire.agent.round
             wire.message("c", k)
             wire.now = wire.agent.keeper.deadline

@@ -1,4 +1,4 @@
-"""Connections of one process: kept, and not made all at once."""
+"""Tests of reconnection and of the limit on concurrent connection attempts."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from vicinal.node.process.connection import Connection, Gate
 
 
 class Doors:
-    """Counts the transports that are between knocking and being let in."""
+    """A fake transport that counts concurrent connection attempts."""
 
     def __init__(self, *, fails: int = 0):
         self.knocking = self.most = self.opened = 0
@@ -79,7 +79,7 @@ async def test_time_that_one_has_run_out_of_is_given_to_all(monkeypatch):
     given = []
 
     class Slow(Doors):
-        """Lets nobody in who does not wait for longer than 30 ms."""
+        """A fake transport that connects only if the timeout exceeds 30 ms."""
 
         async def open(self, timeout):
             given.append(timeout)
@@ -89,5 +89,5 @@ async def test_time_that_one_has_run_out_of_is_given_to_all(monkeypatch):
 
     await connected(Slow(), 4, Gate(1))
     assert given[0] == 0.01
-    assert sum(timeout < 0.03 for timeout in given) <= 3  # and not that many for each
+    assert sum(timeout < 0.03 for timeout in given) <= 3  # three in total, not per connection
     assert max(given) <= 0.08

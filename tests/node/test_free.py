@@ -1,4 +1,4 @@
-"""Free-running mode: the newest message of each neighbour at ticks of one's own, and nothing waited for."""
+"""Tests of asynchronous mode, in which each tick uses the newest message from each neighbour."""
 
 from __future__ import annotations
 
@@ -31,13 +31,13 @@ TICK = 0.05
 
 
 def parts_of(edges, tick=None):
-    """Everybody's part; with a tick agents run freely."""
+    """Return the agents' configurations. Passing ``tick`` selects asynchronous mode."""
     how = {} if tick is None else {"synchrony": "free", "tick": tick}
     return testing.parts_of(edges, **how)
 
 
 def listen(part, resume=None, ticks=10**9):
-    """Says what it has heard so far, as text; a snapshot at each Say."""
+    """Send a text message at each tick, and keep all received messages in the snapshot."""
     k, heard = resume if resume is not None else (0, ())
     while k < ticks:
         ears = yield Say(
@@ -49,7 +49,7 @@ def listen(part, resume=None, ticks=10**9):
 
 
 class Wire:
-    """One agent by hand: what it published, and messages from its neighbours."""
+    """A manually driven agent. The harness records its output and injects its neighbours' messages."""
 
     def __init__(self, name="b", make=listen, tick=TICK, edges=PATH, **how):
         self.now, self.out = 0.0, []
@@ -89,11 +89,11 @@ class Wire:
 
     @property
     def heard(self):
-        """What the protocol was sent at each tick."""
+        """The messages that the protocol received at each tick."""
         return self.agent.conversation.saying.snapshot[1]
 
 
-# -- ticks ----------------------------------------------------------------------------------------------
+# Ticks
 
 
 def test_an_agent_plays_as_soon_as_it_hears_itself_and_waits_for_nobody():
@@ -137,7 +137,7 @@ def test_the_newest_message_counts_may_be_heard_again_and_older_ones_are_dropped
 
 def test_a_body_that_cannot_be_read_is_counted_and_the_older_one_stays():
     wire = Wire()
-    wire.message("c", 0, 7)  # before it could be told
+    wire.message("c", 0, 7)  # arrives before the protocol has provided a validator
     wire.start()
     wire.message("a", 0, "good")
     wire.message("a", 1, 1.5)
@@ -182,7 +182,7 @@ def test_a_tick_that_is_none_is_refused(tick):
         Wire(tick=tick)
 
 
-# -- the end --------------------------------------------------------------------------------------------
+# Termination
 
 
 def test_an_agent_that_has_returned_repeats_its_last_words_every_tick_until_its_neighbours_are_done():
@@ -210,7 +210,7 @@ def test_it_leaves_neighbours_that_are_silent_and_answers_when_one_speaks_again(
     assert 10.0 < wire.now < 11.0
     del wire.out[:]
     wire.message("a", 1)
-    wire.message("a", 1)  # a copy: an answer, for all it knows
+    wire.message("a", 1)  # a duplicate may itself be a reply, so it is not answered
     assert [(t, codec.decode(p).body) for t, p, _ in wire.out] == [("test/b/to/a", "b1")]
 
 
@@ -228,7 +228,7 @@ def test_a_neighbour_that_speaks_faster_than_it_ticks_is_told_the_last_words_at_
     assert 10 <= len(wire.out) <= 1.0 / (0.5 * TICK) + 1
 
 
-# -- memory ---------------------------------------------------------------------------------------------
+# Crash recovery
 
 
 @pytest.mark.parametrize("every", [1, 3, 1000])
@@ -244,7 +244,7 @@ def test_what_was_heard_is_logged_before_it_is_answered_and_a_new_life_goes_on_f
                 wire.message(src, counts[src], f"{k}")
                 counts[src] += 1
         wire.tick()
-        # A twin that comes back now says the same, has heard the same, and is heard as newer.
+        # An agent restored from the store has the same messages and history, and a newer incarnation.
         twin = Wire()
         twin.start_again(store=store, snapshot_every=every)
         store.begin(0)
@@ -262,7 +262,8 @@ def test_the_log_holds_a_message_once():
     wire.start()
     wire.message("a", 0, "once")
     wire.tick(5)
-    assert [len(entry) for entry in store.saved.log] == [2, 1, 1, 1, 1]  # and who is gone
+    # each entry starts with the list of excluded neighbours
+    assert [len(entry) for entry in store.saved.log] == [2, 1, 1, 1, 1]
 
 
 def test_a_neighbour_that_has_forgotten_what_it_said_makes_all_start_again():
@@ -284,11 +285,11 @@ def test_an_agent_without_its_memory_waits_for_all_hellos_and_opens_an_epoch():
     assert (wire.agent.state, wire.agent.epoch) == (PLAYING, 5)
 
 
-# -- over a network -------------------------------------------------------------------------------------
+# Tests over the virtual network
 
 
 def average(part, resume=None, rule="windows"):
-    """The mean of the agents' letters, stopped by a rule that keeps rounds."""
+    """Average the alphabet positions of the agents' names, with a round-based stopping rule."""
     x = float(ord(part.agent) - ord("a"))
     hears = part.hears
 
@@ -314,7 +315,7 @@ def lossy(loss, longest):
 
 
 def pulse(agent):
-    """The round of the stopping rule in its last words."""
+    """Return the stopping rule's round number from the agent's last message."""
     return agent.conversation.saying.body[1][0]
 
 
@@ -331,7 +332,7 @@ def test_averages_end_right_and_in_one_round_of_their_rule_under_loss_delay_and_
 
 
 class Torn(MemoryStore):
-    """Loses the newest entries of its log with every life."""
+    """A store that loses its newest log entries at every restart."""
 
     def load(self):
         if self.saved is not None:

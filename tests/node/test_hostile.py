@@ -1,4 +1,4 @@
-"""A neighbour that keeps to the form of every message and to nothing else: what it can do, and what not."""
+"""Tests that bound the damage from a hostile neighbour whose messages are well formed."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from vicinal.node.protocol.errors import AgentError
 from vicinal.runner.testing import Network, parts_of
 
 END = codec.COUNT_LIMIT - 1
-WORDS = 300  # of a storm in the network
+WORDS = 300  # the number of hostile messages in the restart storm test
 
 
 def playing(**changes):
@@ -33,12 +33,12 @@ def playing(**changes):
 
 
 def say(wire, src, state="up", incarnation=0, epoch=0, **more):
-    """A status of a neighbour."""
+    """Deliver a neighbour's status to the agent."""
     said = Status(state, incarnation, epoch, wire.digest, "theirs", **more)
     wire.agent.receive_status(src, said.pack())
 
 
-# -- epochs far ahead ---------------------------------------------------------------------------------
+# Implausibly large epoch numbers
 
 
 @pytest.mark.parametrize("far", [FAR + 1, 2**61, END])
@@ -95,7 +95,7 @@ def test_true_is_no_number(field):
     assert type(wire.agent.epoch) is int
 
 
-# -- storms -------------------------------------------------------------------------------------------
+# Restart storms
 
 
 def newer_statuses(wire, k):
@@ -127,11 +127,11 @@ def test_a_storm_of_restarts_is_bounded_counted_and_named(storm):
     agent = wire.agent
     assert agent.restarts.by == {"a": BURST}
     assert agent.rejected["epoch-storm"] >= 1000 - BURST
-    # Twice, where it leaves and comes back: once without it, once with it.
+    # A neighbour that leaves and returns opens two epochs: one without it and one with it.
     assert agent.epoch <= 2 * BURST + 2
-    # A start is told to two neighbours, and its first word.
+    # Each restart publishes only a status and the first message for two neighbours.
     assert len(wire.out) <= 8 * (2 * BURST + 2)
-    # It may go on as fast as honest neighbours say again what was dropped, and no faster.
+    # After the initial burst, restarts are limited to one per heartbeat interval.
     before = agent.restarts.by["a"]
     for k in range(1000, 2000):
         wire.now += EVERY / 100
@@ -147,7 +147,7 @@ def test_incarnations_that_grow_without_end_cost_nothing():
         wire.message("a", 1, incarnation=k)
     say(wire, "a", incarnation=END)
     say(wire, "a", "quit", incarnation=END)
-    assert wire.agent.epoch == 1  # it has left for good, once
+    assert wire.agent.epoch == 1  # the permanent departure caused exactly one restart
     say(wire, "a", incarnation=END)
     assert list(wire.agent.neighbours.absent) == ["a"]
     assert wire.agent.restarts.by == {}
@@ -155,7 +155,7 @@ def test_incarnations_that_grow_without_end_cost_nothing():
 
 
 def test_whoever_was_started_again_is_not_made_to_forget_for_ever():
-    """Words of two rounds on tell it that it has forgotten what it said."""
+    """Messages from two rounds ahead make a restarted agent open a new epoch, but only at a limited rate."""
     wire = Wire()
     wire.agent = Agent(
         parts_of([("a", "b"), ("b", "c")])["b"],
@@ -183,7 +183,8 @@ def test_in_free_mode_a_neighbour_that_forgets_in_each_life_is_bounded_too():
         wire.hello_from("a", incarnation=k)
         wire.message("a", 5, incarnation=k, epoch=epoch)
         wire.hello_from("a", incarnation=k + 1)
-        wire.message("a", 6, incarnation=k + 1, epoch=epoch)  # since round 0
+        # this incarnation claims to have started in round 0
+        wire.message("a", 6, incarnation=k + 1, epoch=epoch)
     assert wire.agent.restarts.by == {"a": BURST}
     assert wire.agent.epoch == BURST
 
@@ -221,12 +222,12 @@ def test_a_network_outlives_a_storm_and_ends_without_the_hostile_agent(storm):
     most = BURST + net.now / EVERY + 1
     for agent in honest:
         assert BURST < agent.restarts.by.total() <= most, agent.id
-        # Where it leaves and comes back, a start without it and one with it; and those that others open.
+        # Leaving and returning opens two epochs each time, and other agents open further epochs.
         assert agent.epoch <= (sent[0] if storm == "newer epochs" else 4 * most)
     for agent in (net.agents["a"], net.agents["c"]):
         assert agent.rejected["epoch-storm"] > WORDS // 2
         assert agent.restarts.by["d"] > 0
-    assert "d" not in net.agents["b"].restarts.by  # no neighbour of it
+    assert "d" not in net.agents["b"].restarts.by  # d is not a neighbour of b
     net.run_until(lambda: all(agent.state in (LINGERING, GONE) for agent in honest), limit=60.0)
     rest = parts_of([("a", "b"), ("b", "c"), ("c", "a")])
     expected = lockstep.run(
@@ -235,7 +236,7 @@ def test_a_network_outlives_a_storm_and_ends_without_the_hostile_agent(storm):
     assert {agent.id: agent.result for agent in honest} == expected.results
 
 
-# -- words said early ---------------------------------------------------------------------------------
+# Premature final statuses
 
 
 @pytest.mark.parametrize("state", ["done", "gone"])
@@ -266,7 +267,7 @@ def test_a_goodbye_instead_of_a_hello_lets_nobody_begin_without_the_others(state
     assert wire.agent.state is JOINING
 
 
-# -- memory -------------------------------------------------------------------------------------------
+# Memory use
 
 
 def test_long_statuses_are_read_and_not_kept():
@@ -290,7 +291,7 @@ def test_rounds_far_ahead_are_counted_and_not_kept():
     assert not keeper._next
 
 
-# -- huge numbers -------------------------------------------------------------------------------------
+# Huge numbers
 
 
 def squares(part):
@@ -328,7 +329,7 @@ def test_a_failure_after_ordinary_numbers_names_nobody_else():
     ],
 )
 def test_averages_take_no_number_that_no_average_leads_to(make, word):
-    """A sum of such a number with others would overflow, and end the honest agent."""
+    """Averaging rejects huge numbers, whose sum would overflow and stop the honest receiver."""
     accepts = next(make()).accepts
     assert accepts(word(PLAUSIBLE), "a")
     assert not accepts(word(np.nextafter(PLAUSIBLE, np.inf).item()), "a")

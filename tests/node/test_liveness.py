@@ -1,4 +1,4 @@
-"""Suspicion and its refutation."""
+"""Tests of how the failure detector raises and clears suspicions."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def heard(names, now=0.0):
 def look_until(liveness, start, end, connected=True):
     for now in np.arange(start, end, HEARTBEAT / 2):
         if connected:
-            liveness.myself(float(now))  # its own words come back to it
+            liveness.myself(float(now))  # the broker echoes the agent's own status
         liveness.look(float(now))
 
 
@@ -42,7 +42,7 @@ def test_silence_makes_a_suspect_and_a_long_one_is_down():
 
 def test_where_all_are_silent_for_longer_nobody_is_suspected_and_soon_after_silence_is_silence_again():
     liveness, now = heard("ab"), 0.0
-    for silence in [1.5, 2.5, 3.0, 4.0, 4.0, 4.0] * 2:  # a busy machine, not this agent itself
+    for silence in [1.5, 2.5, 3.0, 4.0, 4.0, 4.0] * 2:  # the neighbours are slow, but this agent is not
         look_until(liveness, now, now + silence)
         assert liveness.suspects() == {}
         now += silence
@@ -110,9 +110,9 @@ def test_neighbours_name_a_killed_agent_at_once_and_a_frozen_one_within_three_se
     net.run_until(lambda: net.agents["b"].round > 10)
     net.kill("a", math.inf)
     net.run_until(lambda: "a" in net.agents["b"].suspects(), 0.1)
-    net.pause("d", math.inf)  # no will, no word
+    net.pause("d", math.inf)  # a paused agent sends neither messages nor a last will
     net.run_until(lambda: "d" in net.agents["c"].suspects(), 3.0)
-    assert set(net.agents["b"].suspects()) == {"a"}  # c is stalled, too, but says that it is there
+    assert set(net.agents["b"].suspects()) == {"a"}  # c is blocked too, but still sends heartbeats
     assert set(net.agents["c"].suspects()) == {"d"}
 
 
@@ -151,6 +151,6 @@ def test_agents_that_wait_for_one_another_in_one_process_say_next_to_no_heartbea
     said.clear()
     net.pause("d", math.inf)
     net.advance(QUIET * HEARTBEAT)
-    assert said["c"] > QUIET / 2  # it has a neighbour elsewhere
+    assert said["c"] > QUIET / 2  # c has a neighbour in another process
     assert said["a"] <= 1
     assert said["b"] <= 1

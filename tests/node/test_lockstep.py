@@ -1,4 +1,4 @@
-"""The sequential simulation refuses what no network could carry."""
+"""Lockstep rejects messages that could not be encoded for a network."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Who is there: going on without a neighbour, taking it back, and what comes of it when that was wrong."""
+"""Tests of excluding and readmitting neighbours, including after a false suspicion."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def parts(edges=RING, contract=SET, **how):
 
 
 def long(part, resume=None):
-    """Rounds that take their time, then the set of everybody's values."""
+    """Idle for 300 rounds to leave time for faults, then collect the values of all agents."""
     for _ in range(300):
         yield Say(None, kind="long")
     return (yield from protocol_of(part))
@@ -44,7 +44,7 @@ def network(edges=RING, contract=SET, seed=0, faults=None, make=long, **how):
 
 
 def survivors(net):
-    """agent -> its part as far as the links are that it ended with; both ends must agree."""
+    """Return each agent's configuration restricted to its final links, checking that both ends agree."""
     left = {}
     for name, agent in net.agents.items():
         for j in agent.peers:
@@ -79,7 +79,7 @@ def assert_equals_lockstep_of_what_is_left(net, make=long):
             assert net.agents[i].result == ended.results[i]
 
 
-# -- going on ---------------------------------------------------------------------------------------------
+# Continuing without a neighbour
 
 
 @pytest.mark.parametrize("seed", range(3))
@@ -192,7 +192,7 @@ def test_a_broker_that_is_away_for_longer_than_the_grace_makes_nobody_give_up_an
     assert {agent.result.agents for agent in net.agents.values()} == {6}
 
 
-# -- coming late ------------------------------------------------------------------------------------------
+# Joining late
 
 
 def test_the_others_start_without_one_that_does_not_say_hello_and_take_it_in_when_it_does():
@@ -226,7 +226,7 @@ def test_one_that_joins_when_all_have_their_results_makes_them_anew():
     assert_equals_lockstep_of_what_is_left(net)
 
 
-# -- free mode --------------------------------------------------------------------------------------------
+# Asynchronous mode
 
 
 @pytest.mark.parametrize("seed", range(2))
@@ -241,7 +241,7 @@ def test_a_free_run_starts_again_without_one_that_died(seed):
 
 
 def bare(part, resume=None):
-    """An average without a survey, which goes on when a neighbour is lost; it never ends by itself."""
+    """Average without a discovery phase or stopping rule, and continue if a neighbour is lost."""
     return ratio(part.utility["value"][0], part.hears, max_rounds=800, resume=resume)
 
 
@@ -249,12 +249,12 @@ def bare(part, resume=None):
 def test_a_protocol_that_survives_a_loss_is_told_and_goes_on_in_its_epoch(kill):
     net = network(make=bare, synchrony="free", tick=0.05)
     net.run_until(lambda: net.agents["a"].round > 30)
-    net.world.lives["c"].alive = False  # silent, for good
+    net.world.lives["c"].alive = False  # agent c dies permanently
     net.world.lives["c"].client.abort()
     del net.world.lives["c"]
     net.world.lost.add("c")
     net.run_until(lambda: all("c" in net.agents[j].neighbours.absent for j in "bd"))
-    if kill:  # a log that knows who is gone
+    if kill:  # recovery from the log must also restore the exclusion of c
         net.advance(0.5)
         net.kill("b", 0.2)
     net.run(300.0)
@@ -273,11 +273,11 @@ def test_one_that_was_slow_meets_a_protocol_that_went_on_without_it_in_a_new_epo
     assert all(abs(agent.result.estimate - mean) <= 1e-9 for agent in net.agents.values())
 
 
-# -- by hand ----------------------------------------------------------------------------------------------
+# Tests with scripted messages
 
 
 class Wire:
-    """Agent b between a and c, by hand."""
+    """A harness that drives agent b with scripted messages from its neighbours a and c."""
 
     def __init__(self, on_down="continue", make=None):
         self.now, self.out = 0.0, []
@@ -314,7 +314,7 @@ class Wire:
             self.agent.tick(self.now)
 
     def last(self, kind):
-        """The newest message of this kind: ``say``, ``to/a``, ..., or the newest status."""
+        """Return the newest message published on a channel such as ``say``, ``to/a`` or ``status``."""
         found = [p for t, p in self.out if t.endswith(f"/{kind}")]
         return codec.unpack(found[-1]) if kind == "status" else codec.decode(found[-1])
 
@@ -390,7 +390,7 @@ def test_nothing_that_a_neighbour_said_before_it_left_for_good_brings_it_back():
     wire.status("c")
     assert wire.agent.epoch == 1
     assert wire.agent.rejected["stale-incarnation"] == 2
-    wire.status("c", "join", incarnation=1)  # a new life is another matter
+    wire.status("c", "join", incarnation=1)  # a new incarnation is readmitted
     assert (wire.agent.epoch, wire.agent.neighbours.absent) == (2, {})
 
 

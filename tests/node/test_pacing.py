@@ -1,4 +1,4 @@
-"""When to ask: not without evidence of a loss, and then by what answers take."""
+"""The retransmission timer runs only after evidence of loss, and follows the measured round-trip time."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Crashes: an agent killed at any instant comes back, and the run ends with the same answer."""
+"""An agent that is killed at any moment recovers, and the run gives the same result."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ ROUNDS = 40
 
 
 def mix(part, resume=None):
-    """Depends on every message of every round; a snapshot at each Say."""
+    """Run a protocol whose result depends on every message, with a snapshot in each round."""
     x, k = resume if resume is not None else (np.array([ord(part.agent[0]) / 7.0, 1.0 / 3.0]), 0)
     while k < ROUNDS:
         heard = yield Say(x * 1.1 + k, kind="mix", snapshot=(x, k))
@@ -34,7 +34,7 @@ def mix(part, resume=None):
 
 
 def whisper(part, resume=None):
-    """The same with private words."""
+    """Run a protocol that uses direct messages, with a snapshot in each round."""
     total, k = resume if resume is not None else (float(ord(part.agent[0])), 0)
     while k < ROUNDS:
         private = {j: float(ord(j[0]) * (k + 1)) for j in part.heard_by}
@@ -44,7 +44,7 @@ def whisper(part, resume=None):
 
 
 def stopping(part, resume=None):
-    """Averaging that all stop in the same round, by counters."""
+    """Average until the counter stopping rule ends all agents in the same round."""
 
     def average(state):
         x, quiet = state if state is not None else (float(ord(part.agent[0])), False)
@@ -59,7 +59,7 @@ def stopping(part, resume=None):
 
 
 def nested(part, resume=None):
-    """Snapshots only from below a ``yield from``: none of them counts."""
+    """Run a protocol whose snapshots all pass through ``yield from`` and must be ignored."""
     x = yield from mix(part)
     y = yield from mix(part)
     return x + y
@@ -154,7 +154,7 @@ def test_a_run_with_an_agent_that_does_not_come_back_waits(virtual_network):
     assert net.agents["a"].waiting_for() == ("b",)
 
 
-# -- the disk -----------------------------------------------------------------------------------------
+# The disk store
 
 
 def disk(tmp_path, identity="run/agent", sync=True):
@@ -195,13 +195,13 @@ def test_a_log_cut_anywhere_gives_back_its_whole_entries(tmp_path):
     path = tmp_path / "agent" / "log"
     data = path.read_bytes()
     seen = set()
-    # At every byte of every head; in the 5,000 bytes alike that are the end of it, here and there.
+    # Truncate at every byte near the entry headers, and at sampled offsets in the 5,000-byte payload.
     for cut in [*range(200), *range(200, len(data) - 50, 97), *range(len(data) - 50, len(data))]:
         path.write_bytes(data[:cut])
         log = disk(tmp_path).load()[1].log
         assert log == HEARD[: len(log)]
         seen.add(len(log))
-        store = disk(tmp_path, sync=False)  # how long a disk takes is not the point
+        store = disk(tmp_path, sync=False)  # skip fsync to keep the test fast
         store.append((b"after",))
         store.close()
         assert disk(tmp_path).load()[1].log[-1] == (b"after",)

@@ -1,4 +1,4 @@
-"""Declared shapes of words, and readers of payloads that are well formed but for one piece."""
+"""Tests of message validators, and of decoding payloads that have one malformed element."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Batches of measurements."""
+"""Tests of batching, retransmitting and restoring telemetry."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ def batches(telemetry, now=0.0, **how):
 
 
 def rows(batches):
-    """Numbers of all rows in some batches."""
+    """Return the row numbers that these batches contain."""
     return [row for batch in batches for row in range(batch.first, batch.end)]
 
 
@@ -65,7 +65,7 @@ def test_a_row_that_is_not_finite_is_counted_and_left_out():
     assert batches(telemetry) == []
 
 
-# -- until it is on file ------------------------------------------------------------------------------------
+# Retransmission until the recorder acknowledges
 
 
 def measured(count, epoch=0, life=0, every=1):
@@ -125,7 +125,7 @@ def test_nothing_is_kept_when_nobody_records():
 
 def test_a_later_life_goes_on_counting_where_the_snapshot_was_taken_and_brings_what_had_no_receipt():
     before = measured(5, every=2)
-    assert rows(batches(before)) == [0, 1, 2]  # of rounds 0, 2, 4
+    assert rows(batches(before)) == [0, 1, 2]  # these rows belong to rounds 0, 2 and 4
     state = before.state()
     before.add(6, {"x": 6.0})
     after = Telemetry("r", "a", 1, every=2)
@@ -175,7 +175,7 @@ def test_a_protocol_that_measures_in_odd_rounds_is_recorded_in_an_even_rhythm():
 def test_wide_rows_fit_messages_and_survive_a_restart(columns):
     before, after = Telemetry("r", "a", 0, every=1), Telemetry("r", "a", 1, every=1)
     record = {f"c{k:063}": float(k) for k in range(columns)}
-    for round_ in range(260):  # more than lockstep keeps between two writes
+    for round_ in range(260):  # more rounds than a lockstep run buffers between two writes
         before.add(round_, record)
     after.restore(before.state())
     received = batches(after)

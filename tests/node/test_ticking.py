@@ -1,6 +1,6 @@
-"""Ticks of many agents in one process: each at its own deadline, and the event loop stays free.
+"""Many agents in one process each tick at their own deadline without blocking the event loop.
 
-Played in a time of its own, so that what is counted does not depend on what else the machine has to do.
+The tests use virtual time, so their counts do not depend on the machine's load.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from vicinal.node.process.ticker import SLICE, ticking
 
 
 class VirtualTime(asyncio.SelectorEventLoop):
-    """An event loop whose clock stands unless everybody sleeps; then it is later at once."""
+    """An event loop whose clock jumps to the next timer whenever all tasks are asleep."""
 
     def __init__(self):
         super().__init__(Jumping(self))
@@ -47,7 +47,7 @@ def loop():
 
 
 class Ticker:
-    """An agent as far as its ticks go."""
+    """A fake agent that implements only the tick interface."""
 
     def __init__(self, period, loop, cost=0.0, seed=0):
         self.state, self.period, self.loop, self.cost = PLAYING, period, loop, cost
@@ -77,7 +77,7 @@ def test_a_thousand_agents_tick_each_at_its_own_period_for_little(loop):
     for agent in agents:
         assert len(agent.late) == 1 + int((1.5 - agent.first) / agent.period)
         assert 0.0 <= min(agent.late) <= max(agent.late) < 1e-6
-        # Before and after each tick, and once more at the beginning: nobody is asked over and over.
+        # There is no polling: the deadline is read twice per tick, and twice at the start.
         assert agent.asked == 2 * (1 + len(agent.late))
 
 
@@ -99,7 +99,7 @@ def test_ticks_that_are_too_dear_do_not_keep_the_loop_from_reading(loop):
         await asyncio.wait({reading})
 
     loop.run_until_complete(both())
-    assert max(gaps) < SLICE + 2.5 * 0.001  # the tick that uses it up, and one more before that shows
+    assert max(gaps) < SLICE + 2.5 * 0.001  # a time slice can overrun by two ticks
     assert sum(gap > SLICE for gap in gaps) > 0.5 / SLICE / 2
     assert max(len(agent.late) for agent in agents) - min(len(agent.late) for agent in agents) <= 2
 

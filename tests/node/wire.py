@@ -1,4 +1,4 @@
-"""One agent by hand, between two neighbours whose words a test writes."""
+"""A harness that drives one agent with scripted messages from its two neighbours."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ PATH = both_ways([("a", "b"), ("b", "c")])
 
 
 def mix(part, resume=None, rounds=12):
-    """A protocol whose result depends on every message of every round, and on their order of summation."""
+    """Run a protocol whose result depends on every message and on the order of summation."""
     x = np.array([float(ord(part.agent[0])) / 7.0, 1.0 / 3.0])
     for k in range(rounds):
         heard = yield Say(
@@ -29,7 +29,7 @@ def mix(part, resume=None, rounds=12):
 
 
 class Wire:
-    """One agent by hand: what it published, and messages from its neighbours."""
+    """A manually driven agent. The harness records its output and injects its neighbours' messages."""
 
     def __init__(self, name="b", edges=PATH, make=mix, **changes):
         self.now, self.out = 0.0, []
@@ -43,7 +43,7 @@ class Wire:
         self.out.append((topic, payload, retain))
 
     def said(self):
-        """Rounds of the messages published on `say` so far."""
+        """Return the round numbers of the broadcasts published so far."""
         return [codec.decode(p).round for t, p, _ in self.out if t.endswith("/say")]
 
     def status(self, nonce, state="up", digest=None, incarnation=0, epoch=0, words=0):
@@ -65,14 +65,14 @@ class Wire:
         self.agent.receive(codec.decode(data))
 
     def again(self, src, *rounds, asks=False):
-        """Messages said again by a neighbour, through the switchboard."""
+        """Deliver a neighbour's retransmission through the dispatcher."""
         prefix = codec.Prefix("test", src, 0)
         copies = [codec.encode(prefix, 0, k, "mix", np.zeros(2)) for k in rounds]
         payload = codec.encode_again(asks, copies)
         Dispatcher("test", [self.agent]).deliver(topics.to("test", src, self.agent.id), payload)
 
     def copies(self):
-        """What was said again: (to whom, rounds, whether with a question)."""
+        """Return the agent's retransmissions as (receiver, rounds, whether a reply is requested)."""
         found = []
         for topic, payload, _ in self.out:
             if "/to/" in topic:
@@ -80,6 +80,3 @@ class Wire:
                 if messages[0].again:
                     found.append((topic.rpartition("/")[2], [m.round for m in messages], asks))
         return found
-
-
-# -- rounds equal lockstep ----------------------------------------------------------------------------

@@ -1,4 +1,4 @@
-"""A protocol in thirty lines, as a user would write it: who is the oldest?"""
+"""A short example protocol in which agents find the oldest agent."""
 
 from __future__ import annotations
 
@@ -7,14 +7,14 @@ from dataclasses import dataclass
 
 @dataclass
 class Oldest:
-    """What every agent knows at the end."""
+    """The age and name of the oldest agent."""
 
     age: int
     name: str
 
 
 def oldest(part, resume=None):
-    """Flood the largest (age, name); right after as many rounds as the graph is wide."""
+    """Flood the largest (age, name). The result is exact after as many rounds as the graph's diameter."""
     from vicinal.node.protocol import Say
 
     best, k = resume if resume is not None else ((part.utility["age"], part.agent), 0)
@@ -25,5 +25,5 @@ def oldest(part, resume=None):
 
 
 def is_pair(body, src):
-    """Whether a neighbour's words can be read."""
+    """Return whether a message body is an (age, name) pair."""
     return type(body) is tuple and len(body) == 2 and type(body[0]) is int and type(body[1]) is str

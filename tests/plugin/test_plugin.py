@@ -1,4 +1,4 @@
-"""The plugin, used as its documentation says."""
+"""Tests that use the pytest fixtures as documented."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def test_time_can_be_travelled(virtual_network):
     net.pause("bob", 30.0)
     net.advance(20.0)
     assert net.agents["ann"].suspects() == {"bob": "down"}
-    assert net.agents["dan"].round <= 12  # a slow agent slows all, by at most one round a hop
+    assert net.agents["dan"].round <= 12  # an agent can lead the paused one by at most one round per hop
     net.advance(15.0)
     assert net.agents["ann"].suspects() == {}
     net.run()
@@ -120,7 +120,7 @@ def test_the_fixtures_are_there_without_any_configuration(tmp_path):
 
 
 def mean(part, resume=None):
-    """Free mode: the mean of everybody's age, with no barrier; a rule that keeps rounds ends it."""
+    """Average the agents' ages asynchronously, with a round-based stopping rule."""
     from vicinal.node.consensus.ratio import ratio
     from vicinal.node.consensus.windows import windows
     from vicinal.node.protocol import together
