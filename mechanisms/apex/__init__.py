@@ -1,5 +1,7 @@
-"""APEX: a group decides again and again, without money and without anybody in charge. Everybody spends the
-same number of tokens, and pays what its wishes cost the others."""
+"""APEX: repeated group decisions without money or a coordinator.
+
+Every agent has the same budget of tokens and pays the cost that its bids impose on the others (VCG).
+"""
 
 FAMILIES = {
     "apex-voting": "mechanism:Voting",

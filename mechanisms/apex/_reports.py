@@ -48,7 +48,7 @@ def differences(
             "satisfied": result["alarm"] is None,
             "tax": 0.0,
         }
-        # Field -> expected value and scale. Chances and normalised utilities range from 0 to 1.
+        # Field -> expected value and scale. Probabilities and normalised utilities range from 0 to 1.
         close: dict[str, tuple[Any, float]] = {
             "allocation": (replay.lottery(agent).tolist(), 1.0),
             "utility": (replay.utility(agent), 1.0),

@@ -23,7 +23,7 @@ def token_unit(rules: Mapping[str, Any]) -> float:
 
 
 def rescale(rules: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return the rules that affect play, with all amounts of tokens divided by ``token_unit``."""
+    """Return the rules that affect bidding, with all amounts of tokens divided by ``token_unit``."""
     scaled = {key: value for key, value in rules.items() if key != "max_gain"}
     if is_revised(rules):
         for key in scaled.keys() & {"budget", "cap", "start", "beta"}:

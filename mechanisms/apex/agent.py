@@ -1,4 +1,4 @@
-"""The life of an agent in any of the three: set up, decide T times, certify."""
+"""The protocol shared by all APEX mechanisms: set up, bid for T rounds, and compute a certificate."""
 
 from __future__ import annotations
 
@@ -18,22 +18,23 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class ApexResult:
-    """What an agent knows at the end.
+    """One agent's result of an APEX run.
 
     Attributes:
-        allocation: the outcome as far as it concerns the agent, a lottery: the mean of all rounds.
-        drawn: what was drawn by it, from 0; all agents can draw it again.
-        utility: what the lottery is worth to it: 1 for its favourite, 0 for what it likes least.
-        spent: tokens, of ``budget``.
-        regret, bound, best: see ``ballot.Certificate``.
-        certified: the rounds that the certificate is of: all, or a sample of many.
-        bids: of every round, in units of 2^-20 of the budget per round (of a token with ``defaults = 1``).
-        beta: the weight of the regulariser; 0 without one.
-        mark: hash of the rules and of all sums.
-        alarm: where sums differed; see ``waves.Alarm``.
-        agents, diameter: N, and the largest distance on the tree.
-        play_rounds: T.
-        satisfied: whether all hold the same sums.
+        allocation: the agent's lottery over outcomes, averaged over all rounds.
+        drawn: the index of the outcome sampled from that lottery. Every agent can repeat the draw.
+        utility: the expected utility of the lottery, from 0 (worst outcome) to 1 (favourite).
+        spent: the tokens spent, out of ``budget``.
+        regret, bound, best: the fields of ``ballot.Certificate``; ``best`` is its ``bid``.
+        certified: the number of rounds that the certificate covers. Long runs use a sample.
+        bids: the bid of every round, in units of 2^-20 of the budget per round (of a token with ``defaults =
+            1``).
+        beta: the weight of the regulariser, or 0 if there is none.
+        mark: the hash of the rules and of all sums.
+        alarm: the first inconsistency between the agents' sums; see ``waves.Alarm``.
+        agents, diameter: the number of agents and the diameter of the spanning tree.
+        play_rounds: the number of bidding rounds, T.
+        satisfied: whether all agents hold the same sums.
     """
 
     allocation: tuple[float, ...]
@@ -57,25 +58,25 @@ class ApexResult:
 
 
 class Decision(Protocol):
-    """What one of the three has of its own; made anew for every life of an agent."""
+    """The mechanism-specific steps of the APEX protocol. Each incarnation of an agent creates its own."""
 
     part: AgentConfig
 
     def set_up(self, tree: ConvergecastResult) -> Generator[Say, Heard, Any]:
-        """What has to be known before the first bid, as plain values."""
+        """Exchange the data needed before the first bid, and return it as plain values."""
 
     def begin(self, tree: ConvergecastResult, known: Any, resume: Any) -> Generator[Say, Heard, WaveTotals]:
-        """All rounds."""
+        """Run all bidding rounds and return their totals."""
 
     def end(self, tree: ConvergecastResult, known: Any, summed: WaveTotals) -> ApexResult:
-        """What has come of them."""
+        """Compute the agent's result from the totals."""
 
 
 def deciding(decision: Decision, resume: Any = None) -> Generator[Say, Heard, ApexResult]:
-    """Play it.
+    """Build a spanning tree and run the steps of ``decision`` on it.
 
     Raises:
-        TooFew: if nobody else is there.
+        TooFew: if the agent is alone in its component.
     """
     if resume is None:
         tree = yield from tree_sum(decision.part.agent, ())
@@ -85,7 +86,7 @@ def deciding(decision: Decision, resume: Any = None) -> Generator[Say, Heard, Ap
     else:
         tree, known, inner = ConvergecastResult.unpack(resume[0]), resume[1], resume[2]
     play, before = decision.begin(tree, known, inner), (tree.pack(), known)
-    # Not `yield from`: a snapshot counts only if the outermost generator yields it.
+    # Forward messages by hand instead of using `yield from`, to add the set-up state to each snapshot.
     say = next(play)
     while True:
         if say.snapshot is not None:
@@ -98,15 +99,15 @@ def deciding(decision: Decision, resume: Any = None) -> Generator[Say, Heard, Ap
 
 
 def drawn(lottery: Sequence[float], number: float) -> int:
-    """The outcome on which a number in [0, 1) falls."""
+    """Sample an outcome from a lottery, given a uniform number in [0, 1)."""
     reached = 0.0
     for k, x in enumerate(lottery):
         reached += x
         if number < reached:
             return k
-    return max(range(len(lottery)), key=lottery.__getitem__)  # by rounding
+    return max(range(len(lottery)), key=lottery.__getitem__)  # rounding left the sum below 1
 
 
 def rounds_of(rules: Mapping[str, Any]) -> int:
-    """T: no more than the stopping rule lets anybody play."""
+    """Return the number of bidding rounds, limited by ``stopping.max_rounds``."""
     return int(min(rules["rounds"], rules["stopping"].get("max_rounds", rules["rounds"])))

@@ -1,8 +1,7 @@
-"""Assignments, and what anybody's place in them costs the others: integers, so all replicas have the same
-bits.
+"""Optimal assignments and their VCG prices, in integers so that all agents get identical results.
 
-One solve a round is enough for all agents. From an optimal assignment, shortest paths along which others
-would move say what is lost when a row and a column go; all charges and all menus follow from that table.
+One solve per round serves all agents. Shortest paths from the optimal assignment give the value lost when a
+row and a column are removed, and all charges and price menus follow from that table.
 """
 
 from __future__ import annotations
@@ -14,18 +13,18 @@ from numpy.typing import NDArray
 
 Integers = NDArray[np.int64]
 
-# Solvers count in doubles: sums of as many weights as there are rows must be exact in them.
+# The solver uses float64, so a sum of one weight per row must stay below this limit to be exact.
 EXACT = 1 << 53
 
 
 @dataclass(frozen=True, slots=True)
 class Assignment:
-    """An optimal assignment of a square matrix of weights.
+    """An optimal assignment for a square matrix of weights.
 
     Attributes:
-        column: (n,) of each row; of all optimal assignments the one that comes first in the dictionary.
-        loss: (n, n) by how much the optimum shrinks without row i and column j; 0 or more for weights that
-            are.
+        column: (n,) the column of each row, in the lexicographically first optimal assignment.
+        loss: (n, n) the decrease of the optimum when row i and column j are removed. It is non-negative if
+            the weights are.
     """
 
     column: Integers
@@ -33,23 +32,23 @@ class Assignment:
 
 
 def assign(weights: Integers) -> Assignment:
-    """The largest sum with one entry in every row and column.
+    """Find the assignment of rows to columns with the largest total weight.
 
     Raises:
-        ArithmeticError: if the solver's answer is none.
+        ArithmeticError: if the weights are too large, or the solver's answer is not optimal.
     """
-    import lap  # late: who only votes does without
+    import lap  # imported lazily because voting does not need it
 
     n = len(weights)
     high = int(weights.max())
     if (high - int(weights.min())) * (n + 1) >= EXACT:
         raise ArithmeticError(f"weights up to {high} in {n} rows; their sums do not fit into 53 bits")
-    # The solver takes a million for infinite. A power of two changes no bit of a weight but its place.
+    # The solver treats 1e6 as infinite. Scale the weights down by a power of two, which is exact.
     _, found, _ = lap.lapjv(np.ldexp((high - weights).astype(np.float64), -high.bit_length()))
     column = np.asarray(found, np.int64)
     row = np.empty(n, np.int64)
     row[column] = np.arange(n)
-    # From column a to column b: what is lost when the owner of a takes b.
+    # moves[a, b] is the weight lost when the owner of column a takes column b instead.
     owned = weights[row]
     moves = owned[np.arange(n), np.arange(n)][:, None] - owned
     paths = moves.copy()
@@ -58,7 +57,7 @@ def assign(weights: Integers) -> Assignment:
     if (paths.diagonal() < 0).any():
         raise ArithmeticError("the solver's assignment can be improved; expected an optimal one")
     loss = weights[np.arange(n), column][:, None] + paths[:, column].T
-    # Row i may have column j in some optimum if moving there, and everybody else on, costs nothing.
+    # Some optimum gives column j to row i if that move and the chain of moves it forces cost nothing.
     free = moves[column] + paths[:, column].T == 0
     if int(free.sum()) > n:
         column = _first(column, free)
@@ -66,10 +65,10 @@ def assign(weights: Integers) -> Assignment:
 
 
 def _first(column: Integers, free: NDArray[np.bool_]) -> Integers:
-    """The first assignment in the dictionary among those that use only ``free`` places, all of them optimal.
+    """Return the lexicographically first assignment that uses only ``free`` entries.
 
-    Row after row takes the lowest column that it can have while rows above keep theirs: whoever has it moves
-    on, along a shortest chain that ends at the column left behind.
+    All such assignments are optimal. Each row in turn takes the lowest column possible without moving earlier
+    rows. The displaced rows move along a shortest chain that ends at the vacated column.
     """
     column, n = column.copy(), len(column)
     row = np.empty(n, np.int64)
@@ -87,8 +86,7 @@ def _first(column: Integers, free: NDArray[np.bool_]) -> Integers:
 def _chain(
     i: int, j: int, column: Integers, row: Integers, free: NDArray[np.bool_]
 ) -> list[tuple[int, int]] | None:
-    """(row, its new column) of all that move when row i takes column j; None if a row above i would have
-    to."""
+    """Return the (row, new column) moves that give column j to row i; None if an earlier row must move."""
     left, start = int(column[i]), int(row[j])
     if start < i:
         return None
@@ -112,11 +110,11 @@ def _chain(
 
 
 def row_menus(loss: Integers, others: Integers) -> Integers:
-    """(n, n): what row i pays for column j if its own wishes were not counted.
+    """Return the VCG price (n, n) of column j for row i. It does not depend on row i's own weights.
 
     Args:
-        loss: of the optimum with its wishes.
-        others: (n, n) the part of the weights that is not its own: 0 where columns have no wishes.
+        loss: ``Assignment.loss`` for the full weights.
+        others: (n, n) the weights contributed by the columns; 0 if columns have no preferences.
     """
     without = others - loss
     menus: Integers = without.max(axis=1, keepdims=True) - without
@@ -124,7 +122,7 @@ def row_menus(loss: Integers, others: Integers) -> Integers:
 
 
 def column_menus(loss: Integers, others: Integers) -> Integers:
-    """The same for columns: (n, n), what column j pays for row i at [i, j]."""
+    """Return the VCG price (n, n) of row i for column j, at [i, j]. See ``row_menus``."""
     without = others - loss
     menus: Integers = without.max(axis=0) - without
     return menus

@@ -1,8 +1,8 @@
-"""Voting with cardinal preferences: a lottery over alternatives from one sum, and the own charge from own
-numbers.
+"""Lotteries, charges and certificates for voting with cardinal preferences.
 
-Maximises the weighted sum of utilities and beta times the entropy. The maximiser is a softmax, so nobody
-needs a solver, and agents that hold the same integers hold the same lottery.
+The lottery maximises the bid-weighted sum of utilities plus beta times the entropy. The maximiser is a
+softmax of that sum, so no solver is needed, and agents with the same integer sum get the same lottery. An
+agent computes its charge from the sum and its own contribution.
 """
 
 from __future__ import annotations
@@ -21,15 +21,15 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.apex.units import Row
     from vicinal.node.protocol.numbers import Matrix, Vector
 
-# A charge is a small difference of large numbers: what rounding may leave of one that is 0.
+# A charge is a small difference of large numbers, so a zero charge can have this much rounding error.
 ROUNDING = 1e-9
 _SQUARE = float(UNIT) * UNIT
-# No best bid is lower.
+# The lower end of the search for the best bid.
 LOWEST = 1e-6
 
 
 def chances(total: Row, beta: float) -> list[float]:
-    """X, the probability of each alternative."""
+    """Return the probability of each alternative, given the bid-weighted sum of utilities."""
     top = max(total)
     weights = [math.exp((s - top) / _SQUARE / beta) for s in total]
     whole = math.fsum(weights)
@@ -37,10 +37,12 @@ def chances(total: Row, beta: float) -> list[float]:
 
 
 def charge(total: Row, own: Row, beta: float, chance: Sequence[float]) -> float:
-    """What an agent's part ``own`` of the sum costs all others: beta KL(X || X without it), tokens.
+    """Return the VCG charge in tokens for contributing ``own`` to the sum ``total``.
+
+    The charge is beta KL(X || Y), where X and Y are the lotteries with and without the contribution.
 
     Raises:
-        ArithmeticError: if it is less than nothing by more than rounding.
+        ArithmeticError: if the charge is negative beyond rounding error.
     """
     top = max(total)
     without = [(s - top - w) / _SQUARE / beta for s, w in zip(total, own, strict=True)]
@@ -55,23 +57,22 @@ def charge(total: Row, own: Row, beta: float, chance: Sequence[float]) -> float:
 
 
 def ceiling(bid: float, beta: float) -> float:
-    """The most that a bid can cost: by Hoeffding's lemma a log-mean-exponential is at most so far from its
-    mean."""
+    """Return an upper bound on the charge for a bid, from Hoeffding's lemma."""
     return min(bid, bid * bid / (8.0 * beta))
 
 
 def highest(tokens: float, beta: float) -> float:
-    """The largest bid that cannot cost more."""
+    """Return the largest bid whose charge cannot exceed ``tokens``."""
     return max(tokens, math.sqrt(8.0 * beta * tokens))
 
 
 @dataclass(frozen=True, slots=True)
 class Certificate:
-    """How little an agent could have gained, a round, in units of its favourite.
+    """Limits on an agent's gain per round from deviating, where its favourite outcome has utility 1.
 
     Attributes:
-        regret: by the best constant bid within the cap and the budget, the others' bids as they were.
-        bound: by anything at all: any bid, any false preferences, any mixture, round by round.
+        regret: the gain from the best constant bid within the cap and budget, with the other bids fixed.
+        bound: an upper bound on the gain from any sequence of bids, misreports or mixtures of them.
         bid: the best constant bid.
     """
 
@@ -81,26 +82,28 @@ class Certificate:
 
 
 class SmoothVotingMenu:
-    """What an agent could have had in every round, the others' bids as they were, where charges grow evenly.
+    """The lotteries an agent could have bought with the other bids fixed, when charges are smooth in the bid.
 
     Class attributes:
-        highest: bids that are tried; beyond, one more token changes next to nothing.
-        halvings: of the search for the best bid; whatever it ends with gives a bound.
+        highest: the largest bid tried. Higher bids barely change the lottery.
+        halvings: the bisection steps in the search for the best bid. Any result gives a valid bound.
     """
 
     highest: ClassVar[float] = 1e6
     halvings: ClassVar[int] = 60
 
     def __len__(self) -> int:
-        """How many rounds."""
+        """Return the number of rounds."""
         raise NotImplementedError
 
     def reporting(self, row: Vector, bid: float) -> tuple[Matrix, Vector]:
-        """The lotteries (T, k) and the charges (T,) of a report: utilities 0 to 1, and a bid on them."""
+        """Return the lotteries (T, k) and charges (T,) for bidding ``bid`` on the utilities ``row``
+        (0 to 1).
+        """
         raise NotImplementedError
 
     def affordable(self, row: Vector, budget: float) -> float:
-        """The largest constant bid on these utilities whose charges the budget covers."""
+        """Return the largest constant bid on ``row`` whose total charge is within the budget."""
         low, high = LOWEST, self.highest
         if float(self.reporting(row, high)[1].sum()) <= budget:
             return high
@@ -110,19 +113,23 @@ class SmoothVotingMenu:
         return low
 
     def worth(self, row: Vector, bid: float, true: Vector, budget: float) -> float:
-        """Utility a round of bidding so on these utilities, until the budget would not cover another
-        round."""
+        """Return the true utility per round from bidding ``bid`` on ``row`` until the budget runs out."""
         lottery, costs = self.reporting(row, bid)
         paid = np.cumsum(costs) <= budget * (1.0 + ROUNDING)
         lottery[~paid] = self.reporting(row, 0.0)[0][~paid]
         return float((lottery @ true).mean())
 
     def certificate(self, row: Vector, had: float, budget: float, cap: float) -> Certificate:
-        """Weak duality: whatever is bid, sum u_t <= sum (u_t - c_t/lambda) + B/lambda at the best answers to
-        lambda.
+        """Bound the agent's possible gain by weak duality.
+
+        For any bids within the budget B, sum u_t <= sum (u_t - c_t/lambda) + B/lambda, where the right side
+        uses the utilities u_t and charges c_t of the best responses to lambda.
 
         Args:
-            row: its true utilities, 0 to 1. had: the sum of its utility. budget: B. cap: the highest bid.
+            row: the agent's true utilities, from 0 to 1.
+            had: its total realised utility.
+            budget: B.
+            cap: the highest bid allowed.
         """
         rounds = len(self)
         if not row.any():
@@ -136,10 +143,11 @@ class SmoothVotingMenu:
 
 
 class VotingMenu(SmoothVotingMenu):
-    """What an agent could have had in every round of a run, the others' bids as they were.
+    """The lotteries a voter could have bought in each round, with the other bids fixed.
 
     Args:
-        totals: (T, k) sums of all. own: (T, k) its part in them. Both in units of 1 / UNIT^2.
+        totals: (T, k) the sums over all voters, in units of 1 / UNIT^2.
+        own: (T, k) this voter's contribution, in the same units.
     """
 
     def __init__(self, totals: Matrix, own: Matrix, beta: float) -> None:
@@ -149,11 +157,13 @@ class VotingMenu(SmoothVotingMenu):
         self._beta = beta
 
     def __len__(self) -> int:
-        """T."""
+        """Return the number of rounds."""
         return len(self._others)
 
     def reporting(self, row: Vector, bid: float) -> tuple[Matrix, Vector]:
-        """The lotteries (T, k) and the charges (T,) of a report: utilities 0 to 1, and a bid on them."""
+        """Return the lotteries (T, k) and charges (T,) for bidding ``bid`` on the utilities ``row``
+        (0 to 1).
+        """
         weight = np.multiply.outer(np.broadcast_to(bid, len(self._others)), row)
         scores = self._others + weight / self._beta
         top = scores.max(axis=1, keepdims=True)

@@ -1,6 +1,6 @@
-"""Real preferences: PrefLib's files of orders and categories, and tables of scores as CSV.
+"""Read preferences from PrefLib files (rankings and categories) and from CSV tables of scores.
 
-Orders say who is liked better, and not how much; ``Ranks`` is the map from the one to the other.
+Rankings are ordinal, so ``environment.ranks`` specifies how to convert them to scores.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 KEY = "environment.file"
-# Suffix -> whether everything is ranked, whether places may be shared.
+# File suffix -> (whether rankings are complete, whether ties are allowed).
 ORDERS = {".soc": (True, False), ".soi": (False, False), ".toc": (True, True), ".toi": (False, True)}
 CATEGORIES, TABLE = ".cat", ".csv"
 SUFFIXES = (*ORDERS, CATEGORIES, TABLE, ".tsv")
@@ -29,21 +29,21 @@ SUFFIXES = (*ORDERS, CATEGORIES, TABLE, ".tsv")
 _HEADER = re.compile(r"#\s*([A-Z ]+?)\s*(\d+)?\s*:\s*(.*)")
 _PLACES = re.compile(r"\s*(?:\{([\d,\s]*)\}|(\d+))\s*(?:,|$)")
 
-# Alternatives, from 0, place by place: the best first. Those in one place are liked alike.
+# A ranking, best first. Each rank is a tuple of tied alternatives, numbered from 0.
 Order = tuple[tuple[int, ...], ...]
 
 
 @dataclass(frozen=True, slots=True)
 class Ballots:
-    """What a file holds.
+    """The contents of a preference file.
 
     Attributes:
-        names: of the alternatives.
-        orders: each with the number of voters who have it; empty of a table.
-        categories: how many there are; 0 of orders.
-        table: (id or "", scores) of each voter; empty of orders and categories.
+        names: the names of the alternatives.
+        orders: (number of voters, ranking) pairs; empty for a CSV table.
+        categories: the number of categories; 0 for rankings.
+        table: (id or "", scores) for each voter; empty for a PrefLib file.
         voter_column: the header of the column that names the voters.
-        notes: what the reader ignored or filled in.
+        notes: notices about data that the reader ignored or filled in.
     """
 
     names: tuple[str, ...]
@@ -55,14 +55,14 @@ class Ballots:
 
 
 def worth(order: Order, count: int, ranks: str | Sequence[float], categories: int = 0) -> list[float]:
-    """Scores of ``count`` alternatives.
+    """Convert a ranking of ``count`` alternatives to scores.
+
+    Tied alternatives get the mean score of their ranks. Unranked alternatives tie for the last ranks.
 
     Args:
-        ranks: ``linear``, from 1 for the first place down to 0 for the last in equal steps; ``harmonic``, 1,
-            1/2,
-            1/3, ...; or a score for each place. What shares places has their mean; so has what is not ranked,
-            of the last places.
-        categories: how many places there are if any number of alternatives may be in one; 0: one each.
+        ranks: ``linear`` (1 down to 0 in equal steps), ``harmonic`` (1, 1/2, 1/3, ...), or one score per
+            rank.
+        categories: the number of categories, each holding any number of alternatives; 0 for a ranking.
     """
     places = categories or count
     if ranks == "linear":
@@ -88,10 +88,10 @@ def worth(order: Order, count: int, ranks: str | Sequence[float], categories: in
 
 
 def read(path: Path, columns: Sequence[str] | None = None) -> Ballots:
-    """Read a file; its suffix says of what kind it is.
+    """Read a preference file in the format given by its suffix.
 
     Raises:
-        Invalid: naming file, line, what was seen and what was expected.
+        Invalid: with the file, the line, and the found and expected content.
     """
     if path.suffix.lower() not in SUFFIXES:
         raise Invalid(Problem(KEY, f"got {shown(path.name)}", f"a file that ends in {listed(SUFFIXES)}"))
@@ -110,14 +110,13 @@ def read(path: Path, columns: Sequence[str] | None = None) -> Ballots:
 def rows(
     path: Path, agents: Sequence[str], ranks: str | Sequence[float], seed: int
 ) -> tuple[tuple[str, ...], dict[str, list[float]]]:
-    """Names of the alternatives, and agent -> its scores.
+    """Return the names of the alternatives and each agent's scores.
 
-    Voters are dealt out to agents in the order of the file; if there are more of them, a sample is drawn from
-    ``numpy.random.default_rng(seed)`` and keeps that order. A table with a column ``agent`` says itself whose
-    a row is.
+    Voters are assigned to agents in file order, unless the table names the agents. If there are more voters
+    than agents, ``numpy.random.default_rng(seed)`` selects a sample, which keeps that order.
 
     Raises:
-        Invalid: as ``read``; for fewer voters than agents, and ranks that do not fit.
+        Invalid: if the file is malformed, has fewer voters than agents, or does not match ``ranks``.
     """
     found = read(path)
     voters = _match(found, path.name, agents, {}) or _deal(found, path.name, agents, ranks, seed)

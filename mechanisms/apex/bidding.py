@@ -1,4 +1,4 @@
-"""How much to bid: rules that need nothing but the own charges, and a purse that no bid can overdraw."""
+"""Bidding rules that use only an agent's own charges, and a token budget that cannot be overdrawn."""
 
 from __future__ import annotations
 
@@ -13,24 +13,24 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
 LOWEST = 1e-3
-# Of the first rounds so many are waited for one by one, whatever the lag, but no more than one in so many of
-# all: by then bids are about right, and what is heard late does little harm.
+# The first PATIENT rounds, but at most 1/ONE_IN of the run, have a lag of 1. After this warm-up the bids are
+# about right, so delayed charges do little harm.
 PATIENT, ONE_IN = 20, 50
 
 
 @dataclass(frozen=True, slots=True)
 class BidContext:
-    """What an agent knows when it thinks about its next bid.
+    """The information from which a rule computes an agent's next bid.
 
     Attributes:
-        bid: its last one, before the purse or the cap had a word in it.
-        charge: the newest that counts: of as many rounds ago as the rules say (``lag``).
-        utility: what it had of that round, 0 to 1.
-        charges: how many it has received, that one included.
-        step: eta, as far as it has come down by now.
-        budget: tokens a round.
-        left: tokens that are left, over the rounds that are left.
-        saved: tokens that it has not spent, though by now it might have; below 0 if it was ahead of time.
+        bid: the previous bid, before it was reduced to fit the remaining budget.
+        charge: the latest usable charge, from ``lag`` rounds ago.
+        utility: the agent's utility in that round, from 0 to 1.
+        charges: the number of charges so far, including that one.
+        step: the current step size: eta after decay.
+        budget: the budget in tokens per round.
+        left: the remaining tokens per remaining round.
+        saved: the budget so far minus the spending so far; negative after overspending.
     """
 
     bid: float
@@ -44,14 +44,13 @@ class BidContext:
 
 
 class Bidder:
-    """The base of all rules, and of one of the user's own; it is made once for each agent, without arguments.
+    """Base class for built-in and custom bidding rules. Each agent creates one, without arguments.
 
     Class attributes:
-        eta: of the first steps, unless the scenario says another.
-        fading: (half, power): after t charges the step is eta / (1 + t/half)^power; None: as is usual where
-            it
-            bids, in votes or for places.
-        least: below that it never comes.
+        eta: the initial step size, unless the scenario sets one.
+        fading: (half, power); the step after t charges is eta / (1 + t/half)^power. None selects the
+            mechanism's default.
+        least: the minimum step size.
     """
 
     eta: ClassVar[float] = 1.0
@@ -59,69 +58,69 @@ class Bidder:
     least: ClassVar[float] = 0.0
 
     def next(self, seen: BidContext) -> float:
-        """The next bid; it is cut to what is allowed."""
+        """Return the next bid. The caller clips it to the allowed range."""
         raise NotImplementedError
 
 
 class Add(Bidder):
-    """One step up for every token that was not spent: the map in the proof of Theorem 5."""
+    """An additive rule: raise the bid by one step per unspent token (APEX paper, proof of Theorem 5)."""
 
     def next(self, seen: BidContext) -> float:
-        """lambda + step (b - C)"""
+        """Return bid + step (budget - charge)."""
         return seen.bid + seen.step * (seen.budget - seen.charge)
 
 
 class Multiply(Bidder):
-    """The same by factors."""
+    """A multiplicative rule that steers the charge towards the budget per round."""
 
     eta = 0.3
 
     def next(self, seen: BidContext) -> float:
-        """lambda exp(step (1 - C/b))"""
+        """Return bid exp(step (1 - charge/budget))."""
         return seen.bid * _factor(seen, seen.budget)
 
 
 class Remaining(Bidder):
-    """By factors, towards what is left a round."""
+    """A multiplicative rule that steers the charge towards the remaining tokens per round."""
 
     eta = 0.3
 
     def next(self, seen: BidContext) -> float:
-        """As ``Multiply``, b being what is left a round, within reason."""
+        """Update as ``Multiply`` does, aiming at the remaining tokens per round (0.2 to 3 budgets)."""
         return seen.bid * _factor(seen, min(max(seen.left, 0.2 * seen.budget), 3.0 * seen.budget))
 
 
 class Dual(Bidder):
-    """Gradient steps on 1/lambda, the price of a token in utility."""
+    """A rule that takes gradient steps on 1/bid, the price of a token in utility."""
 
     def next(self, seen: BidContext) -> float:
-        """1 / (1/lambda - step (b - C)); without bound if tokens have come to be worth nothing."""
+        """Return 1 / (1/bid - step (budget - charge)), or infinity if the denominator is not positive."""
         price = 1.0 / seen.bid - seen.step * (seen.budget - seen.charge)
         return 1.0 / price if price > 0.0 else math.inf
 
 
 class Root(Bidder):
-    """Towards the bid that would have cost what is left a round, if a charge grows with the square of the
-    bid.
+    """A rule that assumes quadratic charges and aims to spend the remaining tokens evenly.
 
-    It does where a lottery is smooth, so nobody needs small steps, nor to know how large a bid is usual.
+    Charges are about quadratic in the bid when the lottery is smooth. The rule then needs neither small steps
+    nor knowledge of the typical bid.
     """
 
     eta = 0.3
     fading = (math.inf, 1.0)
 
     def next(self, seen: BidContext) -> float:
-        """lambda (b/C)^(step/2), b being what is left a round, within reason"""
+        """Return bid (b/charge)^(step/2), where b is the remaining tokens per round (0.5 to 2 budgets)."""
         aim = min(max(seen.left, 0.5 * seen.budget), 2.0 * seen.budget)
         factor = math.pow(aim / max(seen.charge, 1e-9 * aim), 0.5 * seen.step)
         return seen.bid * min(2.0, max(0.5, factor))
 
 
 class Pace(Bidder):
-    """By factors, towards what makes good for tokens saved or spent ahead of time, within some twenty rounds.
+    """A multiplicative rule that corrects past saving or overspending within about twenty rounds.
 
-    Places cost nothing or a lot, so charges never settle, but what was spent by now can keep to the budget.
-    Steps then come down sooner than by ``Multiply``, and bids lie still while places take turns.
+    An item costs either nothing or a lot, so charges never converge, but total spending can track the budget.
+    Steps can therefore decay faster than in ``Multiply``, and bids stay steady while agents take turns.
     """
 
     eta = 0.3
@@ -130,7 +129,7 @@ class Pace(Bidder):
     horizon: ClassVar[float] = 20.0
 
     def next(self, seen: BidContext) -> float:
-        """lambda exp(step (b' - C)/b), b' being b and a twentieth of what was saved, within reason"""
+        """Return bid exp(step (b - charge)/budget), where b is budget + saved/20 (0.5 to 2 budgets)."""
         aim = min(max(1.0 + seen.saved / seen.budget / self.horizon, 0.5), 2.0)
         return seen.bid * math.exp(min(1.0, max(-1.0, seen.step * (aim - seen.charge / seen.budget))))
 
@@ -150,10 +149,10 @@ RULES: Mapping[str, type[Bidder]] = {
 
 
 def bidder(name: str) -> Bidder:
-    """The rule of this name: one of ``RULES`` or ``module:Class``.
+    """Create a bidding rule from a name in ``RULES`` or from ``module:Class``.
 
     Raises:
-        ValueError: if there is none, or it is none.
+        ValueError: if the name is unknown or does not refer to a subclass of ``Bidder``.
     """
     if name in RULES:
         return RULES[name]()
@@ -170,15 +169,17 @@ def bidder(name: str) -> Bidder:
 
 @dataclass(frozen=True, slots=True)
 class BiddingRules:
-    """What all agents have alike.
+    """The bidding parameters that all agents share.
 
     Attributes:
-        rounds: T. budget: b, tokens a round. cap: the highest bid. start: the first one.
-        eta: None: that of the rule. half, power: the step after t charges is eta / (1 + t/half)^power.
-        lag: a bid may depend on charges of that many rounds before, and of no later one, once there have been
-            ``patient`` rounds.
+        rounds: the number of rounds, T.
+        budget: tokens per round.
+        cap, start: the highest bid and the first bid.
+        eta: the initial step size; None selects the rule's default.
+        half, power: the step after t charges is eta / (1 + t/half)^power.
+        lag: after the warm-up (``patient``), a bid uses only charges that are at least this many rounds old.
         unit: the number of tokens that count as 1 in budget, cap, start, bids and charges.
-        damped: whether the step is at most budget / bid. Otherwise, when many agents want one place, all
+        damped: whether the step is at most budget / bid. Otherwise, when many agents want one item, all
             losers raise their bids exponentially and overshoot its price before each has won once.
     """
 
@@ -195,25 +196,25 @@ class BiddingRules:
 
     @property
     def patient(self) -> int:
-        """So many of the first rounds begin when the one before is known."""
+        """The number of warm-up rounds, each of which waits for the result of the previous round."""
         return min(PATIENT, self.rounds // ONE_IN) if self.lag > 1 else 0
 
     def lag_of(self, round_: int) -> int:
-        """How many rounds before it is the newest whose charge a bid may depend on."""
+        """Return the age, in rounds, of the latest charge that this round's bid may use."""
         return 1 if round_ <= self.patient else self.lag
 
 
 class TokenBudget:
-    """An agent's tokens, and what it makes of them round by round.
+    """An agent's token account, which produces its bids and records its charges.
 
-    Nobody can overdraw: a bid is cut until the most that it can cost, and that of all bids whose charges do
-        not count yet, is there.
+    To prevent overspending, each bid is reduced until the remaining tokens cover its worst-case charge and
+    those of all outstanding bids.
 
     Args:
-        rule: how it bids.
-        ceiling: (bid) -> the most that it can be charged for; it grows with the bid.
-        highest: (charge) -> the largest bid whose ceiling that is.
-        bend: what becomes of a bid, for those who do not play by the rule.
+        rule: the bidding rule.
+        ceiling: an increasing function from a bid to its largest possible charge.
+        highest: the inverse of ``ceiling``.
+        bend: a function (bid, round) -> bid with which a deviating agent alters its bids.
     """
 
     def __init__(
@@ -226,13 +227,14 @@ class TokenBudget:
     ) -> None:
         self._terms, self._rule, self._ceiling, self._highest = terms, rule, ceiling, highest
         self._bend = bend
-        # A user's own rule sees tokens, and so does `dual` with a user's step, which has a unit.
+        # Custom rules work in tokens. So does `dual` with an explicit step size, because that step has a
+        # unit.
         in_tokens = type(rule) not in RULES.values() or (type(rule) is Dual and terms.eta is not None)
         self._scale = terms.unit if in_tokens else 1.0
         self.unit = terms.unit
         self._eta = rule.eta if terms.eta is None else terms.eta
         self._wanted = min(max(terms.start, LOWEST), terms.cap)
-        self._known, self._counted = 0.0, 0  # charges that count already, and of how many rounds
+        self._known, self._counted = 0.0, 0  # sum and number of the charges processed so far
         self.bids: list[int] = []
         self.charges: list[float] = []
         self.utilities: list[float] = []
@@ -240,14 +242,14 @@ class TokenBudget:
 
     @property
     def spent(self) -> float:
-        """All charges, exactly rounded."""
+        """The sum of all charges, correctly rounded."""
         return math.fsum(self.charges)
 
     def bid(self) -> int:
-        """The bid of the next round, in units of 1 / UNIT tokens.
+        """Return the next round's bid, in units of 1 / UNIT tokens.
 
         Raises:
-            ValueError: if the rule gives no number.
+            ValueError: if the rule returns NaN.
         """
         terms, t = self._terms, len(self.bids)
         budget, lag = terms.budget * terms.rounds, terms.lag_of(t)
@@ -267,7 +269,7 @@ class TokenBudget:
                     charge=scale * charge,
                     utility=self.utilities[counting],
                     charges=count,
-                    # What is heard late is answered in smaller steps, or everybody overshoots.
+                    # Delayed feedback needs smaller steps, or the bids overshoot.
                     step=step / lag,
                     budget=scale * terms.budget,
                     left=scale * max(0.0, budget - self._known) / (terms.rounds - count),
@@ -278,8 +280,8 @@ class TokenBudget:
                 raise ValueError(f"round {t}: the rule bids {wanted}; expected a number")
             self._wanted = min(max(wanted / scale, LOWEST), terms.cap)
         bid = min(max(0.0, self._bend(self._wanted, t)), terms.cap)
-        # No bid takes more than its share of those that are on their way at once: nothing would be left for
-        # the next ones.
+        # With `lag` bids outstanding at once, each may risk only 1/lag of the remaining tokens. Otherwise
+        # nothing would be left for the next bids.
         left = budget - self._known
         left = min(left - math.fsum(self._most[self._counted :]), left / lag)
         whole = math.floor(min(bid, self._highest(left)) * UNIT) if left > 0.0 else 0
@@ -288,6 +290,6 @@ class TokenBudget:
         return whole
 
     def charged(self, charge: float, utility: float) -> None:
-        """What the next round that is settled has cost and brought."""
+        """Record the charge and utility of the next settled round."""
         self.charges.append(charge)
         self.utilities.append(utility)

@@ -16,22 +16,23 @@ if TYPE_CHECKING:
 
 
 class ApexDeviations(DeviationModel):
-    """False preferences and other bids.
+    """Deviations in APEX: misreported preferences and altered bids.
 
     Args:
-        life: what a liar plays. again: ``module:Class`` that plays a run again.
+        life: the deviator's protocol, as ``module:function``.
+        again: the class that replays a run, as ``module:Class``.
     """
 
     def __init__(self, life: str, again: str) -> None:
-        self.protocol, self._again = life, again  # type: ignore[misc]  # of this mechanism
+        self.protocol, self._again = life, again  # type: ignore[misc]  # set per instance
 
     @property
     def strategies(self) -> Mapping[str, type[Any]]:
-        """Those for tokens."""
+        """The APEX strategies, by name."""
         return STRATEGIES
 
     def unilateral_payoffs(self, game: Game, results: Results, agents: Sequence[str]) -> Mapping[str, Payoff]:
-        """Utility a round of the best bids on what it reports, within the budget."""
+        """Return payoff functions: the utility per round from the best affordable bids on a report."""
         own, bids = {i: game.private[i] for i in results}, {i: r["bids"] for i, r in results.items()}
         again = resolve(self._again)(game.rules, own, bids)
 

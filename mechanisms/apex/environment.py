@@ -1,4 +1,4 @@
-"""What a group decides about, and how much everybody likes it."""
+"""The APEX environments: alternatives, items or partners, and the agents' scores for them."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ _MOST_PLACES = 1024
 
 
 class Alternatives(Environment):
-    """Alternatives of which the group chooses one for all."""
+    """An environment in which the group chooses one alternative for all agents."""
 
     kind = "alternatives"
     match_names = later("vicinal.mechanisms.apex._named_scores:match_alternatives")
@@ -40,7 +40,7 @@ class Alternatives(Environment):
     mechanism = "apex-voting"
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
-        """Scores, drawn or given."""
+        """Return each agent's scores: sampled, given in the scenario, or read from a file."""
         environment, agents = spec.environment, tuple(graph)
         if environment.file is not None:
             names, rows = _read_scores(spec, graph, folder)
@@ -50,29 +50,29 @@ class Alternatives(Environment):
         return {i: {"family": "scores", "scores": row, "names": list(names)} for i, row in rows.items()}
 
     def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
-        """Agent by agent."""
+        """Return the environment section with every agent's scores listed explicitly."""
         names = next(iter(own.values()))["names"]
         scores = {i: o["scores"] for i, o in own.items()}
         return {"environment": {"kind": self.kind, "alternatives": names, "scores": scores}}
 
     def optimum(self, game: Game) -> Amounts:
-        """The alternative with the largest sum of utilities; of several the first."""
+        """Return the first alternative that maximises the sum of utilities."""
         best = np.sum([normalised(own["scores"]) for own in game.private.values()], axis=0).argmax()
         chosen = np.eye(len(next(iter(game.private.values()))["scores"]))[best].tolist()
         return dict.fromkeys(game.private, chosen)
 
     def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
-        """What a lottery is worth: 1 for the favourite."""
+        """Return the expected utility of a lottery, where the agent's favourite is 1."""
         return float(np.dot(normalised(own["scores"]), amounts)) / UNIT
 
     def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
-        """The scores."""
+        """Return a heading and the agent's scores, for display."""
         return "[environment.scores]  private; each agent's score for each alternative", {
             "scores": own["scores"]
         }
 
     def legend(self, game: Game) -> Legend:
-        """The alternatives' names."""
+        """Return a legend with the names of the alternatives."""
         return _named("alternative", game)
 
 
@@ -127,12 +127,15 @@ def _capacities(
 def rows_of(
     scores: Any, agents: Sequence[str], width: int, seed: int, common: float = 0.0
 ) -> dict[str, list[float]]:
-    """Agent -> so many scores, drawn from ``numpy.random.default_rng(seed)``, agents ascending, or given.
+    """Return ``width`` scores for each agent, either given or sampled.
+
+    Samples come from ``numpy.random.default_rng(seed)``, in ascending order of agents.
 
     Args:
-        common: the part of drawn ones that all have alike; it is drawn first.
+        common: the weight of a random term shared by all agents, which is sampled first.
+
     Raises:
-        Invalid: for unknown agents, agents without scores, and rows of another length.
+        Invalid: for unknown agents, agents without scores, and rows of the wrong length.
     """
     if isinstance(scores, Uniform):
         rng, (low, high) = np.random.default_rng(seed), scores.uniform
@@ -161,7 +164,7 @@ def rows_of(
 
 
 class Items(Environment):
-    """Items of which everybody gets one."""
+    """An environment in which every agent gets one item."""
 
     kind = "items"
     match_names = later("vicinal.mechanisms.apex._named_scores:match_items")
@@ -173,10 +176,10 @@ class Items(Environment):
     mechanism = "apex-allocation"
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
-        """Scores, drawn or given.
+        """Return each agent's scores: sampled, given in the scenario, or read from a file.
 
         Raises:
-            Invalid: as ``rows_of``, and if there are fewer places than agents.
+            Invalid: if the scores are invalid, or the items have fewer places than there are agents.
         """
         environment, agents = spec.environment, tuple(graph)
         if environment.file is not None:
@@ -194,7 +197,7 @@ class Items(Environment):
         return {i: {"family": "scores", "scores": row, **public} for i, row in rows.items()}
 
     def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
-        """Agent by agent."""
+        """Return the environment section with every agent's scores listed explicitly."""
         first = next(iter(own.values()))
         named = {"capacities": first["capacities"]} if "capacities" in first else {}
         if spec.environment.items is not None or (spec.environment.file is not None and spec.defaults > 1):
@@ -204,25 +207,25 @@ class Items(Environment):
         }
 
     def optimum(self, game: Game) -> Amounts:
-        """The assignment with the largest sum of utilities."""
+        """Return the assignment that maximises the sum of utilities."""
         return _assigned(game)
 
     def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
-        """What a lottery is worth: 1 for the favourite."""
+        """Return the expected utility of a lottery, where the agent's favourite is 1."""
         row = normalised(own["scores"])
         return float(np.dot(row, amounts[: len(row)])) / UNIT
 
     def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
-        """The scores."""
+        """Return a heading and the agent's scores, for display."""
         return "[environment.scores]  sent to all agents before the first bid", {"scores": own["scores"]}
 
     def legend(self, game: Game) -> Legend:
-        """The items' names."""
+        """Return a legend with the names of the items."""
         return _named("item", game)
 
 
 class Partners(Environment):
-    """Two sides that are to be matched."""
+    """An environment in which agents on two sides are matched in pairs."""
 
     kind = "partners"
     match_names = later("vicinal.mechanisms.apex._named_scores:match_partners")
@@ -231,10 +234,10 @@ class Partners(Environment):
     mechanism = "apex-matching"
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
-        """Scores of the other side, drawn or given.
+        """Return each agent's scores for the other side, either given or sampled.
 
         Raises:
-            Invalid: as ``rows_of``, and for sides without anybody.
+            Invalid: if the scores are invalid or a side is empty.
         """
         environment, agents = spec.environment, tuple(graph)
         scores, one = environment.scores, environment.side or agents[: len(agents) // 2]
@@ -258,7 +261,7 @@ class Partners(Environment):
         }
 
     def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
-        """Agent by agent."""
+        """Return the environment section with every agent's scores listed explicitly."""
         return {
             "environment": {
                 "kind": self.kind,
@@ -269,18 +272,20 @@ class Partners(Environment):
         }
 
     def optimum(self, game: Game) -> Amounts:
-        """The matching with the largest sum of utilities."""
+        """Return the matching that maximises the sum of utilities."""
         return _assigned(game)
 
     def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
-        """What a lottery is worth: 1 for the favourite. Chances beyond the other side's agents are to be
-        alone."""
+        """Return the expected utility of a lottery, where the agent's favourite is 1.
+
+        Entries after the last partner are probabilities of staying unmatched.
+        """
         *row, alone = normalised([*own["scores"], own.get("alone", min(own["scores"]))])
         known = float(np.dot(row, amounts[: len(row)]))
         return (known + alone * float(sum(amounts[len(row) :]))) / UNIT
 
     def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
-        """The scores."""
+        """Return a heading and the agent's scores, for display."""
         shown: dict[str, Any] = {key: own[key] for key in ("scores", "alone") if key in own}
         return (
             "[environment.scores]  for the other side, by ascending id; sent to all agents before the "

@@ -1,7 +1,7 @@
-"""How far a lottery over assignments is from a competitive equilibrium with equal incomes (Hylland and
-Zeckhauser).
+"""Measure the distance of a random assignment from a competitive equilibrium with equal incomes.
 
-Everybody has an income of 1 and buys chances of items at common prices.
+In that equilibrium (Hylland and Zeckhauser), every agent has an income of 1 and buys probabilities of items
+at common prices.
 """
 
 from __future__ import annotations
@@ -17,16 +17,16 @@ from vicinal.mechanisms.apex.assignment import assign, row_menus
 if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Matrix, Vector
 
-# Prices that are scaled down by steps of this size are tried.
+# The step between the price scale factors that `distance` tries.
 STEP = 0.005
 
 
 def vcg_prices(weights: Matrix) -> Vector:
-    """The least prices at which an optimal assignment of these weights is what everybody wants."""
-    # As many bits as sums in doubles leave.
+    """Return the lowest item prices at which every agent demands its item in the optimal assignment."""
+    # Use the finest integer scale at which sums are still exact in float64.
     scale = math.ldexp(1.0, 51 - (len(weights) + 1).bit_length()) / (float(weights.max()) or 1.0)
     found = assign(np.round(weights * scale).astype(np.int64))
-    # Whoever wants nothing pays what others lose: the price of an item, wherever it goes.
+    # An item's price is the loss that its owner causes the other agents.
     own = row_menus(found.loss, np.zeros_like(found.loss))
     column = found.column
     prices = np.empty(len(column))
@@ -35,8 +35,10 @@ def vcg_prices(weights: Matrix) -> Vector:
 
 
 def affordable(utilities: Matrix, prices: Vector, income: float = 1.0) -> Vector:
-    """(n,) the largest utility that everybody can buy: of one item, or of two that use up the income
-    exactly."""
+    """Return the highest utility (n,) that each agent can afford.
+
+    The best purchase is either one item, or a mixture of two that costs exactly the income.
+    """
     cheap = prices <= income
     if not cheap.any():
         return np.full(len(utilities), -np.inf)
@@ -51,11 +53,11 @@ def affordable(utilities: Matrix, prices: Vector, income: float = 1.0) -> Vector
 
 @dataclass(frozen=True, slots=True)
 class Distance:
-    """From an equilibrium.
+    """The distance of a random assignment from a competitive equilibrium.
 
     Attributes:
-        delta: the most utility that anybody misses; rows run from 0 to 1.
-        scale: of the prices at which that is so.
+        delta: the largest gap between an agent's best affordable utility and its actual one (0 to 1).
+        scale: the factor applied to the prices.
     """
 
     delta: float
@@ -63,7 +65,7 @@ class Distance:
 
 
 def distance(utilities: Matrix, chances: Matrix, prices: Vector) -> Distance:
-    """The least delta over all scales of the prices at which everybody can pay for its chances."""
+    """Return the smallest distance over all price scales at which every agent can afford its lottery."""
     had, cost = (utilities * chances).sum(axis=1), float((chances @ prices).max())
     found = Distance(np.inf, np.nan)
     for k in range(round(1 / STEP), 0, -1):

@@ -1,4 +1,4 @@
-"""How a group has fared: what agents report, held against the same decisions played again from their bids."""
+"""Evaluate an APEX run by comparing the agents' results with a replay of their bids."""
 
 from __future__ import annotations
 
@@ -38,17 +38,15 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Vector
     from vicinal.runner.judge.result import Result
 
-    # (rules, everybody's own, agent -> bids) -> the same decisions
+    # A function (rules, private inputs, agent -> bids) that replays a run.
     Play = Callable[[Mapping[str, Any], Mapping[str, Any], Mapping[str, Sequence[int]]], "Replay"]
 
 AGREEMENT, BUDGET, REPORTS = "agreement", "budget", "reports"
-# Reports and what is played again differ by the rounding of exponentials, and of sums over thousands of
-# rounds.
+# Results may differ from the replay by the rounding of exponentials and of sums over thousands of rounds.
 ROUNDING = 1e-8
-# What rounding may take from a budget, relative to it.
+# The relative overspending that is accepted as rounding error.
 OVERSPENT = 1e-9
-# False reports that a thorough judge tries, shared out among the agents, and at least so many for each it
-# looks at.
+# The number of misreports that a thorough check tries: in total, and at least per agent examined.
 TRIES, LEAST = 300, 12
 _CERTIFICATE, _EQUAL_TREATMENT = "certificate", "equal-treatment"
 # The chances of identical agents differ only by the accuracy of the regularised solver.
@@ -60,7 +58,7 @@ _WEAKEST_LIMIT, _FEWEST_ROUNDS = 0.25, 100
 
 
 class Replay(Protocol):
-    """The same decisions, played again by somebody who knows all bids and all utilities."""
+    """A central replay of a run from all bids and utilities."""
 
     agents: list[str]
     terms: BiddingRules
@@ -77,54 +75,53 @@ class Replay(Protocol):
         """Return the groups of agents that must have equal chances."""
 
     def mark(self) -> str:
-        """What every agent's hash has to be."""
+        """Return the hash of all sums that every agent must report."""
 
     def lottery(self, agent: str) -> Vector:
-        """The outcome, as far as it concerns an agent."""
+        """Return an agent's mean lottery over outcomes."""
 
     def spent(self, agent: str) -> float:
-        """All its charges."""
+        """Return the sum of an agent's charges."""
 
     def certificate(self, agent: str) -> Certificate:
-        """How little it could have gained."""
+        """Return the bounds on an agent's gain from deviating."""
 
     def misreported(self, agent: str, tries: int, seed: int) -> float:
-        """The largest gain a round that so many false reports find."""
+        """Return the largest gain per round found among ``tries`` misreports."""
 
     def payoff(self, agent: str, strategy: ApexStrategy) -> float:
-        """Utility a round of what a liar would have had."""
+        """Return the utility per round that an agent would have had with this strategy."""
 
     def best(self) -> float:
-        """The largest sum of utilities that there is."""
+        """Return the largest possible sum of utilities."""
 
 
 def judge(run: FinishedRun, again: Play) -> dict[str, Any]:
-    """Hold reports against what is played again.
+    """Compare the agents' results with a replay, and compute the run's statistics.
 
     Args:
-        again: (rules, everybody's own, agent -> bids) -> the same decisions.
+        again: a function (rules, private inputs, agent -> bids) that replays the run.
+
     Returns:
-        allocation: agent -> the lottery that it has found; drawn: agent -> what was drawn by it.
-        utilities, spent, regrets, bounds: agent -> numbers as it reports them; 1 is the utility of its
-            favourite.
-        regret, bound: the largest of them. utility, least_utility: their mean, and the smallest.
-        welfare, optimal_welfare: the sum of utilities, and the largest that there is.
-        overspent: the largest part of a budget that was spent beyond it.
-        off_simplex: how far some lottery is from being one.
-        alarm: what agents saw that held different sums; None if all held the same.
-        differing: agents whose hash of all sums is not that of the bids that all report.
-        mistaken: the largest difference between a report and what was played again; None, as ``differing``,
-            where
-            bids are missing because their agent is gone.
+        allocation, drawn: each agent's lottery, and the outcome sampled from it.
+        utilities, spent, regrets, bounds: each agent's reported values. Its favourite has utility 1.
+        regret, bound: the maxima of ``regrets`` and ``bounds``.
+        utility, least_utility: the mean and the minimum of ``utilities``.
+        welfare, optimal_welfare: the actual and the largest possible sum of utilities.
+        overspent: the largest overspending, as a fraction of the budget.
+        off_simplex: the largest error in a lottery's sign or sum.
+        alarm: the first inconsistency that the agents found between their sums, or None.
+        differing: the agents whose hash of all sums does not match the reported bids.
+        mistaken: the largest difference between a result and the replay. This and ``differing`` are None if
+            an agent did not report its bids.
         mistake: the agent and field with that difference, if it exceeds rounding.
         drawn_names: agent -> the name of its alternative, item or partner; None for no partner.
         max_gain: the limit of ``bound``, which follows from the rules alone; None if there is none.
-        inequality, unequal: the largest difference between the chances of two identical agents, and their
-            ids; None if equal treatment is not judged.
-        delta, price_scale, support: of items: see ``placed.Placed.equilibrium``; of the largest part.
-        gain: the largest gain a round that ``tried`` false reports have found; excess: by how much one of
-            them is
-            above the certificate of its agent. None unless it was looked for.
+        inequality, unequal: the largest difference between the lotteries of two identical agents, and their
+            ids; None if equal treatment is not checked.
+        delta, price_scale, support: for items, ``AssignmentReplay.equilibrium`` of the largest component.
+        gain, excess: the largest gain per round among ``tried`` misreports, and the largest excess of a gain
+            over its agent's certificate. Both are None if no search was made.
     """
     results, rules = run.results, run.game.rules
     terms = _terms(run, run.finished_components[0].size)
@@ -171,7 +168,8 @@ def judge(run: FinishedRun, again: Play) -> dict[str, Any]:
     errors = (error for one in played for error in differences(one, results, rules, run.thorough))
     found["mistaken"], mistake = max(errors, key=lambda error: error[0], default=(0.0, None))
     found["mistake"] = mistake if found["mistaken"] > ROUNDING else None
-    # A user's own rule may be random, and identical agents that bid differently are not owed equal chances.
+    # Skip custom rules: they may be random, and identical agents with different bids need not be treated
+    # equally.
     if is_revised(rules) and ":" not in rules["rule"]:
         found["inequality"], found["unequal"] = max(_inequalities(played), default=(None, None))
     if hasattr(played[0], "equilibrium"):
@@ -214,7 +212,7 @@ def _drawn_names(run: FinishedRun) -> dict[str, str | None]:
 
 
 def _inequalities(played: Sequence[Replay]) -> Iterator[tuple[float, list[str]]]:
-    """Yield the largest difference of chances in each group of identical agents, and who has it."""
+    """Yield the largest probability gap in each group of identical agents, with the two agents' ids."""
     for one in played:
         for group in one.identical():
             lotteries = np.array([one.lottery(agent) for agent in group])
@@ -240,7 +238,7 @@ def _certificate_law(found: Result, group: str) -> Check:
 
 
 def _misreported(played: Sequence[Replay]) -> dict[str, Any]:
-    """Look for lies that would have paid, of as many agents as there are tries for."""
+    """Search for profitable misreports, for as many agents as ``TRIES`` allows."""
     every = [(one, i) for one in played for i in one.agents]
     looked = every[:: max(1, -(-len(every) * LEAST // TRIES))]
     tries = -(-TRIES // len(looked))
@@ -253,8 +251,7 @@ def _misreported(played: Sequence[Replay]) -> dict[str, Any]:
 
 
 def laws(found: Result) -> Iterator[Check]:
-    """What is promised: the same outcome everywhere, within every budget, and no lie that beats a
-    certificate."""
+    """Yield the checks: agents agree, stay within budget, and cannot gain more than their certificates."""
     group = "outcome"
     text = f"the optimum is {found.optimal_welfare:.6g}" if found.optimal_welfare is not None else ""
     yield shown(
@@ -274,7 +271,7 @@ def laws(found: Result) -> Iterator[Check]:
     yield shown(
         "bound", found.bound, "largest gain from any deviation, with the other bids fixed", group=group
     )
-    current = "max_gain" in found.numbers  # a result stored by version 0.1 keeps the laws that it had
+    current = "max_gain" in found.numbers  # results stored by version 0.1 keep their original checks
     if current:
         yield _certificate_law(found, group)
     if found.excess is not None:
@@ -312,7 +309,7 @@ def laws(found: Result) -> Iterator[Check]:
 
 
 def told(alarm: Sequence[Any]) -> str:
-    """What an alarm says, in words."""
+    """Describe an alarm about inconsistent sums in one sentence."""
     round_, kind, one, other = alarm
     if kind == FALSE:
         return (
@@ -325,7 +322,7 @@ def told(alarm: Sequence[Any]) -> str:
 
 
 def checked(laws: Iterator[Check]) -> Iterator[Check]:
-    """The same for ``vicinal check``, with what such a run has no laws about."""
+    """Yield the given checks, followed by the standard checks that do not apply to APEX."""
     yield from laws
     tokens = "tokens are worth nothing outside, and nobody receives what others spend"
     yield inapplicable(

@@ -1,8 +1,8 @@
-"""Who gets what, or who works with whom, for given bids: one table for all agents of a process.
+"""Compute the assignment or matching for given bids, once for all agents in a process.
 
-Rows are agents. Columns are items, or the agents of the other side. What is missing on the shorter side is
-filled
-up: with nobody, who wants nothing, or with staying alone.
+Rows are agents. Columns are items, or the agents of the other side. The shorter side is padded with dummies
+that have no preferences; being matched to a dummy means staying unmatched. A *place* is an index on the
+opposite side: a column for a row agent, and a row for a column agent.
 """
 
 from __future__ import annotations
@@ -25,24 +25,23 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Vector
     from vicinal.node.protocol.part import AgentId
 
-# Weights are bids times utilities in units of 2^-30: their sums are exact in doubles, too.
+# Weights are bids times utilities in units of 2^-30, so that their sums are exact in float64.
 SHIFT = 10
 WEIGHT = UNIT * UNIT >> SHIFT
 
-# (agent, side, row): 0 for whoever is a row, 1 for a column. Utilities in units; of a side's agents the last
-# one is for staying alone.
+# An agent's preferences: (agent, side, utilities). The side is 0 for rows and 1 for columns. Utilities are in
+# units of 1 / UNIT; in a matching, the last one is for staying unmatched.
 Wish = tuple[str, int, tuple[int, ...]]
 
 
 @dataclass(frozen=True, slots=True)
 class AssignmentRound:
-    """One round. All are equal at every agent, bit for bit.
+    """The assignment and prices of one round, which are bit-identical at every agent.
 
     Attributes:
-        column: (n,) of each row; row: (n,) of each column.
-        row_prices: (n, n) what row i pays for column j, in units of 1 / WEIGHT tokens; column_prices: what
-            column
-            j pays for row i, at [i, j].
+        column, row: (n,) the column of each row, and the row of each column.
+        row_prices: (n, n) the price of column j for row i, in units of 1 / WEIGHT tokens.
+        column_prices: (n, n) the price of row i for column j, at [i, j].
         pools: as returned by ``AssignmentMarket.pools``.
     """
 
@@ -54,13 +53,13 @@ class AssignmentRound:
 
 
 class AssignmentMarket:
-    """All utilities.
+    """The utilities of all agents, arranged as a square assignment problem.
 
     Args:
-        wishes: of all agents, ids ascending.
-        sides: ids of those that may be rows and columns, as the utilities have them; None: columns are items.
+        wishes: the preferences of all agents, by ascending id.
+        sides: the ids on both sides, in the order that the utilities use; None if columns are items.
         capacities: the number of places in each item; None means one each. Every place is a column.
-        symmetric: whether identical agents share their places, and partners on both sides may stay alone.
+        symmetric: whether identical agents share their places, and agents on both sides may stay unmatched.
     """
 
     def __init__(
@@ -77,7 +76,7 @@ class AssignmentMarket:
             items = np.repeat(np.arange(len(rows[0][2])), [min(c, len(rows)) for c in capacities or (1,)])
             n = len(items)
         elif symmetric and any(row[-1] > min(row) for _, _, row in wishes):
-            n = len(wishes)  # an agent prefers no partner to some partner: add an empty place for everybody
+            n = len(wishes)  # an agent prefers staying unmatched to some partner, so add one dummy per agent
         else:
             n = max(len(rows), len(columns))
         self.size = n
@@ -86,14 +85,14 @@ class AssignmentMarket:
             self.own[i] = np.array(row)[items] if sides is None else _among(row, columns, sides[1], n)
         for j, (_, _, row) in enumerate(columns):
             self.theirs[:, j] = _among(row, rows, sides[0], n) if sides is not None else 0
-        # agent -> side and place among the rows or columns
+        # agent -> (side, index of its row or column)
         self.seats: Mapping[AgentId, tuple[int, int]] = {
             agent: (side, k)
             for side, one in enumerate((rows, columns))
             for k, (agent, _, _) in enumerate(one)
         }
         self._bidding = [self.seats[agent] for agent in self.agents]
-        # For each side, the entry of an agent's wish that each place stands for.
+        # For each side, a map from matrix index to the index in an agent's list of utilities.
         if sides is None:
             self._entries, self._width = [items], len(rows[0][2])
         else:
@@ -102,7 +101,7 @@ class AssignmentMarket:
                 for others, names in ((columns, sides[1]), (rows, sides[0]))
             ]
             self._width = max(map(len, sides)) if symmetric else n
-        # Version 0.1 reports partners by place.
+        # Version 0.1 identifies partners by their matrix index.
         self._outcomes = self._entries if symmetric or sides is None else [np.arange(n)] * 2
         self._twins = self.identical() if symmetric else []
 
@@ -175,32 +174,32 @@ class AssignmentMarket:
         return np.asarray(np.bincount(self._outcomes[self.seats[agent][0]], lottery, self._width), float)
 
     def weights(self, bids: Sequence[int]) -> tuple[Integers, Integers]:
-        """(n, n) each: what rows and what columns put in, given everybody's bid, ids ascending."""
+        """Return the bid-weighted utilities (n, n) of the rows and of the columns. Bids are ordered by id."""
         found = np.zeros((2, self.size), np.int64)
         for (side, k), bid in zip(self._bidding, bids, strict=True):
             found[side, k] = bid
         return found[0][:, None] * self.own >> SHIFT, found[1] * self.theirs >> SHIFT
 
     def utilities(self, agent: AgentId) -> Integers:
-        """(n,) of an agent, for each place on the other side."""
+        """Return an agent's utility (n,) for each index on the opposite side."""
         side, k = self.seats[agent]
         found: Integers = self.own[k] if side == 0 else self.theirs[:, k]
         return found
 
     def place(self, settled: AssignmentRound, agent: AgentId) -> int:
-        """The place on the other side that it got."""
+        """Return the index of the column or row assigned to an agent."""
         side, k = self.seats[agent]
         return int((settled.column if side == 0 else settled.row)[k])
 
     def prices(self, settled: AssignmentRound, agent: AgentId) -> Integers:
-        """(n,) what each of these places would have cost it."""
+        """Return the price (n,) that an agent would pay for each index on the opposite side."""
         side, k = self.seats[agent]
         found: Integers = settled.row_prices[k] if side == 0 else settled.column_prices[:, k]
         return found
 
 
 def _among(row: Row, others: Sequence[Wish], names: tuple[str, ...], size: int) -> list[int]:
-    """Utilities for those that are there, then for staying alone."""
+    """Return the utilities for the partners present, padded with the utility of staying unmatched."""
     there = [row[names.index(agent)] for agent, _, _ in others]
     return there + [row[-1]] * (size - len(there))
 
@@ -212,13 +211,13 @@ def market_of(
     capacities: tuple[int, ...] | None = None,
     symmetric: bool = False,
 ) -> AssignmentMarket:
-    """The same object for all agents of a process that know the same utilities."""
+    """Return a cached market, shared by all agents in the process that have the same preference data."""
     return AssignmentMarket(wishes, sides, capacities, symmetric)
 
 
 @functools.lru_cache(maxsize=128)
 def settle(market: AssignmentMarket, bids: tuple[int, ...]) -> AssignmentRound:
-    """One solve a round, whoever asks first."""
+    """Solve one round's assignment. The cache lets all agents in a process share the solve."""
     own, theirs = market.weights(bids)
     found = assign(own + theirs)
     row = np.empty(market.size, np.int64)

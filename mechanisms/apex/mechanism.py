@@ -1,4 +1,4 @@
-"""Decisions without money: one for all, one place for everybody, who works with whom."""
+"""The three APEX mechanisms: voting, item allocation and matching."""
 
 from __future__ import annotations
 
@@ -30,17 +30,17 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.result import Result
     from vicinal.topologies.model import Scenario
 
-# Wishes of all agents travel in one message of at most 1 MiB.
+# The largest number of agents whose preferences fit in one message of 1 MiB.
 MOST_PLACES = 400
 # Sums of bids up to this many budgets per round are exact in float64 for the largest market.
 _HIGHEST_BID = 4000
 
 
 class ApexMechanism(Mechanism):
-    """What all three have in common.
+    """Base class of the APEX mechanisms.
 
     Class attributes:
-        again: ``module:Class`` that plays a run again for the judge.
+        again: the class that replays a run for verification, as ``module:Class``.
         stop_text: replaces "converged" in the table, since the number of rounds is fixed.
     """
 
@@ -65,11 +65,11 @@ class ApexMechanism(Mechanism):
     }
 
     def classes(self, spec: Scenario) -> Mapping[str, str]:
-        """A rule of the user's own."""
+        """Return the custom bidding rule that must be importable, if there is one."""
         return {"mechanism.rule": spec.mechanism.rule} if ":" in spec.mechanism.rule else {}
 
     def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
-        """Whether sums can travel on it."""
+        """Check that the graph is undirected and the bidding rule exists."""
         if directed:
             expected = "an undirected graph; sums travel both ways on a spanning tree"
             raise Invalid(Problem("topology", "is directed", expected))
@@ -80,7 +80,7 @@ class ApexMechanism(Mechanism):
             raise Invalid(Problem("mechanism.rule", got, expected)) from None
 
     def rules(self, spec: Scenario) -> Rules:
-        """The section, and what is drawn by."""
+        """Return the public rules: the mechanism section and the seed of the final draw."""
         rules = {**super().rules(spec), "draw": spec.seed}
         if spec.defaults > 1:
             rules["revision"] = 2
@@ -103,7 +103,7 @@ class ApexMechanism(Mechanism):
                 )
 
     def forecast(self, game: Game, *, thorough: bool = False) -> Precheck | None:
-        """Who has no influence."""
+        """Report agents that have no influence because all their scores are equal."""
         inert = [i for i, own in game.private.items() if not any(normalised(own["scores"]))]
         if not inert:
             return None
@@ -113,7 +113,7 @@ class ApexMechanism(Mechanism):
         )
 
     def judge(self, run: FinishedRun) -> dict[str, Any]:
-        """As ``mechanisms.apex.judge``."""
+        """Compare the agents' results with a replay of their bids."""
         from vicinal.mechanisms.apex.judge import judge
 
         again: Play = resolve(self.again)
@@ -122,7 +122,7 @@ class ApexMechanism(Mechanism):
     checks = later("vicinal.mechanisms.apex.judge:laws")
 
     def verify(self, evidence: RecordedRun) -> Iterable[Check]:
-        """With what such a run has no laws about."""
+        """Yield the checks for ``vicinal check``, which also verifies the reported diameter."""
         from vicinal.mechanisms.apex._reports import wrong_diameter
         from vicinal.mechanisms.apex.judge import REPORTS, checked
 
@@ -131,7 +131,7 @@ class ApexMechanism(Mechanism):
             yield law if flaw is None else replace(law, verdict="fail", flaw=flaw)
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
-        """How certificates came down; outcomes, bids and charges."""
+        """Yield the quantities to plot: certificates, outcomes, bids and charges."""
         from vicinal.mechanisms.apex import progress
 
         yield Quantity(
@@ -150,13 +150,13 @@ class ApexMechanism(Mechanism):
         yield Quantity("charge", "charges", "Charges", "tokens per round")
 
     def outcomes(self, found: Result) -> Iterator[Quantity]:
-        """What agents had round by round."""
+        """Yield the outcome to plot: each agent's utility per round."""
         utilities = {i: [utility] for i, utility in found.utilities.items()}
         yield Quantity("utility", "utilities", "Utilities", "utility (favourite = 1)", utilities)
 
 
 class Voting(ApexMechanism):
-    """A lottery over alternatives for all."""
+    """APEX voting: the group chooses one lottery over alternatives."""
 
     name = "apex-voting"
     environments = ("alternatives",)
@@ -166,7 +166,7 @@ class Voting(ApexMechanism):
     deviations = ApexDeviations("vicinal.mechanisms.apex.voting:voting", again)
 
     def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
-        """Whether sums can travel on it, and fit."""
+        """Check the graph, and that the sum of all bids fits in 63 bits."""
         super().check_graph(spec, graph, directed)
         cap, n = spec.mechanism.cap, len(graph)
         most = (2**63 - 1) / UNIT / UNIT / n
@@ -182,20 +182,20 @@ class Voting(ApexMechanism):
         return max(200.0, 40.0 * math.sqrt(rules.get("beta", 0.0) / rules["budget"]))
 
     def outcomes(self, found: Result) -> Iterator[Quantity]:
-        """The chances of all alternatives."""
+        """Yield the outcome to plot: the probability of each alternative."""
         yield Quantity(
             "chance", "chances", "Chances", "probability", found.allocation, each="alternative", together=True
         )
 
     def workloads(self) -> Mapping[str, Workload]:
-        """As ``mechanisms.apex.simulated``."""
+        """Return the generator of random votes for ``vicinal simulate``."""
         from vicinal.mechanisms.apex.simulated import VOTES
 
         return {"rounds": VOTES}
 
 
 class ItemAllocation(ApexMechanism):
-    """An item for everybody."""
+    """APEX allocation: every agent gets one item."""
 
     name = "apex-allocation"
     environments = ("items",)
@@ -209,21 +209,21 @@ class ItemAllocation(ApexMechanism):
     }
 
     def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
-        """Whether sums can travel on it, and everybody's wishes."""
+        """Check the graph, and that all preferences fit in one message."""
         super().check_graph(spec, graph, directed)
         if len(graph) > MOST_PLACES:
             expected = f"at most {MOST_PLACES}, because all preferences must fit in one message"
             raise Invalid(Problem("topology", f"got {len(graph)} agents", expected))
 
     def workloads(self) -> Mapping[str, Workload]:
-        """As ``mechanisms.apex.simulated``."""
+        """Return the generator of random allocation problems for ``vicinal simulate``."""
         from vicinal.mechanisms.apex.simulated import ITEMS
 
         return {"rounds": ITEMS}
 
 
 class Matching(ItemAllocation):
-    """A partner for everybody."""
+    """APEX matching: agents on two sides are paired."""
 
     name = "apex-matching"
     environments = ("partners",)
@@ -231,7 +231,7 @@ class Matching(ItemAllocation):
     measures = ApexMechanism.measures
 
     def workloads(self) -> Mapping[str, Workload]:
-        """As ``mechanisms.apex.simulated``."""
+        """Return the generator of random matching problems for ``vicinal simulate``."""
         from vicinal.mechanisms.apex.simulated import PARTNERS
 
         return {"rounds": PARTNERS}

@@ -1,4 +1,4 @@
-"""What an agent could have had where every place has a price: certificates of assignments."""
+"""Certificates for assignments, computed from the prices that an agent faced."""
 
 from __future__ import annotations
 
@@ -12,25 +12,25 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Indices, Matrix, Vector
 
 _HALVINGS = 60
-# Places whose worth differs by less are as good.
+# Choices whose net utilities differ by less than this are tied.
 _EQUAL = 1e-12
 
 
 class AssignmentMenu:
-    """What an agent could have had, the others' bids as they were: in every round a price for every place.
+    """The items or partners an agent could have bought in each round, with the other bids fixed.
 
     Args:
-        prices: (T, n) tokens.
+        prices: (T, n) the price of each choice in each round, in tokens.
     """
 
     def __init__(self, prices: Matrix) -> None:
         self._prices = prices
 
     def choosing(self, row: Vector, price: float, *, dear: bool = False) -> tuple[Indices, float]:
-        """The best places (T,) if a token is worth so much utility, and what they cost together.
+        """Return the best choices (T,) and their total cost, if a token has the utility ``price``.
 
         Args:
-            dear: whether of several as good ones to take the dearest, not the cheapest.
+            dear: whether to break ties towards the most expensive choice instead of the cheapest.
         """
         net = row - price * self._prices
         best = net >= net.max(axis=1, keepdims=True) - _EQUAL
@@ -39,7 +39,7 @@ class AssignmentMenu:
         return places, float(self._prices[np.arange(len(places)), places].sum())
 
     def affordable(self, row: Vector, budget: float) -> float:
-        """The lowest price of a token at which the budget covers the best places."""
+        """Return the lowest shadow price of a token at which the best choices fit the budget."""
         low, high = 0.0, 1.0
         if self.choosing(row, low)[1] <= budget:
             return low
@@ -51,15 +51,14 @@ class AssignmentMenu:
         return high
 
     def worth(self, row: Vector, factor: float, true: Vector, budget: float) -> float:
-        """Utility a round of choosing by these utilities, by as many tokens as the budget has.
+        """Return the true utility per round from spending the budget according to the utilities ``row``.
 
         Args:
-            factor: of the bids: with more than 1 tokens are gone before the end, and then there is what is
-                free.
+            factor: a multiplier of the bids. Above 1 the tokens run out early, leaving only free choices.
         """
         price, rounds = self.affordable(row, budget), len(self._prices)
         (cheap, low), (dear, high) = self.choosing(row, price), self.choosing(row, price, dear=True)
-        if factor == 1.0:  # now one, now the other, so that the budget is spent
+        if factor == 1.0:  # mix the cheap and the expensive choices to spend the budget exactly
             part = min(1.0, (budget - low) / (high - low)) if high > low else 0.0
             return float((1.0 - part) * true[cheap].sum() + part * true[dear].sum()) / rounds
         places, _ = self.choosing(row, price / factor)
@@ -68,7 +67,9 @@ class AssignmentMenu:
         return float(true[places].sum()) / rounds
 
     def certificate(self, row: Vector, had: float, budget: float, cap: float) -> Certificate:
-        """Weak duality; mixing two bids reaches the bound, unless one of them is above the cap."""
+        """Bound the gain by weak duality. A mixture of two bids attains the bound if both are
+        within the cap.
+        """
         rounds = len(self._prices)
         if not row.any():
             return Certificate(0.0, 0.0, 0.0)

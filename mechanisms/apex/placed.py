@@ -1,4 +1,4 @@
-"""Places shared out again from everybody's bids and wishes: what the judge holds reports against."""
+"""Replay an allocation or matching from all bids and preferences, to verify the agents' results."""
 
 from __future__ import annotations
 
@@ -32,10 +32,12 @@ if TYPE_CHECKING:
 
 
 class AssignmentReplay:
-    """One finished run of an allocation or of a matching.
+    """A replay of a finished allocation or matching.
 
     Args:
-        rules: the public ones. own: everybody's. bids: agent -> its bids, in units of 1 / UNIT tokens.
+        rules: the public rules.
+        own: each agent's private input.
+        bids: each agent's bids, in units of 1 / UNIT tokens.
     """
 
     def __init__(
@@ -79,18 +81,18 @@ class AssignmentReplay:
 
     @property
     def budget(self) -> float:
-        """B, tokens."""
+        """An agent's budget for the whole run, in tokens."""
         return self.terms.budget * self.terms.rounds
 
     def mark(self) -> str:
-        """What every agent's hash has to be."""
+        """Return the hash of all bids that every agent must report."""
         mark = self._mark
         for t, said in enumerate(self._said):
             mark = following(mark, t, tuple(said))
         return mark.hex()
 
     def utilities(self, agent: str) -> Vector:
-        """(n,) what the places are worth to it, 0 to 1."""
+        """Return an agent's utility (n,) for each possible assignment, from 0 to 1."""
         return self.market.utilities(agent) / UNIT
 
     def lottery(self, agent: str) -> Vector:
@@ -111,26 +113,27 @@ class AssignmentReplay:
         return [[self.agents[k] for k in group] for group in self.market.identical()]
 
     def spent(self, agent: str) -> float:
-        """All its charges."""
+        """Return the sum of an agent's charges."""
         return math.fsum(self._charges[:, self.agents.index(agent)])
 
     def menu(self, agent: str) -> AssignmentMenu:
-        """What it could have had, in the rounds that certificates are of."""
+        """Return the prices that an agent faced in the certified rounds."""
         return AssignmentMenu(self._prices[:, self.agents.index(agent)])
 
     def had(self, agent: str) -> tuple[float, float]:
-        """The sum of its utility in these rounds, and the budget that counts for them."""
+        """Return an agent's total utility and budget over the certified rounds."""
         k = self.agents.index(agent)
         utility = float(self._utilities[self._kept, k].sum())
         return utility, max(self.terms.budget * len(self._kept), math.fsum(self._charges[self._kept, k]))
 
     def certificate(self, agent: str) -> Certificate:
-        """How little it could have gained."""
+        """Return the bounds on an agent's gain from deviating."""
         return self.menu(agent).certificate(self.utilities(agent), *self.had(agent), self.terms.cap)
 
     def misreported(self, agent: str, tries: int, seed: int) -> float:
-        """The largest gain a round that so many false reports find, each with the largest bid that it can
-        afford."""
+        """Return the largest gain per round among ``tries`` misreports, each at its highest
+        affordable bid.
+        """
         menu, true, (had, budget) = self.menu(agent), self.utilities(agent), self.had(agent)
         rng, only = np.random.default_rng([seed, self.agents.index(agent)]), np.eye(len(true))
         rows = [*only, *(1.0 - only)][: tries // 2]
@@ -144,26 +147,26 @@ class AssignmentReplay:
         return best / len(self._kept)
 
     def payoff(self, agent: str, strategy: ApexStrategy) -> float:
-        """Utility a round of the best bids on what an agent reports, within its budget."""
+        """Return the utility per round from the best affordable bids on the strategy's report."""
         _, budget = self.had(agent)
         row = np.array(strategy.report(tuple(self.market.utilities(agent).tolist()))) / UNIT
         return self.menu(agent).worth(row, strategy.price(1.0, 1), self.utilities(agent), budget)
 
     def best(self) -> float:
-        """The largest sum of utilities that there is."""
+        """Return the largest possible sum of utilities."""
         weights = self.market.own + self.market.theirs
         column = assign(weights).column
         return float(weights[np.arange(len(column)), column].sum()) / UNIT
 
     def equilibrium(self) -> dict[str, float]:
-        """Of items: how far the second half of the run is from a competitive equilibrium with equal incomes.
+        """Compare the second half of the run with a competitive equilibrium with equal incomes.
+
+        The result is empty for a matching, which has no common prices.
 
         Returns:
-            delta: the most utility that anybody misses; price_scale: of the prices at which that is so.
-            support: what the lottery misses of the largest sum of mean bids times utilities, in tokens an
-                agent:
-                0 if every assignment that occurred is an optimal one. Nothing of partners: they have no
-                prices in common.
+            delta, price_scale: the largest utility shortfall of an agent, and the price factor used.
+            support: the gap between the lottery and the optimal assignment for the mean bids, in tokens per
+                agent. It is 0 if only optimal assignments occurred.
         """
         if self.two_sided:
             return {}
@@ -179,7 +182,9 @@ class AssignmentReplay:
         return {"delta": found.delta, "price_scale": found.scale, "support": self.terms.unit * missed}
 
     def chances(self, begin: int) -> Matrix:
-        """(n, n) how often each row had each column; rows that are nobody share what is left."""
+        """Return the mean assignment matrix (n, n) from round ``begin`` on. Dummy rows share the
+        remainder.
+        """
         n = self.market.size
         found = np.zeros((n, n))
         if begin == self.terms.rounds // 2:
@@ -195,7 +200,7 @@ class AssignmentReplay:
 
 
 class RegularisedReplay(AssignmentReplay):
-    """The same with a regulariser."""
+    """A replay of a run with a regulariser, in which every round gives a lottery."""
 
     def _play(self, rules: Mapping[str, Any]) -> None:
         regulariser = regulariser_of(rules)
@@ -211,7 +216,7 @@ class RegularisedReplay(AssignmentReplay):
                 self._charges[t, k] = found.charges[agent]
 
     def lottery(self, agent: str) -> Vector:
-        """The mean of its lotteries."""
+        """Return an agent's mean lottery over all rounds."""
         return self.market.by_outcome(agent, self._lotteries[:, self.agents.index(agent)].mean(axis=0))
 
     def utility(self, agent: str) -> float:
@@ -223,26 +228,27 @@ class RegularisedReplay(AssignmentReplay):
         return _draw(self.market, self._said, number, agent, (self._kind, self.beta))
 
     def menu(self, agent: str) -> RegularisedMenu:  # type: ignore[override]  # both have certificates
-        """What it could have had, in the rounds that certificates are of."""
+        """Return the lotteries that an agent could have bought in the certified rounds."""
         said = self._bids[:, self._kept].T.tolist()
         return RegularisedMenu(self.market, agent, said, self._kind, self.beta)
 
     def had(self, agent: str) -> tuple[float, float]:
-        """The sum of its utility in these rounds, and the budget that counts for them."""
+        """Return an agent's total utility and budget over the certified rounds."""
         k = self.agents.index(agent)
         utility = float((self._lotteries[self._kept, k] @ self.utilities(agent)).sum())
         return utility, max(self.terms.budget * len(self._kept), math.fsum(self._charges[self._kept, k]))
 
     def payoff(self, agent: str, strategy: ApexStrategy) -> float:
-        """Utility a round of the best constant bid on what an agent reports, within its budget."""
+        """Return the utility per round from the best affordable constant bid on the strategy's report."""
         menu, (_, budget) = self.menu(agent), self.had(agent)
         row = np.array(strategy.report(tuple(self.market.utilities(agent).tolist()))) / UNIT
         bid = strategy.price(menu.affordable(row, budget), 1)
         return menu.worth(row, bid, self.utilities(agent), budget)
 
     def misreported(self, agent: str, tries: int, seed: int) -> float:
-        """The largest gain a round that so many false reports find, each with the largest bid that it can
-        afford."""
+        """Return the largest gain per round among ``tries`` misreports, each at its highest
+        affordable bid.
+        """
         menu, true, (had, budget) = self.menu(agent), self.utilities(agent), self.had(agent)
         rng, best = np.random.default_rng([seed, self.agents.index(agent)]), -math.inf
         for _ in range(tries):
@@ -252,7 +258,9 @@ class RegularisedReplay(AssignmentReplay):
         return best / len(self._kept)
 
     def chances(self, begin: int) -> Matrix:
-        """(n, n) of each row for each column; rows that are nobody share what is left."""
+        """Return the mean assignment matrix (n, n) from round ``begin`` on. Dummy rows share the
+        remainder.
+        """
         n, count = self.market.size, len(self.agents)
         found = np.zeros((n, n))
         found[:count] = self._lotteries[begin:].mean(axis=0)
@@ -264,5 +272,5 @@ class RegularisedReplay(AssignmentReplay):
 def placed(
     rules: Mapping[str, Any], own: Mapping[str, Mapping[str, Any]], bids: Mapping[str, Sequence[int]]
 ) -> AssignmentReplay:
-    """A finished run, with a regulariser or without."""
+    """Replay a finished run, using the regulariser if the rules have one."""
     return (RegularisedReplay if regulariser_of(rules) else AssignmentReplay)(rules, own, bids)

@@ -1,5 +1,4 @@
-"""What an agent plays that wants an item, or a partner: tell its wishes to all, bid for them, certify how it
-fared."""
+"""The protocol for items and partners: broadcast preferences, bid, and compute a certificate."""
 
 from __future__ import annotations
 
@@ -29,15 +28,15 @@ if TYPE_CHECKING:
 
 # The step after t charges is eta / (1 + t/HALF)^POWER.
 HALF, POWER = 30.0, 0.7
-# Prices that an agent keeps for its certificate at most; of longer runs it keeps those of some rounds.
+# The most prices that an agent stores for its certificate. Longer runs store a sample of the rounds.
 KEPT = 2_000_000
 
 
 def terms_of(rules: Mapping[str, Any], *, two_sided: bool) -> BiddingRules:
-    """What follows from the public rules.
+    """Derive the bidding parameters from the public rules.
 
-    With high equal bids nobody's wishes decide anything in a matching, so charges are 0 and bids only rise:
-    it starts low.
+    A matching starts with low bids. At high, equal bids no agent is pivotal, so charges would be 0 and bids
+    would only rise.
     """
     unit, rules = token_unit(rules), rescale(rules)
     budget, cap = rules["budget"], rules["cap"]
@@ -49,41 +48,43 @@ def terms_of(rules: Mapping[str, Any], *, two_sided: bool) -> BiddingRules:
 
 
 def sides_of(own: Mapping[str, Any]) -> tuple[tuple[str, ...], ...] | None:
-    """Who may be matched with whom, as every agent is told alike; None: agents share out items."""
+    """Return the ids on the two sides of a matching, which are public; None for item allocation."""
     return tuple(map(tuple, own["sides"])) if "sides" in own else None
 
 
 def public(rules: Mapping[str, Any], own: Mapping[str, Any]) -> str:
-    """All that agents have to know alike: their first mark is made of it."""
+    """Serialise the parameters that all agents must share. They seed the running hash."""
     return json.dumps([rescale(rules), own.get("sides", own.get("capacities"))], sort_keys=True)
 
 
 def _market_for(
     rules: Mapping[str, Any], own: Mapping[str, Any], wishes: tuple[Wish, ...]
 ) -> AssignmentMarket:
-    """Return the market of these wishes. ``own`` may be any agent's: only its public entries are read."""
+    """Return the market for these preferences. ``own`` may be any agent's input: only public entries are
+    read.
+    """
     capacities = tuple(own["capacities"]) if "capacities" in own else None
     return market_of(wishes, sides_of(own), capacities, is_revised(rules))
 
 
 def wish_of(agent: str, own: Mapping[str, Any]) -> Wish:
-    """What an agent tells all others."""
+    """Return the normalised preferences that an agent broadcasts."""
     sides, scores = sides_of(own), list(own["scores"])
     if sides is None:
         return agent, 0, normalised(scores)
-    # Staying alone is as good as the least liked partner, unless the agent says otherwise.
+    # By default, staying unmatched is as good as the least liked partner.
     return agent, int(agent in sides[1]), normalised([*scores, own.get("alone", min(scores))])
 
 
 def regulariser_of(rules: Mapping[str, Any]) -> tuple[str, float] | None:
-    """Its kind and its weight; None without one."""
+    """Return the regulariser's kind and weight, or None if there is no regulariser."""
     return (rules["regulariser"], rescale(rules)["beta"]) if "regulariser" in rules else None
 
 
 def certified(rules: Mapping[str, Any], size: int) -> list[int]:
-    """The rounds that certificates are of: all, or so many that anybody would draw alike.
+    """Return the rounds that certificates cover: all of them, or a sample that is the same at every agent.
 
-    At random and not evenly: assignments may repeat with a period.
+    The sample is random instead of evenly spaced, because assignments may be periodic.
     """
     rounds = rounds_of(rules)
     most = SAMPLE if "regulariser" in rules else max(100, KEPT // size)
@@ -93,7 +94,7 @@ def certified(rules: Mapping[str, Any], size: int) -> list[int]:
 
 
 class AssignmentDecision:
-    """A ``decision.Decision`` about places."""
+    """The APEX protocol steps (``agent.Decision``) for items and partners."""
 
     def __init__(self, part: AgentConfig, strategy: ApexStrategy | None = None) -> None:
         self.part = part
@@ -104,7 +105,7 @@ class AssignmentDecision:
         self._sides = sides_of(part.private)
 
     def set_up(self, tree: ConvergecastResult) -> Generator[Say, Heard, Any]:
-        """Everybody's wishes, the hash of them, and who altered them, if anybody did."""
+        """Exchange all preferences. Return them with their hash and any alarm about tampering."""
         width = max(map(len, self._sides)) + 1 if self._sides is not None else len(self._true)
         schedule, player = Schedule(1, 1, tree.depth, last=False), PreferenceReporter(self._wish, width)
         said = public(self.part.contract, self.part.utility)
@@ -112,13 +113,13 @@ class AssignmentDecision:
         return summed.totals[0], summed.mark, summed.alarm
 
     def begin(self, tree: ConvergecastResult, known: Any, resume: Any) -> Generator[Say, Heard, WaveTotals]:
-        """Bid and settle."""
+        """Run all bidding rounds."""
         rules, (wishes, mark, alarm) = self.part.contract, known
         sides = self._sides
         terms = self._terms = terms_of(rules, two_sided=sides is not None)
         self._market = _market_for(rules, self.part.utility, wishes)
         true = self._market.utilities(self.part.agent)
-        if self._wish[2] != self._true:  # a liar knows better
+        if self._wish[2] != self._true:  # a misreporting agent evaluates outcomes by its true utilities
             true = self._market.by_place(self.part.agent, self._true)
         self._worth = true / UNIT
         purse = TokenBudget(terms, bidder(rules["rule"]), lambda bid: bid, lambda tokens: tokens, *self._bend)
@@ -133,11 +134,11 @@ class AssignmentDecision:
         return waves(self.part.agent, tree, schedule, mark, self._seat, facts, resume, alarm)
 
     def end(self, tree: ConvergecastResult, known: Any, summed: WaveTotals) -> ApexResult:
-        """Mean, draw and certificate."""
+        """Compute the mean lottery, the sampled outcome and the certificate."""
         terms, seat, purse = self._terms, self._seat, self._seat.purse
         had = math.fsum(purse.utilities[t] for t in self._kept)
         spent = math.fsum(purse.charges[t] for t in self._kept)
-        # Of a sample of rounds the budget is that of so many, or what was spent in them if that is more.
+        # For a sample of rounds, use their pro rata budget, or the actual spending if that is higher.
         budget = max(terms.budget * len(self._kept), spent)
         found = seat.menu().certificate(self._worth, had, budget, terms.cap)
         return ApexResult(
@@ -164,9 +165,9 @@ class AssignmentDecision:
 def placing(
     part: AgentConfig, resume: Any = None, strategy: ApexStrategy | None = None
 ) -> Generator[Say, Heard, ApexResult]:
-    """Share out items, or match two sides, T times.
+    """Run T rounds of item allocation or matching.
 
     Raises:
-        ValueError: as ``bidding.bidder``.
+        ValueError: if the bidding rule is invalid.
     """
     return deciding(AssignmentDecision(part, strategy), resume)

@@ -1,4 +1,4 @@
-"""How certificates came down while a group decided: read from the record of a run."""
+"""Compute the certificates after each round from a run's record, for plotting."""
 
 from __future__ import annotations
 
@@ -22,21 +22,21 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.components import Component
     from vicinal.runner.record.parquet import Record
 
-# A chance that is smaller has been rounded to nothing, and its logarithm is asked for.
+# A floor that keeps the logarithm finite for probabilities that underflowed to 0.
 SMALLEST = 1e-300
-# Rounds in which places are shared out again for a picture: some seconds for a hundred agents.
+# The most rounds that are replayed for a plot. They take a few seconds for 100 agents.
 MOST = 2000
-# With a regulariser, where each takes a solve for every agent and bid.
+# The limit with a regulariser, where each round needs a solve for every agent and bid.
 MOST_SMOOTH = 60
 
 
 def of_votes(
     record: Record, game: Game, part: Component | None
 ) -> tuple[NDArray[np.int64], NDArray[np.float64], tuple[str, ...]] | None:
-    """After each recorded round the certificate of the rounds up to it, agent by agent.
+    """Return each voter's certificate for the run up to each recorded round.
 
-    One price of a token, the best one of the whole run, serves for all of them: by weak duality every price
-    gives a bound. What an agent recorded is enough for it, since a lottery says what the sum was.
+    All rounds use the token price that is best for the whole run; by weak duality any price gives a bound. An
+    agent's own record suffices, because the lottery determines the sum of bids.
     """
     rounds, chances, agents = record.goods("chance")
     _, bids, _ = record.series("bid")
@@ -63,8 +63,10 @@ def of_votes(
 def of_places(
     record: Record, game: Game, part: Component | None
 ) -> tuple[NDArray[np.int64], NDArray[np.float64], tuple[str, ...]] | None:
-    """The same of items and partners, if everybody's bids were recorded: places are shared out again to know
-    what all of them would have cost."""
+    """Return each agent's certificate over time in an allocation or matching.
+
+    The prices come from a replay, so the result is None unless all agents' bids were recorded.
+    """
     rounds, bids, agents = record.series("bid")
     utilities, charges = record.series("utility")[1], record.series("charge")[1]
     own = {i: game.private[i] for i in (part.agents if part is not None else game.private)}
@@ -75,7 +77,7 @@ def of_places(
     unit = token_unit(game.rules)
     bids, charges, income = bids / unit, charges / unit, game.rules["budget"] / unit
     at = np.flatnonzero(known)
-    # At random and not evenly: assignments may repeat with a period.
+    # Sample at random instead of evenly, because assignments may be periodic.
     smooth = regulariser_of(game.rules)
     most = MOST if smooth is None else MOST_SMOOTH
     at = np.sort(np.random.default_rng(0).choice(at, min(most, at.size), replace=False))

@@ -1,4 +1,4 @@
-"""Places with a regulariser: every round has a lottery in the place of an assignment."""
+"""Regularised allocation and matching, in which every round gives a lottery over assignments."""
 
 from __future__ import annotations
 
@@ -18,23 +18,24 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.apex.market import AssignmentMarket
     from vicinal.node.protocol.numbers import Matrix, Vector
 
-# A certificate takes a few dozen solves a round: it is of so many rounds, drawn at random.
+# The number of random rounds that a certificate covers. Each needs a few dozen solves.
 SAMPLE = 60
 
 
 @dataclass(frozen=True, slots=True)
 class RegularisedRound:
-    """One round.
+    """The lottery and charges of one round.
 
     Attributes:
-        chances: (n, n) of each row for each column. charges: agent -> tokens.
+        chances: (n, n) the probability that row i gets column j.
+        charges: agent -> tokens.
     """
 
     chances: Matrix
     charges: Mapping[str, float]
 
     def lottery(self, market: AssignmentMarket, agent: str) -> Vector:
-        """(n,) an agent's chances of each place."""
+        """Return an agent's row or column (n,) of the probability matrix."""
         side, k = market.seats[agent]
         found: Vector = self.chances[k] if side == 0 else self.chances[:, k]
         return found
@@ -42,11 +43,12 @@ class RegularisedRound:
 
 @functools.lru_cache(maxsize=128)
 def share(market: AssignmentMarket, bids: tuple[int, ...], kind: str, beta: float) -> RegularisedRound:
-    """The lottery with everybody's wishes, and what it would be without those of each: one batch for all
-    agents of a process.
+    """Solve one round with all agents, and without each in turn, to get the lottery and the VCG charges.
+
+    The problems are solved in one batch, which is cached for all agents in the process.
 
     Raises:
-        ArithmeticError: if a charge is below 0 by more than rounding.
+        ArithmeticError: if a charge is negative beyond rounding error.
     """
     own, theirs = (part / WEIGHT for part in market.weights(bids))
     problems = np.repeat((own + theirs)[None], len(bids) + 1, axis=0)
@@ -68,7 +70,7 @@ def share(market: AssignmentMarket, bids: tuple[int, ...], kind: str, beta: floa
             raise ArithmeticError(f"agent {agent}: a charge of {cost}; expected none below 0")
         charges[agent] = max(0.0, cost)
     if (pools := market.pools(bids)) is not None:
-        # Charges within a pool differ only by rounding, which would let the bids drift apart.
+        # Give identical agents exactly the same charge, or rounding errors would let their bids drift apart.
         first: dict[tuple[int, int], float] = {}
         for agent, (side, k) in market.seats.items():
             charges[agent] = first.setdefault((side, int(pools[side, k])), charges[agent])
@@ -90,10 +92,10 @@ def _draw(
 
 
 class RegularisedMenu(SmoothVotingMenu):
-    """What an agent could have had in some rounds.
+    """The lotteries an agent could have bought in the given rounds, with the other bids fixed.
 
     Args:
-        bids: of everybody, ids ascending, one tuple a round.
+        bids: for each round, the bids of all agents by ascending id.
     """
 
     highest: ClassVar[float] = 1e3
@@ -113,11 +115,11 @@ class RegularisedMenu(SmoothVotingMenu):
         self._rest = solve(self._others, kind, beta)[1]
 
     def __len__(self) -> int:
-        """How many rounds."""
+        """Return the number of rounds."""
         return len(self._others)
 
     def reporting(self, row: Vector, bid: float) -> tuple[Matrix, Vector]:
-        """As ``SmoothVotingMenu``."""
+        """Return the lotteries (T, n) and charges (T,) for bidding ``bid`` on the utilities ``row``."""
         side, k = self._place
         weights = self._others.copy()
         at = (slice(None), k) if side == 0 else (slice(None), slice(None), k)

@@ -1,4 +1,4 @@
-"""What an agent that wants a place puts in: its wishes first, then a bid a round."""
+"""An agent's contributions to the tree aggregation: first its preferences, then one bid per round."""
 
 from __future__ import annotations
 
@@ -23,29 +23,29 @@ if TYPE_CHECKING:
 
 
 class PreferenceReporter:
-    """A ``waves.Player`` for one round, in which everybody learns what all want."""
+    """A ``WaveParticipant`` for the single round in which all agents exchange their preferences."""
 
     def __init__(self, wish: Wish, width: int) -> None:
         self._wish, self._width = wish, width
 
     def put(self) -> tuple[Wish, ...]:
-        """Its own."""
+        """Return this agent's preferences."""
         return (self._wish,)
 
     def join(self, parts: Sequence[tuple[Wish, ...]]) -> tuple[Wish, ...]:
-        """One after another."""
+        """Concatenate the preferences from the subtrees."""
         return tuple(wish for part in parts for wish in part)
 
     def whole(self, part: tuple[Wish, ...]) -> tuple[Wish, ...]:
-        """Ids ascending."""
+        """Sort all preferences by agent id."""
         return tuple(sorted(part))
 
     def settle(self, total: tuple[Wish, ...]) -> Mapping[str, float]:
-        """Nothing is measured."""
+        """Return no measurements: this round only exchanges preferences."""
         return {}
 
     def part_fits(self, part: Any, agents: int) -> bool:
-        """So many wishes of different agents."""
+        """Return whether ``part`` holds valid preferences of exactly ``agents`` distinct agents."""
         wishes = many(row(ID, integer(0, 1), many(integer(0, UNIT), 1, self._width)), agents, agents)
         return wishes(part) and len({wish[0] for wish in part}) == agents
 
@@ -53,11 +53,11 @@ class PreferenceReporter:
 
 
 class AssignmentBidder:
-    """A ``waves.Player`` that bids for places.
+    """A ``WaveParticipant`` that bids for items or partners.
 
     Args:
-        true: (n,) what they are worth to it, 0 to 1.
-        kept: the rounds that its certificate will be of.
+        true: (n,) the agent's true utilities, from 0 to 1.
+        kept: the rounds that its certificate will cover.
     """
 
     def __init__(
@@ -78,20 +78,20 @@ class AssignmentBidder:
         self._chances = np.zeros(market.size)  # summed over rounds
 
     def put(self) -> Row:
-        """Its number and its bid."""
+        """Return this agent's index and its next bid."""
         return (self._number, self.purse.bid())
 
     def join(self, parts: Sequence[Row]) -> Row:
-        """One after another."""
+        """Concatenate the (index, bid) pairs from the subtrees."""
         return tuple(number for part in parts for number in part)
 
     def whole(self, part: Row) -> Row:
-        """Bids, ids ascending."""
+        """Return all bids, ordered by agent id."""
         bids = dict(zip(part[::2], part[1::2], strict=True))
         return tuple(bids.get(k, 0) for k in range(self._agents))
 
     def settle(self, total: Row) -> Mapping[str, float]:
-        """Find its place, what it costs, and what others would have cost."""
+        """Record this agent's assignment and charge, and the prices of its other choices."""
         found, t = settle(self._market, total), len(self.places)
         place, prices = self._market.place(found, self._agent), self._market.prices(found, self._agent)
         lottery, cost = self._market.award(found, self._agent)
@@ -106,7 +106,7 @@ class AssignmentBidder:
         return {"utility": utility, "bid": unit * total[self._number] / UNIT, "charge": unit * cost}
 
     def part_fits(self, part: Any, agents: int) -> bool:
-        """So many numbers of agents, each with a bid."""
+        """Return whether ``part`` holds exactly ``agents`` valid (index, bid) pairs."""
         if type(part) is not tuple or len(part) != 2 * agents:
             return False
         return all(type(v) is int for v in part) and all(
@@ -115,7 +115,7 @@ class AssignmentBidder:
         )
 
     def whole_fits(self, whole: Any, agents: int) -> bool:
-        """A bid of everybody."""
+        """Return whether ``whole`` holds one valid bid per agent."""
         return (
             type(whole) is tuple
             and len(whole) == agents
@@ -123,22 +123,24 @@ class AssignmentBidder:
         )
 
     def lottery(self) -> list[float]:
-        """Return its mean chance of each item or partner."""
+        """Return the agent's mean probability of each item or partner."""
         found: list[float] = (self._market.by_outcome(self._agent, self._chances) / len(self._said)).tolist()
         return found
 
     def drawn(self, number: float) -> int:
-        """Its place in a round that a number in [0, 1) draws, the same round for all: places then go
-        together."""
+        """Return the agent's outcome in the round selected by ``number`` in [0, 1).
+
+        All agents select the same round, so their outcomes form a valid assignment.
+        """
         return self._market.outcome(self._agent, self._market.draw(self._said, number, self._agent))
 
     def menu(self) -> Any:
-        """What it could have had in the rounds kept."""
+        """Return the prices that the agent faced in the certified rounds."""
         return AssignmentMenu(np.array(self.prices))
 
 
 class RegularisedBidder(AssignmentBidder):
-    """The same where every round has a lottery."""
+    """A bidder for runs with a regulariser, in which every round gives a lottery."""
 
     def __init__(
         self,
@@ -155,7 +157,7 @@ class RegularisedBidder(AssignmentBidder):
         self._lotteries: list[Vector] = []
 
     def settle(self, total: Row) -> Mapping[str, float]:
-        """Find its lottery, and what it costs."""
+        """Record this agent's lottery and charge for one round."""
         found = share(self._market, total, self._kind, self._beta)
         lottery, cost = found.lottery(self._market, self._agent), found.charges[self._agent]
         utility = float(lottery @ self._true)
@@ -166,15 +168,15 @@ class RegularisedBidder(AssignmentBidder):
         return {"utility": utility, "bid": unit * total[self._number] / UNIT, "charge": unit * cost}
 
     def lottery(self) -> list[float]:
-        """(n,) the mean of its lotteries."""
+        """Return the agent's mean lottery over all rounds."""
         found: list[float] = self._market.by_outcome(self._agent, np.mean(self._lotteries, axis=0)).tolist()
         return found
 
     def drawn(self, number: float) -> int:
-        """Its place in an assignment that the number draws out of the lottery of a round that it draws."""
+        """Sample a round and an assignment from its lottery, and return the agent's outcome."""
         return _draw(self._market, self._said, number, self._agent, (self._kind, self._beta))
 
     def menu(self) -> Any:
-        """What it could have had in the rounds kept."""
+        """Return the lotteries that the agent could have bought in the certified rounds."""
         said = [self._said[t] for t in sorted(self._kept)]
         return RegularisedMenu(self._market, self._agent, said, self._kind, self._beta)

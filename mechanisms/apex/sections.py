@@ -1,4 +1,4 @@
-"""The sections of a scenario in which a group decides by tokens."""
+"""The scenario sections of the APEX environments and mechanisms."""
 
 from __future__ import annotations
 
@@ -74,9 +74,9 @@ def _capacities(value: Any) -> int | list[int] | dict[str, int]:
 
 
 class ScoresSection(Section):
-    """Scores, drawn, given, or read from a file.
+    """The keys for scores that are sampled, given, or read from a file.
 
-    A class of its own for what the two environments with such files share.
+    The environments for alternatives and for items share these keys.
     """
 
     scores: Scores = Field(
@@ -101,7 +101,7 @@ class ScoresSection(Section):
 
     @classmethod
     def located(cls, rest: tuple[str | int, ...]) -> tuple[tuple[str | int, ...], type[BaseModel]]:
-        """Without the tags of ``scores``."""
+        """Remove pydantic's union tags for ``scores`` from an error location."""
         return _untagged(cls, rest)
 
     @model_validator(mode="after")
@@ -120,7 +120,7 @@ class ScoresSection(Section):
 
 
 class AlternativesEnvironment(ScoresSection):
-    """Alternatives of which one is to be chosen, and how much everybody likes each."""
+    """The alternatives of a vote, and each agent's scores for them."""
 
     kind: Literal["alternatives"] = Field(description="the name of an environment")
     alternatives: Annotated[tuple[str, ...], PlainValidator(_names)] = Field(
@@ -130,7 +130,7 @@ class AlternativesEnvironment(ScoresSection):
 
 
 class ItemsEnvironment(ScoresSection):
-    """Items, of which everybody gets one."""
+    """The items to allocate, one per agent, and each agent's scores for them."""
 
     kind: Literal["items"] = Field(description="the name of an environment")
     items: Annotated[tuple[str, ...], PlainValidator(_names)] | None = Field(
@@ -151,7 +151,7 @@ class ItemsEnvironment(ScoresSection):
 
 
 class PartnersEnvironment(Section):
-    """Two sides, of which each agent is to work with one of the other, and how much it likes them."""
+    """The two sides of a matching, and each agent's scores for the other side."""
 
     kind: Literal["partners"] = Field(description="the name of an environment")
     side: Annotated[tuple[AgentId, ...], Field(strict=False, min_length=1)] | None = Field(
@@ -176,12 +176,12 @@ class PartnersEnvironment(Section):
 
     @classmethod
     def located(cls, rest: tuple[str | int, ...]) -> tuple[tuple[str | int, ...], type[BaseModel]]:
-        """Without the tags of ``scores``."""
+        """Remove pydantic's union tags for ``scores`` from an error location."""
         return _untagged(cls, rest)
 
 
 class ApexSection(Section):
-    """What all three have: how many rounds, how many tokens, and how agents bid."""
+    """The settings shared by all APEX mechanisms: rounds, budget and bidding rule."""
 
     rounds: int = Field(
         default=1000, ge=1, le=1_000_000, description="a whole number of rounds, 1 to 1000000"
@@ -223,7 +223,7 @@ class ApexSection(Section):
 
 
 class VotingMechanism(ApexSection):
-    """One lottery for all."""
+    """The settings of ``apex-voting``, which chooses one lottery for all agents."""
 
     legacy_defaults: ClassVar[dict[str, float]] = {"cap": 200.0}
 
@@ -248,7 +248,7 @@ class VotingMechanism(ApexSection):
 
 
 class PlacesMechanism(ApexSection):
-    """One place for everybody."""
+    """The settings shared by item allocation and matching."""
 
     legacy_defaults: ClassVar[dict[str, float]] = {"cap": 50.0}
 
@@ -267,7 +267,7 @@ class PlacesMechanism(ApexSection):
 
 
 class AllocationMechanism(PlacesMechanism):
-    """An item for everybody."""
+    """The settings of ``apex-allocation``, which gives every agent one item."""
 
     name: Literal["apex-allocation"] = Field(description="the name of a mechanism")
     rule: str = Field(
@@ -278,7 +278,7 @@ class AllocationMechanism(PlacesMechanism):
 
 
 class MatchingMechanism(PlacesMechanism):
-    """A partner for everybody."""
+    """The settings of ``apex-matching``, which pairs agents on two sides."""
 
     name: Literal["apex-matching"] = Field(description="the name of a mechanism")
     rule: str = Field(

@@ -1,4 +1,4 @@
-"""Decisions without money in simulation: how they are drawn, and what their results promise."""
+"""Random APEX instances for ``vicinal simulate``, and the checks on their results."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def _places(name: str) -> Callable[[nx.DiGraph, random.Random], tuple[Rules, dic
             "stopping": {"tolerance": 1e-6},
             "revision": 2,
         }
-        # Whole numbers up to four: many assignments are as good.
+        # Scores are integers from 0 to 4, so that many assignments tie.
         if name == "apex-allocation":
             return rules, {i: {"family": "scores", "scores": _whole(rng, len(agents))} for i in agents}
         one = rng.sample(agents, rng.randint(1, len(agents) - 1))
@@ -72,7 +72,7 @@ def _whole(rng: random.Random, count: int) -> list[float]:
 def decided(
     parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
 ) -> Iterator[str]:
-    """All have counted each other, hold the same outcome, bit for bit, and the laws are kept."""
+    """Yield an error if the agent count is wrong, the agents' outcomes differ, or a check fails."""
     first = next(iter(results.values()))
     if first.agents != len(parts):
         yield f"N = {first.agents}, expected {len(parts)}"

@@ -1,4 +1,4 @@
-"""What an agent may do instead of saying what it wants and bidding by the rule."""
+"""APEX deviation strategies, which misreport preferences or alter bids."""
 
 from __future__ import annotations
 
@@ -12,20 +12,21 @@ if TYPE_CHECKING:
 
 
 class ApexStrategy(Strategy):
-    """False utilities, or other bids; honest where it says nothing."""
+    """Base class for APEX deviations. Methods that are not overridden behave honestly."""
 
     def report(self, row: Row) -> Row:
-        """The utilities that it plays with, 0 to 1 in units, given its own."""
+        """Return the utilities to report, given the true ones. Both range from 0 to UNIT."""
         return row
 
     def price(self, bid: float, round_: int) -> float:
-        """What it bids, given what the rule says."""
+        """Return the bid to submit, given the bid that the rule prescribes."""
         return bid
 
 
 class Sharpen(ApexStrategy):
-    """Misreport: utilities to the power of ``size``; > 0, honest at 1. Above 1 only the favourite counts,
-    below it everything is as good."""
+    """Report utilities raised to the power ``size`` (> 0; honest at 1). Larger sizes emphasise the favourite,
+    and smaller ones flatten the preferences.
+    """
 
     honest = 1.0
     sizes = (0.25, 0.5, 0.8, 1.0, 1.25, 2.0, 4.0, 16.0)
@@ -34,12 +35,12 @@ class Sharpen(ApexStrategy):
         super().__init__(positive(size), seed)
 
     def report(self, row: Row) -> Row:
-        """u^size"""
+        """Raise each utility to the power ``size``."""
         return tuple(round((u / UNIT) ** self.size * UNIT) for u in row)
 
 
 class Overbid(ApexStrategy):
-    """Bid ``size`` times what the rule says; > 0, honest at 1. Above 1 tokens are gone before the end."""
+    """Multiply the prescribed bid by ``size`` (> 0; honest at 1). Above 1 the tokens run out early."""
 
     honest = 1.0
     sizes = (0.25, 0.5, 0.8, 1.0, 1.25, 2.0, 4.0)
@@ -48,12 +49,12 @@ class Overbid(ApexStrategy):
         super().__init__(positive(size), seed)
 
     def price(self, bid: float, round_: int) -> float:
-        """size times the bid."""
+        """Multiply the bid by ``size``."""
         return self.size * bid
 
 
 class Reverse(ApexStrategy):
-    """Misreport: the part ``size`` of the way to the opposite of what it wants; 0 to 1, honest at 0."""
+    """Mix the true preferences with their opposite, which has weight ``size`` (0 to 1; honest at 0)."""
 
     honest = 0.0
     sizes: ClassVar[tuple[float, ...]] = (0.0, 0.1, 0.25, 0.5, 1.0)
@@ -64,7 +65,7 @@ class Reverse(ApexStrategy):
         super().__init__(size, seed)
 
     def report(self, row: Row) -> Row:
-        """(1 - size) u + size (1 - u)"""
+        """Replace each utility u by (1 - size) u + size (1 - u)."""
         return tuple(round((1.0 - self.size) * u + self.size * (UNIT - u)) for u in row)
 
 

@@ -1,7 +1,7 @@
-"""Lotteries over assignments that a regulariser makes smooth: bistochastic matrices, many of them at once.
+"""Solve batches of regularised assignment problems, whose solutions are bistochastic matrices.
 
-The problem is max <W, x> + sum f(x) with rows and columns that sum to 1; f is strictly concave, so there is
-one answer. Its dual has a price for each row and column, and Newton's method finds them.
+The problem is max <W, x> + sum f(x), with rows and columns that sum to 1. Since f is strictly concave, the
+solution is unique. Newton's method solves the dual, which has a price for each row and column.
 """
 
 from __future__ import annotations
@@ -16,20 +16,21 @@ if TYPE_CHECKING:
     Batch = NDArray[np.float64]
 
 KINDS = ("entropy", "log", "inv")
-# What rows and columns may miss.
+# The largest error allowed in a row or column sum.
 ACCURATE = 1e-9
 _GOAL, _ROUGH, _STEPS, _HALVINGS = 1e-12, 1e-2, 200, 60
-# Small regularisers are reached from large ones, so many times smaller in each stage.
+# Continuation: start with a large regulariser and divide it by this factor at each stage.
 _STAGE = 2.0
 
 
 def solve(weights: Batch, kind: str, beta: float) -> tuple[Batch, Batch]:
-    """The answers (B, n, n) to problems (B, n, n), and their values (B,).
+    """Return the solutions (B, n, n) and optimal values (B,) for a batch of weights (B, n, n).
 
     Args:
         kind: f is -beta x log x (``entropy``), beta log x (``log``) or -beta/x (``inv``).
+
     Raises:
-        ArithmeticError: if rows and columns do not come to 1.
+        ArithmeticError: if the row and column sums do not converge to 1.
     """
     count, n, _ = weights.shape
     stage = max(beta, float(np.ptp(weights)))
@@ -50,7 +51,7 @@ def solve(weights: Batch, kind: str, beta: float) -> tuple[Batch, Batch]:
 
 
 def _rows(weights: Batch, b: Batch, kind: str, beta: float) -> Batch:
-    """Prices of rows to begin with: with entropy those that are right for these of columns."""
+    """Return initial row prices. With entropy they are exact for the column prices ``b``."""
     net = weights - b[:, None, :]
     top = net.max(axis=2)
     if kind != "entropy":
@@ -61,7 +62,7 @@ def _rows(weights: Batch, b: Batch, kind: str, beta: float) -> Batch:
 
 
 def _at(weights: Batch, a: Batch, b: Batch, kind: str, beta: float) -> tuple[Batch, Batch, Batch]:
-    """x, its slope in the net weight, and the dual value; infinite where there is none."""
+    """Return x, its derivative in the net weight, and the dual value (infinite outside the domain)."""
     net = weights - a[:, :, None] - b[:, None, :]
     sums = a.sum(axis=1) + b.sum(axis=1)
     with np.errstate(all="ignore"):
@@ -85,16 +86,16 @@ def _newton(weights: Batch, a: Batch, b: Batch, kind: str, beta: float, goal: fl
     for _ in range(_STEPS):
         rows, columns = x.sum(axis=2) - 1.0, x.sum(axis=1) - 1.0
         off = max(float(np.abs(rows).max()), float(np.abs(columns).max()))
-        if off <= goal or 0.1 * ACCURATE >= off >= 0.5 * last:  # rounding lets it come no nearer
+        if off <= goal or 0.1 * ACCURATE >= off >= 0.5 * last:  # converged, or limited by rounding
             break
         last = off
         bend = slope.sum(axis=2)
         scaled = slope / bend[:, :, None]
-        # The last column keeps its price: only differences matter.
+        # Fix the price of the last column, since only price differences matter.
         schur = -np.einsum("bij,bik->bjk", slope, scaled)
         diagonal = np.arange(schur.shape[1])
-        # Near an assignment whole groups of prices may move together at no cost: a ridge keeps them where
-        # they are.
+        # Near a pure assignment the system is almost singular: groups of prices can shift together at no
+        # cost. A small ridge term keeps them in place.
         schur[:, diagonal, diagonal] += slope.sum(axis=1) * (1.0 + 1e-9)
         right = columns - np.einsum("bij,bi->bj", scaled, rows)
         db: Batch = np.zeros_like(b)
@@ -104,8 +105,7 @@ def _newton(weights: Batch, a: Batch, b: Batch, kind: str, beta: float, goal: fl
         part = np.ones(len(value))
         for _ in range(_HALVINGS):
             moved = b + part[:, None] * db
-            # With entropy the prices of rows follow from those of columns, whatever the step: it may be
-            # longer.
+            # With entropy the row prices follow exactly from the column prices, which allows longer steps.
             rowwise = _rows(weights, moved, kind, beta) if kind == "entropy" else a + part[:, None] * da
             tried = _at(weights, rowwise, moved, kind, beta)
             poor = ~(tried[2] <= value - 1e-4 * part * gain + 1e-13 * (1.0 + np.abs(value)))
@@ -120,13 +120,14 @@ def _newton(weights: Batch, a: Batch, b: Batch, kind: str, beta: float, goal: fl
 
 
 def decompose(chances: Any, number: float) -> list[int]:
-    """An assignment drawn by a number in [0, 1) out of a lottery that has these chances."""
+    """Sample an assignment from a bistochastic matrix, given a uniform number in [0, 1)."""
     from vicinal.mechanisms.apex.assignment import assign
 
     left, reached, n = np.array(chances, float), 0.0, len(chances)
     column = np.arange(n)
     for _ in range(n * n):
-        # The assignment whose rarest place is as frequent as can be would be best; the likeliest one does.
+        # Peel off the most likely assignment. Maximising its smallest entry would be better, but this
+        # suffices.
         weights = np.round(np.log(np.maximum(left, 1e-12)) * 2**20).astype(np.int64)
         column = assign(weights - weights.min()).column
         part = float(left[np.arange(n), column].min())

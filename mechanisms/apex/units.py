@@ -1,4 +1,4 @@
-"""Bids and utilities as integers, so that a sum is the same whoever adds it up and in whichever order."""
+"""Fixed-point bids and utilities, so that a sum does not depend on the order of addition."""
 
 from __future__ import annotations
 
@@ -8,18 +8,18 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-# One token, and the utility of what an agent likes best. Their products are in units of 1 / UNIT^2.
+# The integer for one token, and for the utility of an agent's favourite. Products have units of 1 / UNIT^2.
 UNIT = 1 << 20
-# Sums travel as 64 bits with a sign.
+# Sums are sent as signed 64-bit integers.
 LARGEST = 2**63 - 1
 
 Row = tuple[int, ...]
 
 
 def normalised(scores: Sequence[float]) -> Row:
-    """Utilities from 0 to UNIT: the least liked has none. Of a constant row all are 0: it has no influence.
+    """Scale scores to integers from 0 (worst) to UNIT (best). Equal scores give all zeros.
 
-    Scores are divided first: a difference of two large ones may be no finite number.
+    The scores are divided by their magnitude first, because a difference of large scores could overflow.
     """
     size = max(map(abs, scores), default=0.0)
     if not size:
@@ -30,18 +30,20 @@ def normalised(scores: Sequence[float]) -> Row:
 
 
 def beginning(rules: str) -> bytes:
-    """The mark before round 0: of the public rules."""
+    """Return the initial value of the running hash, computed from the public rules."""
     return hashlib.blake2b(rules.encode(), digest_size=16).digest()
 
 
 def following(mark: bytes, round_: int, total: tuple[Any, ...]) -> bytes:
-    """The mark after a round: of the one before, the round and its sum. Integers only, so that two machines
-    whose exponentials differ in the last bit have the same one."""
+    """Extend the running hash with a round's number and sum.
+
+    Only integers are hashed, so machines whose exponentials differ in the last bit still agree.
+    """
     said = f"{round_}:{','.join(map(str, total))}"
     return hashlib.blake2b(mark + said.encode(), digest_size=16).digest()
 
 
 def chance(mark: bytes, draw: int) -> float:
-    """A number in [0, 1) that all who hold the mark compute alike, and nobody knew before the last round."""
+    """Derive a shared random number in [0, 1) from the final hash, which is unknown until the last round."""
     drawn = hashlib.blake2b(mark + str(draw).encode(), digest_size=8).digest()
     return (int.from_bytes(drawn, "big") >> 11) / (1 << 53)

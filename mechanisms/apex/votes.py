@@ -1,5 +1,4 @@
-"""A vote played again from everybody's bids and utilities, which no agent knows: what the judge holds reports
-against."""
+"""Replay a vote from all bids and utilities, to verify the agents' results."""
 
 from __future__ import annotations
 
@@ -22,11 +21,12 @@ if TYPE_CHECKING:
 
 
 class VotingReplay:
-    """One finished vote.
+    """A replay of a finished vote.
 
     Args:
-        rules: the public ones. own: everybody's.
-        bids: agent -> its bids, round by round, in units of 1 / UNIT tokens.
+        rules: the public rules.
+        own: each agent's private input.
+        bids: each agent's bid in every round, in units of 1 / UNIT tokens.
     """
 
     def __init__(
@@ -48,11 +48,11 @@ class VotingReplay:
 
     @property
     def budget(self) -> float:
-        """B, tokens."""
+        """An agent's budget for the whole run, in tokens."""
         return self.terms.budget * self.terms.rounds
 
     def lottery(self, agent: str) -> Vector:
-        """The outcome, the same for all."""
+        """Return the mean lottery, which is the same for all voters."""
         found: Vector = self.lotteries.mean(axis=0)
         return found
 
@@ -69,30 +69,30 @@ class VotingReplay:
         return []
 
     def payoff(self, agent: str, strategy: ApexStrategy) -> float:
-        """Utility a round of the best constant bid on what an agent reports, within its budget."""
+        """Return the utility per round from the best affordable constant bid on the strategy's report."""
         menu, true = self.menu(agent), self.utilities(agent)
         row = np.array(strategy.report(tuple(self._rows[self.agents.index(agent)].tolist()))) / UNIT
         bid = strategy.price(menu.affordable(row, self.budget), 1)
         return menu.worth(row, bid, true, self.budget)
 
     def best(self) -> float:
-        """The largest sum of utilities that an alternative has."""
+        """Return the largest sum of utilities of any alternative."""
         return float(self._rows.sum(axis=0).max()) / UNIT
 
     def mark(self) -> str:
-        """What every agent's hash has to be."""
+        """Return the hash of all sums that every agent must report."""
         mark = beginning(json.dumps(self._rules, sort_keys=True))
         for t, total in enumerate(self._totals.tolist()):
             mark = following(mark, t, tuple(total))
         return mark.hex()
 
     def utilities(self, agent: str) -> Vector:
-        """What an agent likes, 0 to 1."""
+        """Return an agent's utility for each alternative, from 0 to 1."""
         found: Vector = self._rows[self.agents.index(agent)] / UNIT
         return found
 
     def menu(self, agent: str) -> VotingMenu:
-        """What it could have had."""
+        """Return the lotteries that an agent could have bought, with the other bids fixed."""
         k = self.agents.index(agent)
         return VotingMenu(
             self._totals.astype(float),
@@ -101,26 +101,25 @@ class VotingReplay:
         )
 
     def spent(self, agent: str) -> float:
-        """All charges of an agent."""
+        """Return the sum of an agent's charges."""
         k = self.agents.index(agent)
         return float(self.menu(agent).reporting(self.utilities(agent), self._bids[k] / UNIT)[1].sum())
 
     def had(self, agent: str) -> float:
-        """The sum of its utility."""
+        """Return an agent's total utility over all rounds."""
         return float((self.lotteries @ self.utilities(agent)).sum())
 
     def certificate(self, agent: str) -> Certificate:
-        """How little it could have gained."""
+        """Return the bounds on an agent's gain from deviating."""
         return self.menu(agent).certificate(
             self.utilities(agent), self.had(agent), self.budget, self.terms.cap
         )
 
     def misreported(self, agent: str, tries: int, seed: int) -> float:
-        """The largest gain a round that so many false reports find, each with the largest bid that it can
-        afford.
+        """Return the largest gain per round among ``tries`` misreports, each at its highest affordable bid.
 
-        Every alternative as the only good one and as the only bad one; then what it likes, disturbed a little
-        or much.
+        The first reports make each alternative the only good one, or the only bad one. The rest add noise of
+        various sizes to the true utilities.
         """
         menu, true, had = self.menu(agent), self.utilities(agent), self.had(agent)
         rng, only = np.random.default_rng([seed, self.agents.index(agent)]), np.eye(len(true))

@@ -1,5 +1,4 @@
-"""What a voter plays: bid for alternatives, find the lottery from the sum of all, certify how it has
-fared."""
+"""The voting protocol: bid, compute the lottery from the sum of all bids, and compute a certificate."""
 
 from __future__ import annotations
 
@@ -28,16 +27,16 @@ if TYPE_CHECKING:
 
 # The step after t charges is eta / (1 + t/HALF)^POWER.
 HALF, POWER = 50.0, 0.5
-# So many voters wait for every sum before they bid again. In a larger crowd the tree is deep, each hop takes
-# longer, and LAG decisions are on their way at once.
+# Up to WAITING voters wait for each sum before bidding again. Larger groups have deeper trees and slower
+# hops, so they pipeline LAG rounds.
 WAITING, LAG = 100, 20
 
 
 def terms_of(rules: Mapping[str, Any], agents: int) -> tuple[BiddingRules, float]:
-    """What follows from the public rules and the number of voters; and beta.
+    """Derive the bidding parameters and beta from the public rules and the number of voters.
 
     Raises:
-        ValueError: if sums could be too large to travel.
+        ValueError: if a sum could overflow 63 bits.
     """
     unit, rules = token_unit(rules), rescale(rules)
     budget, cap = rules["budget"], rules["cap"]
@@ -46,17 +45,17 @@ def terms_of(rules: Mapping[str, Any], agents: int) -> tuple[BiddingRules, float
     beta = rules.get("beta") or min(25.0, max(1.0, agents / 4.0)) * budget
     if agents * cap * UNIT * UNIT > LARGEST:
         raise ValueError(f"{agents} voters with bids up to {cap:g}: their sum may pass 2^63")
-    # About what one token a round buys of utilities as they are: a charge is near bid^2 Var(u) / (2 beta).
+    # Start at a bid that costs about one round's budget: a charge is close to bid^2 Var(u) / (2 beta).
     start = min(rules.get("start") or 4.0 * math.sqrt(beta * budget), cap)
     lag = rules.get("lag") or (1 if agents <= WAITING else LAG)
     return BiddingRules(rounds_of(rules), budget, cap, start, rules.get("eta"), HALF, POWER, lag, unit), beta
 
 
 class Voter:
-    """A ``waves.Player`` that bids for alternatives.
+    """A ``WaveParticipant`` that bids for alternatives.
 
     Args:
-        row: what it says its utilities are. true: what they are.
+        row, true: the reported and the true utilities.
     """
 
     def __init__(self, row: Row, true: Row, beta: float, purse: TokenBudget, cap: float) -> None:
@@ -65,22 +64,22 @@ class Voter:
         self._parts: list[Row] = []
 
     def put(self) -> Row:
-        """Its utilities times its bid."""
+        """Return the reported utilities times the next bid."""
         bid = self.purse.bid()
         part = tuple(bid * u for u in self._row)
         self._parts.append(part)
         return part
 
     def join(self, parts: Sequence[Row]) -> Row:
-        """Their sum."""
+        """Add the contributions elementwise."""
         return tuple(map(sum, zip(*parts, strict=True)))
 
     def whole(self, part: Row) -> Row:
-        """The sum as it is."""
+        """Return the sum unchanged."""
         return part
 
     def settle(self, total: Row) -> Mapping[str, float]:
-        """Find out the lottery of a round, and what the own part in it costs."""
+        """Compute a round's lottery, and record this voter's charge."""
         t = len(self.purse.charges)
         lottery = ballot.chances(total, self._beta)
         cost = ballot.charge(total, self._parts[t], self._beta, lottery)
@@ -90,7 +89,9 @@ class Voter:
         return {**found, "bid": unit * self.purse.bids[t] / UNIT, "charge": unit * cost}
 
     def part_fits(self, part: Any, agents: int) -> bool:
-        """As many integers as there are alternatives, none more than these agents may bid."""
+        """Return whether ``part`` has one integer per alternative, within the bid limit of
+        ``agents`` voters.
+        """
         if type(part) is not tuple or len(part) != len(self._row):
             return False
         most = agents * self._most
@@ -100,7 +101,7 @@ class Voter:
 
 
 class Vote:
-    """A ``decision.Decision`` among alternatives."""
+    """The APEX protocol steps (``agent.Decision``) for voting."""
 
     def __init__(self, part: AgentConfig, strategy: ApexStrategy | None = None) -> None:
         self.part = part
@@ -109,12 +110,12 @@ class Vote:
         self._bend = () if strategy is None else (strategy.price,)
 
     def set_up(self, tree: ConvergecastResult) -> Generator[Say, Heard, None]:
-        """Nothing: the sum is all that anybody needs."""
+        """Do nothing: voters need only the sums, so there is no initial exchange."""
         return
         yield
 
     def begin(self, tree: ConvergecastResult, known: None, resume: Any) -> Generator[Say, Heard, WaveTotals]:
-        """Bid and sum up."""
+        """Run all bidding rounds."""
         rules = self.part.contract
         self._terms, self._beta = terms, beta = terms_of(rules, tree.agents)
         self._purse = TokenBudget(
@@ -131,7 +132,7 @@ class Vote:
         return waves(self.part.agent, tree, schedule, said, voter, facts, resume)
 
     def end(self, tree: ConvergecastResult, known: None, summed: WaveTotals) -> ApexResult:
-        """Mean, draw and certificate."""
+        """Compute the mean lottery, the sampled alternative and the certificate."""
         terms, beta, purse = self._terms, self._beta, self._purse
         lotteries = [ballot.chances(total, beta) for total in summed.totals]
         mean = tuple(math.fsum(column) / len(lotteries) for column in zip(*lotteries, strict=True))
@@ -166,6 +167,6 @@ def voting(
     """Vote for T rounds.
 
     Raises:
-        ValueError: as ``terms_of`` and ``bidding.bidder``.
+        ValueError: if the bidding rule is invalid or a sum could overflow.
     """
     return deciding(Vote(part, strategy), resume)

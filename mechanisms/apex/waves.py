@@ -1,10 +1,9 @@
-"""Sums over a spanning tree, round after round: up to the root, down to everybody, several on their way at
-once.
+"""Pipelined aggregation over a spanning tree.
 
-A wave needs as many steps up as the tree is deep, and as many down. All agents know the depth, so they know
-in which step which wave passes them, and messages say nothing of it. The next wave may set out before the
-last one is back: how long before is up to the rules (``lag``), not to the graph, so the same bids have the
-same outcome on every graph.
+Each bidding round has one *wave*: partial sums travel up to the root, and the total travels back down. Each
+direction takes as many message steps as the tree is deep. All agents know the depth and hence the schedule,
+so messages carry no round number. Waves may overlap. The overlap is set by the rules (``lag``) and not by the
+graph, so the outcome is the same on every graph.
 """
 
 from __future__ import annotations
@@ -23,28 +22,30 @@ if TYPE_CHECKING:
     from vicinal.node.consensus.spanning_tree import ConvergecastResult
     from vicinal.node.protocol.part import AgentId
 
-# Steps between two snapshots.
+# The number of message steps between snapshots.
 SNAPSHOT = 64
 
-# (round, kind, agent, agent), and the smallest counts:
-# FALSE: the first said another sum than the one that it holds itself, says the second;
-# ALTERED: the first repeated another sum than the second says it had sent it: one of the two altered it;
-# APART: these two neighbours hold different sums.
+# A report of inconsistent sums: (round, kind, first agent, second agent). The smallest tuple is kept.
+# FALSE: the second agent saw the first send a sum that differs from the first's own copy.
+# ALTERED: the first forwarded a sum that differs from the one the second claims to have sent it. One of them
+# altered it.
+# APART: the two neighbours hold different sums.
 Alarm = tuple[int, int, str, str]
 FALSE, ALTERED, APART = 0, 1, 2
-# Integers, or what is as good for a hash.
+# An aggregate. It holds integers, or other values that hash identically on every machine.
 Sum = tuple[Any, ...]
 Snapshot = tuple[int, tuple[Any, ...], tuple[Any, ...], Alarm | None]
 
 
 class Schedule:
-    """Which round's wave is where.
+    """The timing of the pipelined aggregations, in message steps.
 
     Args:
-        rounds: T. lag: a round may start when that many rounds before it one is back at everybody.
-        depth: of the tree, >= 1.
-        patient: so many of the first rounds are waited for one by one, whatever the lag.
-        last: whether nothing follows by which a difference could become known.
+        rounds: the number of bidding rounds.
+        lag: round t may start once all agents have the total of round t - lag.
+        depth: the depth of the tree, >= 1.
+        patient: the number of initial rounds that run without overlap.
+        last: whether this is the final exchange, which needs extra steps to spread alarms.
     """
 
     __slots__ = ("_back", "_last", "_patience", "_patient", "_there_and_back", "depth", "lag", "rounds")
@@ -52,72 +53,71 @@ class Schedule:
     def __init__(self, rounds: int, lag: int, depth: int, patient: int = 0, *, last: bool = True) -> None:
         self.rounds, self.lag, self.depth, self._last = rounds, lag, depth, last
         self._back = 2 * depth
-        # Two steps of it are never one: there is at most one round a step.
+        # At most one round may start per step, so `lag` rounds take at least `lag` steps.
         self._there_and_back = max(self._back, lag)
         self._patient = min(patient, rounds - 1)
         self._patience = self._patient * self._back
 
     def start(self, round_: int) -> int:
-        """The step in which all know their bids of a round, and the deepest say theirs."""
+        """Return the step in which a round starts: all bids are known, and the deepest agents send theirs."""
         later = round_ - self._patient
         if later <= 0:
             return round_ * self._back
         return self._patience + later * self._there_and_back // self.lag
 
     def _started(self, step: int) -> int:
-        """The newest round that has started by then; -1 if there is none."""
+        """Return the latest round that has started by this step, or -1."""
         if step < self._patience:
             return step // self._back if step >= 0 else -1
         later = ((step - self._patience + 1) * self.lag - 1) // self._there_and_back
         return min(self.rounds - 1, self._patient + later)
 
     def at(self, step: int, passed: int) -> int | None:
-        """The round whose wave has been on its way for ``passed`` steps; None if there is none."""
+        """Return the round that started exactly ``passed`` steps before ``step``, or None."""
         round_ = self._started(step - passed)
         return round_ if round_ >= 0 and self.start(round_) == step - passed else None
 
     def settled(self, step: int) -> int:
-        """The newest round that all know in this step; -1 if there is none."""
+        """Return the latest round whose total has reached all agents by this step, or -1."""
         return self._started(step - self._back)
 
     @property
     def steps(self) -> int:
-        """All of them: in the last ones marks are compared, and whoever has seen a difference is heard by
-        all."""
+        """The total number of steps, including those that compare the final hashes and spread alarms."""
         spread = self._back if self._last else 0
         return self.start(self.rounds - 1) + self._back + 1 + spread
 
 
 class WaveParticipant(Protocol):
-    """What an agent puts in, and what it makes of the whole."""
+    """The interface by which an agent contributes to the aggregation and processes its totals."""
 
     def put(self) -> Sum:
-        """Its part of the next round's sum."""
+        """Return this agent's contribution to the next round."""
 
     def settle(self, total: Sum) -> Mapping[str, float]:
-        """Take note of the next round's sum; returns measurements."""
+        """Process the next round's total, and return measurements to record."""
 
     def join(self, parts: Sequence[Sum]) -> Sum:
-        """Its own part and those of its children, in this order, as one."""
+        """Combine this agent's contribution and those of its children, given in that order."""
 
     def whole(self, part: Sum) -> Sum:
-        """The part of all, as the root sends it down: the same on every graph."""
+        """Convert the root's aggregate to the total that is sent down. It must not depend on the graph."""
 
     def part_fits(self, part: Any, agents: int) -> bool:
-        """Whether something can be the part of so many agents, by type, length and range."""
+        """Validate the type, length and range of an aggregate from a subtree of ``agents`` agents."""
 
     def whole_fits(self, whole: Any, agents: int) -> bool:
-        """Likewise of what comes down."""
+        """Validate the type, length and range of a total."""
 
 
 @dataclass(frozen=True, slots=True)
 class WaveTotals:
-    """What is the same at every agent, if nobody lied.
+    """The result of all aggregations. It is the same at every agent if all are honest.
 
     Attributes:
-        totals: of every round.
+        totals: the total of every round.
         mark: the hash of the rules and of all totals.
-        alarm: the first difference that anybody has seen; None: all hold the same.
+        alarm: the first inconsistency that any agent found, or None.
     """
 
     totals: tuple[Sum, ...]
@@ -136,28 +136,27 @@ def waves(
     alarm: Alarm | None = None,
     kind: str = "apex",
 ) -> Generator[Say, Heard, WaveTotals]:
-    """Add up what all players put in, in every round, and watch that everybody hears the same sum.
+    """Aggregate all contributions in every round, and check that all agents receive the same total.
 
-    An agent tells its parent alone what its subtree comes to. What comes down it says aloud, so all
-    neighbours hear whether it repeats what it was sent, and whether that is what it holds itself. The hash of
-    all sums so far goes to every
-    neighbour, on the tree or not: who tells different neighbours different things is found where two of them
-        meet.
+    An agent sends its subtree's aggregate only to its parent. It broadcasts the total, so its neighbours can
+    check that it forwards the total unchanged and holds the same one itself. It also sends a running hash of
+    all totals to every neighbour, on the tree or not. An agent that sends conflicting totals is detected
+    where agents with different hashes are neighbours.
 
-    Guarantee, in rounds mode: all leave at the end of the same step, with the same integers, whatever the
-        graph.
+    In rounds mode, all agents finish in the same step with the same integers, on any graph.
 
     Args:
-        tree: as ``convergecast`` leaves it, with at least two agents.
-        rules: what the first mark is made of, or that mark.
-        player: new, also when there is a snapshot: it is told all sums again.
-        facts: recorded with the first step.
-        alarm: from what was summed before.
-        kind: of what is said.
+        tree: the spanning tree from the convergecast, with at least two agents.
+        rules: the initial hash, or the text to compute it from.
+        player: a fresh participant. After a snapshot, all earlier totals are replayed to it.
+        facts: measurements to record with the first step.
+        alarm: an alarm carried over from an earlier aggregation.
+        kind: the message kind.
     """
     up, down = schedule.depth - tree.hops, schedule.depth + tree.hops
     begin, below, totals = 0, (), list[Any]()
-    strange, parted = dict[str, int](), set[str]()  # who repeated another sum, since when; whose hash differs
+    # strange: child -> first round in which it forwarded a wrong sum. parted: neighbours with another hash.
+    strange, parted = dict[str, int](), set[str]()
     mark, measured = beginning(rules) if isinstance(rules, str) else rules, facts
     if resume is not None:
         begin, below, known, alarm = resume
@@ -168,7 +167,7 @@ def waves(
         if settled is not None:
             mark, measured = following(mark, settled, totals[settled]), player.settle(totals[settled])
         own = player.put() if schedule.at(step, up) is not None else None
-        if step < begin:  # said in an earlier life
+        if step < begin:  # an earlier incarnation already sent this step's messages
             measured = {}
             continue
         to = {}
@@ -203,7 +202,7 @@ def waves(
             newest = schedule.settled(step)
             if theirs != mark and j not in parted:
                 parted.add(j)
-                # What an agent holds is what its parent told it: then the parent itself holds something else.
+                # This agent's totals came from its parent, so the parent holds other totals than it sent.
                 if j == tree.parent:
                     alarm = _first(alarm, (newest, FALSE, j, me))
                 else:
@@ -220,7 +219,7 @@ def _first(one: Alarm | None, other: Any) -> Alarm | None:
 def _aloud(
     schedule: Schedule, step: int, tree: ConvergecastResult, player: WaveParticipant, body: Any, src: AgentId
 ) -> bool:
-    """Whether a neighbour's word is well formed, and has a sum in it if and only if one is due."""
+    """Return whether a broadcast is well formed, and contains a total exactly when one is due."""
     if type(body) is not tuple or len(body) != 3:
         return False
     total, mark, alarm = body
@@ -243,6 +242,6 @@ def _alarming(alarm: Any, rounds: int) -> bool:
 def _told(
     schedule: Schedule, step: int, tree: ConvergecastResult, player: WaveParticipant, part: Any, src: AgentId
 ) -> bool:
-    """Whether a child's part is well formed, and due."""
+    """Return whether a child's aggregate is well formed and due in this step."""
     due = src in tree.children and schedule.at(step, schedule.depth - tree.hops - 1) is not None
     return due and player.part_fits(part, tree.behind[src].agents)

@@ -1,5 +1,4 @@
-"""What is played: runs of this project's own agents, stepped in lockstep on a star, and what each is measured
-by."""
+"""The cases of the APEX reproduction. Each runs agents in lockstep on a star and measures the result."""
 
 from __future__ import annotations
 
@@ -26,7 +25,7 @@ LIVES = {
 }
 RULES = {"apex-voting": "root", "apex-allocation": "pace", "apex-matching": "mult"}
 
-# Rounds and agents -> what a central prototype of the same algorithm came to, one instance each.
+# (agents, rounds) -> the distance from equilibrium that a centralised prototype reached on one instance.
 DELTAS = {
     (5, 1000): 0.007,
     (5, 3000): 0.004,
@@ -41,18 +40,18 @@ DELTAS = {
     (100, 300): 0.014,
     (100, 1000): 0.009,
 }
-# Agents, alternatives, beta, rounds -> the largest regret a round, likewise.
+# (agents, alternatives, beta, rounds) -> the prototype's largest regret per round on one instance.
 REGRETS = {(5, 3, 5.0, 2000): 0.0015, (20, 4, 5.0, 2000): 0.0011, (100, 5, 5.0, 1000): 0.006}
 
 
 @dataclass(frozen=True, slots=True)
 class ApexCase:
-    """One run.
+    """The parameters of one run.
 
     Attributes:
         what: ``delta``, ``regret``, ``theorem5`` or the name of an example.
-        agents, rounds, seed: of it.
-        alternatives, beta: of a vote.
+        agents, rounds, seed: the size and seed of a random instance.
+        alternatives, beta: used only for votes.
     """
 
     what: str
@@ -64,7 +63,7 @@ class ApexCase:
 
 
 def cases(seeds: Sequence[int], *, quick: bool) -> list[ApexCase]:
-    """All that there are; ``quick`` leaves out what takes longest."""
+    """Return all cases. ``quick`` omits the slowest ones."""
     found = [ApexCase("delta", n, rounds, seed) for n, rounds in DELTAS for seed in seeds]
     found += [
         ApexCase("regret", n, rounds, seed, k, beta) for n, k, beta, rounds in REGRETS for seed in seeds
@@ -78,7 +77,7 @@ def cases(seeds: Sequence[int], *, quick: bool) -> list[ApexCase]:
 def play(
     mechanism: str, scores: Sequence[Sequence[float]], rounds: int, sides: Any = None, **rules: Any
 ) -> tuple[dict[str, Any], AssignmentReplay | None]:
-    """Results by agent; of items and partners the same decisions played again."""
+    """Run a mechanism in lockstep. Return the agents' results and, except for votes, a replay."""
     names = [f"a{k:03d}" for k in range(len(scores))]
     near = {i: tuple(names[1:]) if i == names[0] else (names[0],) for i in names}
     contract = {
@@ -102,7 +101,7 @@ def play(
 
 
 def measure(case: ApexCase) -> dict[str, float]:
-    """What one run comes to."""
+    """Run one case and return its measurements."""
     rng = np.random.default_rng(case.seed)
     if case.what == "delta":
         scores = 0.7 * rng.random(case.agents) + 0.3 * rng.random((case.agents, case.agents))
@@ -138,7 +137,9 @@ def _compromise() -> dict[str, float]:
 
 
 def _not_by_vcg() -> dict[str, float]:
-    """Prices (1.1, 0.9, 2, 0) carry an equilibrium with equal incomes; the agents find another one."""
+    """Check that prices (1.1, 0.9, 2, 0) support an equilibrium, and measure the other one that
+    agents find.
+    """
     raw = np.array([[11.0, 9.0, 14.0, 0.0]] * 2 + [[0.0, 0.0, 10.0, 0.0]] * 2)
     halves = np.array([[0.5, 0.5, 0.0, 0.0]] * 2 + [[0.0, 0.0, 0.5, 0.5]] * 2)
     missed = affordable(raw, np.array([1.1, 0.9, 2.0, 0.0])) - (raw * halves).sum(axis=1)

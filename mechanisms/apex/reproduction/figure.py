@@ -1,4 +1,4 @@
-"""How distances from an equilibrium shrink with the rounds."""
+"""Plot the distance from equilibrium against the number of rounds."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _HEIGHT = 4.2  # inches
 
 
 def draw(rows: list[dict[str, Any]], path: Path) -> None:
-    """Ours as lines with full marks, those of the prototype as empty ones.
+    """Plot the measured distances as lines with filled markers, and the prototype's as open markers.
 
     Raises:
         PlotUnavailable: without matplotlib.
@@ -35,7 +35,7 @@ def draw(rows: list[dict[str, Any]], path: Path) -> None:
                 x, y, linestyle=DASHES[k % len(DASHES)], linewidth=1.4, label=f"{agents} agents", **look
             )
             theirs = [(rounds, delta) for (n, rounds), delta in DELTAS.items() if n == agents]
-            # Beside the line, or marks of one round hide each other.
+            # Shift the markers sideways so that those for the same number of rounds do not overlap.
             shift = 1.0 + 0.02 * (k - 2)
             axes.plot(
                 [r * shift for r, _ in theirs],

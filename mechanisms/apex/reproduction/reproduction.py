@@ -1,5 +1,4 @@
-"""The APEX paper as a reproduction: its examples and its Theorem 5, and how distances shrink with the
-rounds."""
+"""Reproduce the examples and Theorem 5 of the APEX paper, and measure the approach to equilibrium."""
 
 from __future__ import annotations
 
@@ -28,21 +27,21 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.apex.reproduction.cases import ApexCase
 
 MEASURED, FIGURE = "measured.json", "distances.png"
-# A table of one instance each says how large a number is, and no more.
+# Each reference value comes from a single instance, so it is only approximate. Allow this factor above it.
 SLACK = 1.1
 
 Rows = list[dict[str, Any]]
 
 
 class Apex:
-    """Braverman's examples and theorem, and tables of a prototype."""
+    """The reproduction of Braverman's examples and theorem, and of a centralised prototype's results."""
 
     def play(self, wish: ReproduceOptions) -> None:
-        """Every run; what it comes to is kept in one file."""
+        """Run all cases and save their measurements in one file."""
         if wish.over is not None:
             raise UserError("--over is not supported: this reproduction runs only in lockstep")
         every = cases(list(seeds_of(wish.seeds or "0")), quick=wish.quick)
-        # The longest first, so that none of them is left alone at the end.
+        # Start the longest cases first, to balance the load on the workers.
         every.sort(key=lambda case: -case.agents * case.rounds)
         rows: Rows = []
         for case, found in zip(every, _measured(every, wish.jobs), strict=True):
@@ -52,7 +51,7 @@ class Apex:
         directory.write_json(wish.out / MEASURED, rows)
 
     def report(self, where: Path, warn: Callable[[str], None]) -> tuple[list[Claim], list[Path]]:
-        """From what was kept."""
+        """Evaluate the claims and plot the figure from the saved measurements."""
         try:
             rows: Rows = json.loads((where / MEASURED).read_text(encoding="utf-8"))
             claims = [*_examples(rows), *_theorem(rows), *_deltas(rows), *_regrets(rows)]

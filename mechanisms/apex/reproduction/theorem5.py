@@ -1,9 +1,8 @@
-"""Theorem 5: bids, a lottery over assignments and prices that are an equilibrium exactly, found near where
-agents end.
+"""Find an exact equilibrium, as in Theorem 5 of the APEX paper, near the end point of a run.
 
-For every matrix of utilities there are some. What a run comes to tells which places are taken with some
-probability; with these given, the equations of the theorem are as many as the unknowns, and Newton's method
-solves them.
+The theorem states that equilibrium bids, prices and a lottery exist for every utility matrix. A run suggests
+the lottery's support. Given the support, there are as many equations as unknowns, and Newton's method solves
+them.
 """
 
 from __future__ import annotations
@@ -23,17 +22,19 @@ if TYPE_CHECKING:
 
     Places = NDArray[np.bool_]
 
-# Places that are taken more rarely may be there by the first rounds only; where to cut is tried.
+# Thresholds to try for the support. Smaller probabilities may be left over from the first rounds.
 RARE = (0.002, 0.005, 0.01, 0.02, 0.04, 0.08)
 STEPS = 60
 
 
 @dataclass(frozen=True, slots=True)
 class Equilibrium:
-    """What the theorem says there is.
+    """An equilibrium in the sense of Theorem 5.
 
     Attributes:
-        bids: (n,). chances: (n, n) of each agent for each item. prices: (n,).
+        bids: (n,) each agent's bid.
+        chances: (n, n) the probability that agent i gets item j.
+        prices: (n,) each item's price.
     """
 
     bids: Vector
@@ -42,7 +43,7 @@ class Equilibrium:
 
 
 def residuals(utilities: Matrix, found: Equilibrium) -> dict[str, float]:
-    """By how much each claim of the theorem is missed."""
+    """Return the error in each condition of the theorem."""
     bids, chances, prices = found.bids, found.chances, found.prices
     weights = bids[:, None] * utilities
     column = assign(np.round(weights * 2**40).astype(np.int64)).column
@@ -60,10 +61,10 @@ def residuals(utilities: Matrix, found: Equilibrium) -> dict[str, float]:
 
 
 def polished(utilities: Matrix, bids: Vector, chances: Matrix, tolerance: float = 1e-8) -> Equilibrium | None:
-    """An exact equilibrium near a run's outcome; None if none of the guesses leads to one.
+    """Return an exact equilibrium near a run's outcome, or None if no guess of the support gives one.
 
     Args:
-        bids: means of the run. chances: likewise.
+        bids, chances: the run's mean bids and mean assignment matrix.
     """
     prices = vcg_prices(bids[:, None] * utilities)
     for rare in RARE:
@@ -77,7 +78,7 @@ def _newton(
     utilities: Matrix, bids: Vector, chances: Matrix, prices: Vector, taken: Places
 ) -> Equilibrium | None:
     n, (row, column) = len(bids), np.nonzero(taken)
-    # Who has nothing but favourites may pay less than 1, and bid more than it does.
+    # An agent that gets only its favourites may pay less than 1, and could bid more.
     paying = (taken & (utilities < utilities.max(axis=1, keepdims=True) - 1e-9)).any(axis=1)
     places = len(row)
     at = np.arange(places)
@@ -89,7 +90,7 @@ def _newton(
         lam, a, c, x = z[:n], z[n : 2 * n], z[2 * n : 3 * n], z[3 * n :]
         size = places + 3 * n + len(tied)
         off, slope = np.zeros(size), np.zeros((size, len(z)))
-        # a_i + C_j = lambda_i u_ij where i sometimes has j
+        # a_i + C_j = lambda_i u_ij if agent i gets item j with positive probability
         off[:places] = a[row] + c[column] - lam[row] * utilities[row, column]
         slope[at, row], slope[at, n + row], slope[at, 2 * n + column] = -utilities[row, column], 1.0, 1.0
         for i in range(n):
@@ -120,14 +121,15 @@ def _newton(
 
 
 def _tied(taken: Places, missing: Matrix, prices: Vector) -> list[tuple[int, int]]:
-    """Why prices are not lower, where trade alone does not say so: enough reasons to tie every item to one
-    that is free.
+    """Return the binding constraints that fix the prices left undetermined by the support.
+
+    Together with the support, they connect every item to one with price 0.
 
     Returns:
-        (i, j): agent i would take item j if it cost less; (n, j): item j costs nothing.
+        Pairs (i, j): agent i would take item j at any lower price. A pair (n, j) means that item j is free.
     """
     n = len(taken)
-    piece = list(range(2 * n + 1))  # agents, what is free, items
+    piece = list(range(2 * n + 1))  # union-find over the agents, a node for price 0, and the items
 
     def root(k: int) -> int:
         while piece[k] != k:
