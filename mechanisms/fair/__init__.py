@@ -1,4 +1,4 @@
-"""Fair shares for agents of a few types, who all have a reason to exaggerate."""
+"""Fair sharing of one good among agents with private types, who have an incentive to exaggerate."""
 
 FAMILIES = {
     "fair": "mechanism:Fair",

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 
 def checked(evidence: RecordedRun) -> Iterator[Check]:
-    """Yield the comparison of all reported fields, then the mechanism's laws."""
+    """Yield the comparison of all reported fields, then the mechanism's checks."""
     game, results = evidence.loaded.game(), evidence.results
     table: Table = ()
     if (solver := solver_of(game.rules)) is not None:

@@ -1,4 +1,4 @@
-"""What agents play: report a type under seal, then compute everybody's share and tax alike."""
+"""The fair-sharing protocols: commit to a type, reveal it, and compute all shares and taxes locally."""
 
 from __future__ import annotations
 
@@ -30,15 +30,16 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class FairSharingResult:
-    """What an agent knows at the end.
+    """One agent's result of fair sharing.
 
     Attributes:
-        allocation: what it gets, one number. tax: what it pays.
-        kind: the number of the type that it reported, or buys as one of.
-        counts: how many agents reported each type; empty if nobody had to.
-        agents, diameter: as surveyed. play_rounds: all after the survey.
-        satisfied: always: the outcome is exact.
-        table: of taxes by how reports turn out, where one agent has solved for them; else empty.
+        allocation, tax: its share (a single number) and its payment.
+        kind: the index of the type that it reported, or imitated when buying.
+        counts: the number of agents that reported each type; empty if there were no reports.
+        agents, diameter: the size and diameter of the graph, from discovery.
+        play_rounds: the number of rounds after discovery.
+        satisfied: always True, because the outcome is exact.
+        table: the taxes for all possible reports, if one agent computed such a table; otherwise empty.
     """
 
     allocation: tuple[float, ...]
@@ -55,17 +56,17 @@ class FairSharingResult:
 def sharing(
     part: AgentConfig, resume: Any = None, strategy: Strategy | None = None
 ) -> Generator[Say, Heard, FairSharingResult]:
-    """Report a type, and take the share and pay the tax that all reports come to.
+    """Report a type, then compute this agent's share and tax from all reports.
 
     Args:
-        part: what this agent knows.
-        resume: always None: it is replayed from the start.
-        strategy: which type it says it is; None: its own.
+        part: the agent's configuration.
+        resume: always None, because the protocol is replayed from the start after a crash.
+        strategy: chooses the reported type; None reports the truth.
     """
     kind = _kind(part, strategy)
     nudge = nudged(strategy, int(part.private["kind"]), kind, part.rules.get("nudge", 0.0))
     solver, known, table = solver_of(part.rules), None, tuple[float, ...]()
-    if solver is not None:  # taxes are known before anybody reports
+    if solver is not None:  # agree on the tax table before any agent reports
         known = yield from survey(part.agent)
         table = yield from agreeing(part, known, solver)
     routes, heard = yield from reporting(part, known, kind, nudge)
@@ -83,8 +84,10 @@ def sharing(
 def buying(
     part: AgentConfig, resume: Any = None, strategy: Strategy | None = None
 ) -> Generator[Say, Heard, FairSharingResult]:
-    """Take what is worth the supplier's price, which follows from how many households there are; arguments as
-    of ``sharing``. Nobody learns of what type anybody is."""
+    """Buy the optimal amount at the supplier's price, which depends on the number of households.
+
+    No types are revealed. The arguments are those of ``sharing``.
+    """
     routes = yield from survey(part.agent)
     kind, nobody = _kind(part, strategy), [0] * (len(part.rules["types"]) - 1)
     terms = posted(part.rules, (len(routes.agents), *nobody))
@@ -92,7 +95,9 @@ def buying(
 
 
 def _asked(part: AgentConfig, heard: Reports, terms: SharingRule, agents: int) -> tuple[float, float]:
-    """This agent's nudge, and what it pays for it, less its part of what the others pay for theirs."""
+    """Return this agent's nudge (its extra amount) and its cost, net of the rebate from the others'
+    nudges.
+    """
     setting, most = shared_setting(part.rules, agents), part.rules["nudge"]
     paid = {i: extra(setting, terms.shares[k], k, heard.nudges[i], most) for i, k in heard.kinds.items()}
     own = paid.pop(part.agent)
@@ -102,7 +107,7 @@ def _asked(part: AgentConfig, heard: Reports, terms: SharingRule, agents: int) -
 def agreeing(
     part: AgentConfig, routes: Routes, solver: ModuleType
 ) -> Generator[Say, Heard, tuple[float, ...]]:
-    """The agent with the smallest id solves for a table of taxes, which everybody hands on and checks.
+    """Agree on a tax table: the agent with the smallest id computes it, and all agents relay and verify it.
 
     Raises:
         BadTaxes, TooFew: at every agent in the same round.
@@ -139,7 +144,10 @@ def _settled(
     table: tuple[float, ...] = (),
     more: tuple[float, float] = (0.0, 0.0),
 ) -> Generator[Say, Heard, FairSharingResult]:
-    """Compare the terms with the neighbours, then take one's own; ``more``: share and tax on top."""
+    """Compare the computed outcome with the neighbours, and return this agent's result.
+
+    ``more`` holds an amount and a tax to add to those of the agent's type.
+    """
     amount, tax = terms.shares[kind] + more[0], terms.taxes[kind] + more[1]
     record = {"allocation": amount, "tax": tax} | ({"known": float(sum(counts))} if counts else {})
     yield from settling(part, (*counts, *terms.shares, *terms.taxes, *table), record)

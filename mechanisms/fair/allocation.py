@@ -1,7 +1,7 @@
-"""The fair allocation: it makes the sum of g(v_i), less what supply costs, largest; g(z) = z - eps z^2.
+"""The fair allocation, which maximises the sum of g(v_i) minus the supply cost, with g(z) = z - eps z^2.
 
-Source: the thesis' (5.3), (5.4). Agents of one type get the same, so an allocation is a number for each type,
-and what it depends on is how many agents are of which.
+See equations 5.3 and 5.4 of Sinha's thesis. Agents of one type get equal shares, so an allocation has one
+number per type and depends only on the type counts.
 """
 
 from __future__ import annotations
@@ -16,21 +16,21 @@ from vicinal.mechanisms.fair.valuations import PARABOLAS, value
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-# Amounts are wanted to 1e-9; the last steps cost nothing.
+# The tolerance of the price search. Amounts need only 1e-9, but the extra steps are cheap.
 ENOUGH = 1e-13
 
 
 @dataclass(frozen=True, slots=True)
 class SharingProblem:
-    """What everybody knows of what is shared, and how fairly it is to be shared.
+    """The public parameters of a fair-sharing problem.
 
     Attributes:
-        form: of the valuation.
-        types: theta of every type, ascending, > 0.
-        eps: how much the better off count less, >= 0; 0: the sum of valuations.
-        cost: a: supplying X in all costs a X^2 (``grid``).
-        minimum: what every agent gets at least.
-        capacity: what there is in all (``linear``, ``corn``).
+        form: the name of the valuation function.
+        types: the parameter theta of each type, positive and ascending.
+        eps: the fairness parameter, >= 0. At 0 the objective is the sum of valuations.
+        cost: the coefficient a of the cost a X^2 of supplying a total X (``grid``).
+        minimum: the smallest share of any agent.
+        capacity: the total amount available (``linear``, ``corn``).
         scaled: whether solvers use tolerances relative to the problem. Runs of version 0.1 did not.
     """
 
@@ -50,27 +50,27 @@ class SharingProblem:
         return min(self.capacity, 1.0) if self.form == "corn" else self.capacity  # corn saturates at 1
 
     def at(self, eps: float) -> SharingProblem:
-        """The same, shared by another eps."""
+        """Return a copy with a different fairness parameter."""
         return replace(self, eps=eps)
 
     def value(self, x: float, kind: int) -> float:
-        """What x is worth to an agent of this type."""
+        """Return the value of the amount x to an agent of this type."""
         return value(self.form, x, self.types[kind])
 
     def counted(self, z: float) -> float:
-        """g(z)."""
+        """Return g(z) = z - eps z^2, the contribution of a valuation z to the fair objective."""
         return z - self.eps * z * z
 
     def supply_cost(self, total: float) -> float:
-        """C."""
+        """Return the cost of supplying this total amount."""
         return self.cost * total * total if self.form == "grid" else 0.0
 
     def wanted(self, price: float, kind: int) -> float:
-        """What an agent of this type takes that pays the price for each unit (``grid``)."""
+        """Return this type's demand at a unit price, for the ``grid`` valuation."""
         return 2.0 * max(self.types[kind] - price, 0.0)
 
     def welfare(self, counts: tuple[int, ...]) -> float:
-        """The most that valuations less the cost of supply can be; 0 if nobody is there."""
+        """Return the optimal sum of valuations minus the supply cost; 0 if there are no agents."""
         if not any(counts):
             return 0.0
         shares = allocate(self.at(0.0), counts)
@@ -80,10 +80,10 @@ class SharingProblem:
 
 @functools.lru_cache(maxsize=1 << 14)
 def allocate(setting: SharingProblem, counts: tuple[int, ...]) -> tuple[float, ...]:
-    """What an agent of each type gets; of types that nobody has, what one would get at the same price.
+    """Return the share of an agent of each type. Absent types get their demand at the same price.
 
     Args:
-        counts: how many agents are of which type.
+        counts: the number of agents of each type.
     """
     if setting.form == "linear":
         return _linear(setting, counts)
@@ -104,9 +104,9 @@ def allocate(setting: SharingProblem, counts: tuple[int, ...]) -> tuple[float, .
 
 
 def _price(excess: Callable[[float], float], dearest: float, enough: float) -> float:
-    """Where a falling function crosses zero in [0, dearest]; the end where it does not.
+    """Find the root of a decreasing function in [0, dearest], or the nearer end if there is none.
 
-    Secants between the two sides, the older one's value halved (Illinois), and a bisection every fourth step.
+    The method is regula falsi (Illinois), with a bisection every fourth step.
     """
     low, high = 0.0, dearest
     below = excess(low)
@@ -131,15 +131,17 @@ def _price(excess: Callable[[float], float], dearest: float, enough: float) -> f
             high, above = price, found
             below *= 0.5 if last < 0 else 1.0
             last = -1
-    return high  # where no more is asked for than there is
+    return high  # the end of the bracket at which demand does not exceed supply
 
 
 def _linear(setting: SharingProblem, counts: tuple[int, ...]) -> tuple[float, ...]:
-    """In closed form: the highest types first, until the next one would not get anything."""
+    """Allocate for linear valuations in closed form, adding types from the highest while shares are
+    positive.
+    """
     types, eps, capacity = setting.types, setting.eps, setting.capacity
     there = [k for k in reversed(range(len(types))) if counts[k]]
     if 2.0 * eps * capacity >= math.fsum(counts[k] / types[k] for k in there):
-        return tuple(0.5 / (eps * theta) for theta in types)  # more than anybody wants
+        return tuple(0.5 / (eps * theta) for theta in types)  # the capacity does not bind
     served = there[:1]
     for k in there[1:]:
         if _share(setting, counts, served, k) <= 0.0:
@@ -152,11 +154,11 @@ def _linear(setting: SharingProblem, counts: tuple[int, ...]) -> tuple[float, ..
 
 
 def _share(setting: SharingProblem, counts: Sequence[int], served: Sequence[int], kind: int) -> float:
-    """What an agent of this type gets beside those served, or would get if it were served with them."""
+    """Return this type's share if the capacity is divided between it and the types in ``served``."""
     types, eps = setting.types, setting.eps
     among = [*dict.fromkeys((*served, kind))]
     if eps == 0.0:
-        return 0.0  # the highest type takes it all, each of it the same
+        return 0.0  # without fairness, the agents of the highest type split the whole capacity
     theta = types[kind]
     apart = math.fsum(counts[k] * (theta - types[k]) / (types[k] * types[k]) for k in among)
     size = theta * theta * math.fsum(counts[k] / (types[k] * types[k]) for k in among)

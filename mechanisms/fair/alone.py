@@ -1,10 +1,9 @@
-"""Taxes that add up to zero and leave the truth as the only equilibrium, with no extra message.
+"""Budget-balanced taxes that make truthful reporting the unique equilibrium, without extra messages.
 
-Agents are put in an order. For the first one the truth is best whatever the others report; for each later one
-it is best on average over what those before it are, who by then tell the truth, whatever those after it
-report. So lies drop out one agent after the other, and no equilibrium has one. Taxes depend on who reports
-what: a table of as many numbers as there are profiles of types, times agents. One agent solves for it, and
-all others check.
+The agents are ordered. Truth is a dominant strategy for the first. For each later agent, truth is optimal in
+expectation over the earlier, truthful agents, regardless of the later agents' reports. Iterated elimination
+therefore removes all misreports. The taxes are not anonymous: the table has one entry per type profile and
+agent. One agent computes it, and the others verify it.
 """
 
 from __future__ import annotations
@@ -24,25 +23,25 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.fair.tables import Table
 
 Row = tuple[dict[int, float], float]
-# Numbers of a table that fits into a message many times and is solved for in a second.
+# The most entries in a table. Such a table easily fits in a message and takes about a second to solve.
 MOST = 1 << 12
-# How far sums may be from zero, relative to the largest tax that there may be.
+# The largest budget imbalance allowed, relative to the limit on taxes.
 BALANCED = 1e-9
 
 
 def size(types: int, agents: int) -> int:
-    """Numbers in the table."""
+    """Return the number of entries in the tax table."""
     return int(types**agents * agents)
 
 
 def place(types: int, kinds: Sequence[int], agent: int) -> int:
-    """Where the tax of an agent stands; ``kinds`` are all reports, ``agent`` counts from 0, ids ascending."""
+    """Return the table index of an agent's tax, given all reports and the agent's position in id order."""
     profile = functools.reduce(lambda at, kind: at * types + kind, kinds, 0)
     return profile * len(kinds) + agent
 
 
 def largest(setting: SharingProblem) -> float:
-    """What no tax is above: the most that anything is worth to anybody."""
+    """Return the limit on taxes: the highest possible valuation."""
     top = setting.types[-1]
     return top * setting.capacity if setting.form == "linear" else PARABOLAS[setting.form].highest(top)
 
@@ -50,7 +49,7 @@ def largest(setting: SharingProblem) -> float:
 def payoff(
     setting: SharingProblem, beliefs: Beliefs, agents: int, table: Table, agent: int, own: int, said: int
 ) -> float:
-    """What an agent of type ``own`` expects if it reports ``said`` and all others tell the truth."""
+    """Return the expected payoff of type ``own`` for reporting ``said`` when all others are truthful."""
     types = len(setting.types)
     paid = []
     for kinds in itertools.product(range(types), repeat=agents - 1):
@@ -63,7 +62,7 @@ def payoff(
 
 @functools.lru_cache(maxsize=4)
 def rows(setting: SharingProblem, beliefs: Beliefs, agents: int) -> tuple[Row, ...]:
-    """(coefficients of taxes, what they may come to at most): one for each lie that has to lose."""
+    """Return the incentive constraints, one per misreport, as (coefficients of the taxes, upper bound)."""
     return tuple(_rows(setting, beliefs.prior, agents))
 
 
@@ -89,12 +88,13 @@ def _rows(setting: SharingProblem, prior: Sequence[float], agents: int) -> Itera
 
 
 def solve(setting: SharingProblem, beliefs: Beliefs, agents: int, most: float | None = None) -> Table:
-    """Such taxes, with as much room for the truth as any have; with less than none if there are none.
+    """Return the tax table with the largest incentive slack, which is negative if no truthful table exists.
 
     Args:
-        most: what |tax| may be at most; None: ``largest``.
+        most: the limit on |tax|; None uses ``largest``.
+
     Raises:
-        vicinal.mechanisms.fair.program.Unsolved: if the solver gives up.
+        vicinal.mechanisms.fair.program.Unsolved: if the solver fails.
     """
     from vicinal.mechanisms.fair.program import TaxProgram
 
@@ -103,14 +103,14 @@ def solve(setting: SharingProblem, beliefs: Beliefs, agents: int, most: float | 
     program.rows = list(rows(setting, beliefs, agents))
     program.sums = [dict.fromkeys(range(at, at + agents), 1.0) for at in range(0, numbers, agents)]
     taxes = program.smallest(largest(setting) if setting.scaled else None)
-    for at in range(0, numbers, agents):  # what a solver leaves over is given back in equal parts
+    for at in range(0, numbers, agents):  # refund the solver's residual imbalance equally
         over = math.fsum(taxes[at : at + agents]) / agents
         taxes[at : at + agents] = [t - over for t in taxes[at : at + agents]]
     return tuple(taxes)
 
 
 def room(setting: SharingProblem, beliefs: Beliefs, agents: int, table: Table) -> float:
-    """By how much the best of the lies that have to lose loses; below 0: gains."""
+    """Return the smallest slack of the incentive constraints. It is negative if a misreport is profitable."""
     return min(
         bound - math.fsum(p * table[at] for at, p in row.items())
         for row, bound in rows(setting, beliefs, agents)
@@ -118,7 +118,7 @@ def room(setting: SharingProblem, beliefs: Beliefs, agents: int, table: Table) -
 
 
 def fault(setting: SharingProblem, beliefs: Beliefs, agents: int, table: Table) -> str | None:
-    """What is wrong with a table, in words; None if it may be used."""
+    """Describe why a tax table is invalid; return None if it is valid."""
     most = largest(setting)
     if len(table) != size(len(setting.types), agents):
         return f"{len(table)} taxes; expected {size(len(setting.types), agents)}"

@@ -1,7 +1,7 @@
-"""What agents believe of each other before anybody reports: how many of the others are of which type.
+"""Prior beliefs about the number of agents of each type.
 
-Types are drawn alike for all, independently, or independently given circumstances that all have in common and
-nobody is told of, such as the weather. Then an agent's own type tells it something of the others'.
+Types are identically distributed. They are either independent, or independent given a hidden common state
+such as the weather. In the second case an agent's own type is informative about the others.
 """
 
 from __future__ import annotations
@@ -22,8 +22,8 @@ class Beliefs:
     """The common prior.
 
     Attributes:
-        weather: how likely each of the common circumstances is; one of probability 1 if there are none.
-        priors: in each of them how likely each type is.
+        weather: the probability of each common state; ``(1.0,)`` if there is no hidden state.
+        priors: the distribution of types in each state.
     """
 
     weather: tuple[float, ...]
@@ -31,26 +31,26 @@ class Beliefs:
 
     @property
     def types(self) -> int:
-        """L."""
+        """The number of types."""
         return len(self.priors[0])
 
     @property
     def independent(self) -> bool:
-        """Whether an agent's type says nothing of the others'."""
+        """Whether the agents' types are independent."""
         return all(prior == self.priors[0] for prior in self.priors)
 
     @property
     def prior(self) -> tuple[float, ...]:
-        """How likely an agent is of each type."""
+        """The marginal probability of each type."""
         columns = zip(*self.priors, strict=True)
         return tuple(math.fsum(w * p for w, p in zip(self.weather, c, strict=True)) for c in columns)
 
 
 @functools.lru_cache(maxsize=64)
 def drawn(prior: tuple[float, ...], agents: int) -> Mapping[Counts, float]:
-    """How likely so many agents are in each way of so many types: the multinomial distribution.
+    """Return the multinomial distribution of the type counts among ``agents`` agents.
 
-    Added up agent by agent, in one order: the same bits on every machine, which a power of a library is not.
+    It is built one agent at a time, because library powers are not bit-identical across machines.
     """
     found: dict[Counts, float] = {(0,) * len(prior): 1.0}
     for _ in range(agents):
@@ -65,7 +65,7 @@ def drawn(prior: tuple[float, ...], agents: int) -> Mapping[Counts, float]:
 
 @functools.lru_cache(maxsize=64)
 def others(beliefs: Beliefs, agents: int, kind: int) -> Mapping[Counts, float]:
-    """How likely the other agents are in each way of so many types, to an agent of this type."""
+    """Return the distribution of the other agents' type counts, conditional on an agent's own type."""
     seen = [w * prior[kind] for w, prior in zip(beliefs.weather, beliefs.priors, strict=True)]
     every = [drawn(prior, agents - 1) for prior in beliefs.priors]
     total = math.fsum(seen)
@@ -73,6 +73,6 @@ def others(beliefs: Beliefs, agents: int, kind: int) -> Mapping[Counts, float]:
 
 
 def everybody(beliefs: Beliefs, agents: int) -> Mapping[Counts, float]:
-    """How likely all agents together are in each way of so many types."""
+    """Return the distribution of the type counts of all agents."""
     every = [drawn(prior, agents) for prior in beliefs.priors]
     return {n: math.fsum(w * one[n] for w, one in zip(beliefs.weather, every, strict=True)) for n in every[0]}

@@ -1,4 +1,4 @@
-"""Numbers whose differences are bounded pairwise, with as much room as there can be for all bounds alike."""
+"""Solve systems of difference constraints with the largest common slack."""
 
 from __future__ import annotations
 
@@ -10,13 +10,12 @@ if TYPE_CHECKING:
 
 
 def room(bounds: Sequence[Sequence[float]]) -> float:
-    """The largest s for which some z have z_k - z_j <= bounds[k][j] - s for all k != j; below 0: there are
-    none even without any room.
+    """Return the largest s for which some z has z_k - z_j <= bounds[k][j] - s for all k != j.
 
-    It is the smallest mean of the bounds along a cycle, by Karp's algorithm.
+    This is the minimum cycle mean, found by Karp's algorithm. It is negative if the bounds are infeasible.
     """
     n = len(bounds)
-    lengths = [[0.0] * n]  # of the shortest walks of so many steps that end in each
+    lengths = [[0.0] * n]  # lengths[m][k]: the shortest walk of m steps that ends at k
     for _ in range(n):
         last = lengths[-1]
         lengths.append([min(last[j] + bounds[k][j] for j in range(n) if j != k) for k in range(n)])
@@ -24,7 +23,7 @@ def room(bounds: Sequence[Sequence[float]]) -> float:
 
 
 def spread(bounds: Sequence[Sequence[float]], less: float) -> tuple[float, ...]:
-    """Such z, with room ``less`` at every bound: shortest distances; the largest is 0."""
+    """Return a solution z with slack ``less`` in every bound, from shortest paths. Its maximum is 0."""
     n = len(bounds)
     z = [0.0] * n
     for _ in range(n):
@@ -33,7 +32,7 @@ def spread(bounds: Sequence[Sequence[float]], less: float) -> tuple[float, ...]:
 
 
 def slack(bounds: Sequence[Sequence[float]], paid: Sequence[float]) -> float:
-    """The least room that these numbers leave."""
+    """Return the smallest slack that ``paid`` leaves in any bound."""
     n = len(bounds)
     return min(
         (bounds[k][j] - (paid[k] - paid[j]) for k in range(n) for j in range(n) if j != k), default=math.inf

@@ -16,22 +16,22 @@ if TYPE_CHECKING:
 
 
 class FairSharingDeviations(DeviationModel):
-    """A liar reports another type than its own; the others' reports stay, for nobody can answer one.
+    """Misreports of a type. The other reports stay fixed, since all agents report simultaneously.
 
     Args:
-        life: what it plays, as ``module:function`` of (part, resume, strategy).
+        life: the deviator's protocol, as ``module:function`` taking (part, resume, strategy).
     """
 
     def __init__(self, life: str) -> None:
-        self.protocol = life  # type: ignore[misc]  # of this mechanism
+        self.protocol = life  # type: ignore[misc]  # set per instance
 
     @property
     def strategies(self) -> Mapping[str, type[Strategy]]:
-        """Other types, and those of another utility."""
+        """The strategies by name. They misreport the type, directly or by distorting the utility."""
         return STRATEGIES
 
     def unilateral_payoffs(self, game: Game, results: Results, agents: Sequence[str]) -> Mapping[str, Payoff]:
-        """By what the others reported."""
+        """Return each agent's payoff as a function of its strategy, with the other reports fixed."""
         from vicinal.mechanisms.fair.judge import payoff
 
         return {i: payoff(game, results, i) for i in agents}

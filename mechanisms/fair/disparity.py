@@ -1,4 +1,4 @@
-"""How unequal amounts are."""
+"""Measures of inequality."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ if TYPE_CHECKING:
 
 
 def deviation(values: Sequence[float]) -> float:
-    """The sample standard deviation: divided by N - 1; 0 of a single value."""
+    """Return the sample standard deviation (divisor N - 1), or 0 for a single value."""
     if len(values) < 2:
         return 0.0
     mean = math.fsum(values) / len(values)
@@ -18,15 +18,16 @@ def deviation(values: Sequence[float]) -> float:
 
 
 def variation(values: Sequence[float]) -> float:
-    """The same relative to the mean; raises ValueError as ``gini``."""
+    """Return the coefficient of variation. Raise ValueError unless the mean is positive."""
     return deviation(values) / _mean(values)
 
 
 def gini(values: Sequence[float], *, corrected: bool = False) -> float:
-    """The mean difference between two, relative to twice the mean: 0 if all are equal.
+    """Return the Gini index: the mean absolute difference divided by twice the mean.
 
     Args:
-        corrected: of a sample, N/(N - 1) times as much: 1 if one has everything.
+        corrected: whether to multiply by N/(N - 1), so that the index is 1 if one agent has everything.
+
     Raises:
         ValueError: unless the mean is positive.
     """

@@ -1,8 +1,7 @@
-"""Taxes under which the truth is best whatever the others report, for two types.
+"""Taxes that make truthful reporting a dominant strategy, for two types.
 
-Source: section 3 of the thesis' chapter 5. What an agent faces is fixed by the others' reports: what it gets
-as one of the high type and as one of the low type. Nothing ties the taxes of one agent to those of another,
-so each of them follows from the reports alone.
+See section 5.3 of Sinha's thesis. The other reports determine the shares that an agent gets by reporting high
+or low. No constraint links the taxes of different agents, so each tax is computed separately.
 """
 
 from __future__ import annotations
@@ -14,18 +13,19 @@ from vicinal.mechanisms.fair.allocation import SharingProblem, allocate
 from vicinal.mechanisms.fair.valuations import slope, value
 
 LOW, HIGH = 0, 1
-# What a difference of values may be below zero by rounding, relative to the values.
+# The relative rounding error allowed in an incentive constraint.
 ROUNDING = 1e-12
-# Steps between no fairness and as much as there can be, to find where truth stops being best.
+# The number of eps values scanned to bracket the point at which truthful taxes stop existing.
 STEPS = 64
 
 
 @dataclass(frozen=True, slots=True)
 class Choice:
-    """What an agent chooses between by its report, the others' being fixed.
+    """An agent's two options, with the other reports fixed.
 
     Attributes:
-        amounts: what it gets, by report. worth: worth[report][type]: what that is worth to whom.
+        amounts: the share for each report.
+        worth: ``worth[report][type]``, the value of that share to each type.
     """
 
     amounts: tuple[float, float]
@@ -33,32 +33,33 @@ class Choice:
 
     @property
     def least(self) -> float:
-        """What the high report must cost more, that the low type does not want it."""
+        """The smallest surcharge on the high report that keeps the low type truthful."""
         return self.worth[HIGH][LOW] - self.worth[LOW][LOW]
 
     @property
     def most(self) -> float:
-        """What it may cost more, that the high type still wants it."""
+        """The largest surcharge on the high report that keeps the high type truthful."""
         return self.worth[HIGH][HIGH] - self.worth[LOW][HIGH]
 
     @property
     def room(self) -> float:
-        """Delta: there are taxes that make the truth best if it is not below 0."""
+        """The width Delta of the range of valid surcharges. Truthful taxes exist if it is non-negative."""
         return self.most - self.least
 
     @property
     def truthful(self) -> bool:
-        """Whether there are, but for rounding."""
+        """Whether truthful taxes exist, up to rounding error."""
         return self.room >= -ROUNDING * max(map(abs, (*self.worth[LOW], *self.worth[HIGH])))
 
     def taxes(self, *, strict: bool = False) -> tuple[float, float]:
-        """The highest that leave nobody worse off than without the mechanism, by report.
+        """Return the highest truthful, individually rational tax for each report.
 
         Args:
-            strict: the high report costs as much more as is half way between the least and the most, so that
-                both types lose by a lie; else the most, and the high type is as well off with the low report.
+            strict: whether to use the middle of the surcharge range, so that both types lose by misreporting.
+                Otherwise the surcharge is maximal and the high type is indifferent.
+
         Raises:
-            ValueError: if none make the truth best.
+            ValueError: if no truthful taxes exist.
         """
         if not self.truthful:
             raise ValueError(
@@ -70,7 +71,7 @@ class Choice:
 
 
 def choice(setting: SharingProblem, agents: int, high: int) -> Choice:
-    """What an agent chooses between where ``high`` of the others are of the high type.
+    """Return an agent's options when ``high`` of the other agents report the high type.
 
     Raises:
         ValueError: unless there are two types.
@@ -88,17 +89,16 @@ def choice(setting: SharingProblem, agents: int, high: int) -> Choice:
 
 @functools.lru_cache(maxsize=1 << 12)
 def witness(setting: SharingProblem, agents: int) -> int | None:
-    """How many of the others are of the high type where no taxes make the truth best; None: nowhere."""
+    """Return a number of other high reports for which no truthful taxes exist, or None."""
     return next((k for k in range(agents) if not choice(setting, agents, k).truthful), None)
 
 
 @functools.lru_cache(maxsize=256)
 def largest_eps(setting: SharingProblem, agents: int) -> float | None:
-    """eps_max: up to it there are taxes that make the truth best, whatever the others report.
+    """Return eps_max, up to which taxes can make truthful reporting dominant.
 
-    Returns:
-        None if there is no end to it: with a minimum that everybody gets there is an eps from which on nobody
-        gets more, and reports do not matter.
+    Return None if there is no limit. That can happen with a minimum share: for large eps all agents get the
+    minimum, and reports no longer matter.
     """
     same = _same_for_all(setting, agents)
     end = 0.5 / setting.value(setting.largest_share, HIGH)
@@ -123,7 +123,7 @@ def largest_eps(setting: SharingProblem, agents: int) -> float | None:
 
 
 def _same_for_all(setting: SharingProblem, agents: int) -> float | None:
-    """The eps from which on everybody gets the minimum, whatever anybody reports; None if there is none."""
+    """Return the eps above which all agents get the minimum share regardless of reports, or None."""
     least = setting.minimum
     if least == 0.0:
         return None

@@ -1,4 +1,4 @@
-"""Agents of a few types as an environment."""
+"""The environment ``types``, in which each agent has one of a few publicly known valuations."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 
 class Types(Environment):
-    """One good; who is of which type is everybody's own business."""
+    """An environment with one divisible good and a private type for each agent."""
 
     kind = "types"
     agent_table = "environment.values"
@@ -45,7 +45,7 @@ class Types(Environment):
         return {} if game.rules["valuation"] == "grid" else {"the good": (used, game.rules["capacity"])}
 
     def shared(self, capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, Any]:
-        """There is one good."""
+        """Convert ``capacities`` to the key ``capacity``, checking that there is exactly one good."""
         if len(capacities) != 1:
             raise Invalid(
                 Problem("environment.capacity", f"got {len(capacities)} numbers", "one: there is one good")
@@ -53,10 +53,10 @@ class Types(Environment):
         return {"capacity": next(iter(capacities.values()))}
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
-        """Everybody's type, given or drawn, and the secret that seals its report.
+        """Return each agent's type (given or sampled) and the secret for its commitment.
 
-        Drawn types come from ``numpy.random.default_rng(seed)``: with ``counts`` in a random order, else
-        one number for the weather, if there is any, and one an agent, ids ascending, held against the prior.
+        Sampling uses ``numpy.random.default_rng(seed)``. With ``counts`` the types are shuffled. Otherwise
+        one random number selects the common state, if any, and one per agent selects its type, in id order.
         """
         environment, agents = spec.environment, tuple(graph)
         kinds = _kinds(environment, agents, spec.seed)
@@ -72,12 +72,12 @@ class Types(Environment):
         }
 
     def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
-        """Types agent by agent."""
+        """Return the environment section with every agent's type listed explicitly."""
         plain = spec.environment.model_dump(mode="json", exclude_none=True, exclude={"counts", "seed"})
         return {"environment": {**plain, "values": {i: o["theta"] for i, o in own.items()}}}
 
     def optimum(self, game: Game) -> Amounts:
-        """The largest sum of valuations, less what supply costs."""
+        """Return the shares that maximise the sum of valuations minus the supply cost."""
         from vicinal.mechanisms.fair.terms import setting_of
 
         setting = setting_of(game.rules).at(0.0)
@@ -85,7 +85,7 @@ class Types(Environment):
         return {i: [shares[own["kind"]]] for i, own in game.private.items()}
 
     def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
-        """v(x; theta)."""
+        """Return the agent's valuation v(x; theta) of its share."""
         return value(own["valuation"], amounts[0], own["theta"])
 
     def welfare(self, game: Game, amounts: Amounts) -> float:
@@ -96,12 +96,12 @@ class Types(Environment):
         return super().welfare(game, amounts) - setting_of(game.rules).supply_cost(supplied)
 
     def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
-        """The type."""
+        """Return a heading and the agent's type, for display."""
         return "[environment.values]  private: the type theta", {"theta": own["theta"]}
 
 
 def rules_of(environment: Any) -> Rules:
-    """What everybody knows of what is shared."""
+    """Return the public parameters of the environment."""
     return {
         "valuation": environment.valuation,
         "types": list(environment.types),
@@ -114,17 +114,16 @@ def rules_of(environment: Any) -> Rules:
 
 
 def counts_of(game: Game) -> tuple[int, ...]:
-    """How many agents are of each type."""
+    """Return the number of agents of each type."""
     kinds = [own["kind"] for own in game.private.values()]
     return tuple(kinds.count(k) for k in range(len(game.rules["types"])))
 
 
 def _kinds(environment: Any, agents: Sequence[str], seed: int) -> list[int]:
-    """The number of everybody's type.
+    """Return the index of each agent's type.
 
     Raises:
-        Invalid: for agents that are not there or are left out, for what is no type, and counts that do not
-            add up.
+        Invalid: for unknown or missing agents, unknown types, or counts with the wrong sum.
     """
     if environment.values is not None:
         return _given(environment, agents)

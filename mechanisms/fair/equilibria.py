@@ -1,7 +1,7 @@
-"""What the extra message is worth if messages are quantised: all equilibria of a small game, one by one.
+"""Enumerate the equilibria of a small game, to show the effect of quantising the auxiliary message.
 
-Two agents of two equally likely types share one unit (``corn``). If they report different types, the high one
-pays the other ``tax``; beside its type each says a nudge (``mechanisms.fair.nudges``) out of a grid.
+Two agents with two equally likely types share one unit (``corn``). If their reports differ, the high reporter
+pays ``tax`` to the other. Each also sends a nudge (see ``nudges``) from a finite grid.
 """
 
 from __future__ import annotations
@@ -12,19 +12,20 @@ import math
 from vicinal.mechanisms.fair.allocation import SharingProblem, allocate
 from vicinal.mechanisms.fair.nudges import extra, held_back
 
-Message = tuple[int, float]  # type that is reported, nudge
-Strategy = tuple[Message, Message]  # by own type
+Message = tuple[int, float]  # (reported type, requested extra amount)
+Strategy = tuple[Message, Message]  # one message per true type
 
 NAMES = {(0, 1): "the truth", (0, 0): "all say low", (1, 1): "all say high", (1, 0): "all say the other type"}
 
 
 def equilibria(tax: float, most: float, steps: int, types: tuple[float, float] = (1.0, 2.0)) -> list[str]:
-    """What is reported in the pure Bayesian equilibria, in words, each once.
+    """Describe the distinct reporting patterns of the pure Bayesian equilibria.
 
     Args:
-        tax: what the high report pays the low one.
-        most: d, the bound of the nudge.
-        steps: of the grid between 0 and d; the last of them is punished, so 1 leaves no nudge but 0.
+        tax: the payment from the high reporter to the low one.
+        most: the bound d on a nudge.
+        steps: the number of grid intervals from 0 to d. Since d itself is penalised, 1 allows only a zero
+            nudge.
     """
     setting = held_back(SharingProblem("corn", types), 2, most)
     grid = [most * k / steps for k in range(1 - steps, steps)]
@@ -40,7 +41,7 @@ def equilibria(tax: float, most: float, steps: int, types: tuple[float, float] =
     strategies: list[Strategy] = list(itertools.product(messages, messages))
 
     def best(theirs: Strategy) -> tuple[frozenset[Message], ...]:
-        """By own type, what pays best against this strategy."""
+        """Return each type's best responses to the opponent's strategy."""
         answers = []
         for own in (0, 1):
             paid = {m: 0.5 * math.fsum(table[own, m, t] for t in theirs) for m in messages}

@@ -1,8 +1,8 @@
-"""Taxes that make the truth best on average, for types that are drawn independently.
+"""Bayesian incentive-compatible taxes for independent types.
 
-Source: sections 4 and 7 of the thesis' chapter 5. All that counts of a tax is then what an agent of each type
-expects to pay: numbers whose differences are bounded (``mechanisms.fair.interim``). How taxes vary with the
-others' reports is free; here they do not, but where that is what they are for.
+See sections 5.4 and 5.7 of Sinha's thesis. Incentives depend only on each type's expected payment, through
+the difference constraints in ``interim``. The taxes here vary with the other reports only where budget
+balance or ex-post rationality requires it.
 """
 
 from __future__ import annotations
@@ -19,22 +19,22 @@ from vicinal.mechanisms.fair.interim import gains, supply, worth
 if TYPE_CHECKING:
     from vicinal.mechanisms.fair.beliefs import Beliefs, Counts
 
-# What is below 0 by no more than this is rounding, relative to what shares are worth.
+# The rounding error allowed in an incentive constraint, relative to the value of a share.
 ROUNDING = 1e-11
 
 
 class NotTruthful(ValueError):
-    """No taxes make the truth best on average."""
+    """No taxes make truthful reporting optimal in expectation."""
 
 
 def balanced(setting: SharingProblem, beliefs: Beliefs, counts: Counts) -> tuple[float, ...]:
-    """Taxes by type that add up to zero whatever is reported, and leave as much room for the truth as any do.
+    """Return budget-balanced taxes by type, with the largest possible incentive slack.
 
-    Everybody pays an amount of its type's, which the others get in equal parts (Arrow; d'Aspremont and
-    Gerard-Varet).
+    Each agent pays an amount that depends on its type, and the others share it equally (Arrow; d'Aspremont
+    and Gerard-Varet).
 
     Raises:
-        NotTruthful: if none make the truth best.
+        NotTruthful: if no truthful taxes exist.
     """
     agents = sum(counts)
     own = _own(setting, beliefs, agents)
@@ -49,7 +49,7 @@ def _own(setting: SharingProblem, beliefs: Beliefs, agents: int) -> tuple[float,
 
 
 def _room(setting: SharingProblem, beliefs: Beliefs, agents: int) -> float:
-    """Raises NotTruthful, naming two types that would lie, or that more than two are in it."""
+    """Return the largest incentive slack, or raise ``NotTruthful`` naming the types in conflict."""
     bounds = gains(setting, beliefs, agents)
     room = cycles.room(bounds)
     if room < -ROUNDING * max(worth(setting, beliefs, agents)):
@@ -64,15 +64,17 @@ def _room(setting: SharingProblem, beliefs: Beliefs, agents: int) -> float:
 
 @functools.lru_cache(maxsize=64)
 def least(setting: SharingProblem, beliefs: Beliefs, agents: int, margin: float) -> tuple[float, ...]:
-    """Two types: the smallest taxes >= 0, together, that pay for the supply and ``margin``; the same whatever
-    the others report.
+    """Return the smallest non-negative taxes for two types that cover the expected supply cost plus
+    ``margin``.
+
+    They do not depend on the other agents' reports.
 
     Raises:
-        NotTruthful: if none make the truth best.
+        NotTruthful: if no truthful taxes exist.
     """
     _room(setting, beliefs, agents)
     bounds, p = gains(setting, beliefs, agents), beliefs.prior[HIGH]
-    lowest, highest = -bounds[LOW][HIGH], bounds[HIGH][LOW]  # of t_H - t_L
+    lowest, highest = -bounds[LOW][HIGH], bounds[HIGH][LOW]  # bounds on the high tax minus the low tax
     more = lowest if lowest > 0.0 else min(0.0, highest)
     needed = supply(setting, beliefs, agents) + margin
     if more >= 0.0:
@@ -83,13 +85,14 @@ def least(setting: SharingProblem, beliefs: Beliefs, agents: int, margin: float)
 
 
 def most(setting: SharingProblem, beliefs: Beliefs, counts: Counts, *, afterwards: bool) -> tuple[float, ...]:
-    """Two types: the highest taxes under which nobody is worse off for taking part.
+    """Return the highest individually rational taxes for two types.
 
     Args:
-        afterwards: whatever the others turn out to be; else in expectation, with taxes that do not depend on
-            them.
+        afterwards: whether rationality must hold ex post. Otherwise it holds in expectation, and the taxes do
+            not depend on the other reports.
+
     Raises:
-        NotTruthful: if none make the truth best, or the high type would have to be paid afterwards.
+        NotTruthful: if no truthful taxes exist, or the high type's ex-post tax could be negative.
     """
     agents = sum(counts)
     _room(setting, beliefs, agents)
@@ -109,5 +112,5 @@ def most(setting: SharingProblem, beliefs: Beliefs, counts: Counts, *, afterward
 
 @functools.lru_cache(maxsize=64)
 def _poorest(setting: SharingProblem, agents: int) -> float:
-    """The least that the share of a high type may be worth to it."""
+    """Return the lowest possible value of a high-type agent's share."""
     return min(setting.value(allocate(setting, (agents - m, m))[HIGH], HIGH) for m in range(1, agents + 1))

@@ -1,11 +1,10 @@
-"""A scenario out of a real low-voltage grid and its measured loads, as SimBench has them.
+"""Build a scenario from a SimBench low-voltage grid and its load profiles.
 
     python -m vicinal.mechanisms.fair.feeder 1-LV-rural2--0-sw --at "10.12.2016 10:45" > feeder.toml
 
-SimBench (data under the Open Database License) comes as a package that nothing else here needs: pip install
-'vicinal[feeder]'. Its loads are the agents, and whoever is next along the lines is a neighbour. A load that
-took p kW in that quarter of an hour wants p if power is free; the two types are the means of those that took
-more and of those that took less.
+SimBench (data under the Open Database License) is optional: pip install 'vicinal[feeder]'. Loads become
+agents, and loads that are adjacent along the lines become neighbours. A load's consumption in the chosen
+quarter hour is taken as its demand at price 0. The two types are the means of the high and the low consumers.
 """
 
 from __future__ import annotations
@@ -28,14 +27,14 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Feeder:
-    """What is taken from a grid.
+    """The data read from a SimBench grid.
 
     Attributes:
-        grid, time: its code and the quarter of an hour, for the title.
+        grid, time: the grid's code and the quarter hour, for the title.
         buses: load -> the bus that it is connected to.
-        lines: pairs of buses that are connected.
-        demand: load -> kW that it took.
-        often: kW -> how likely a load takes so much or more at this time of the day, over the year.
+        lines: the pairs of connected buses.
+        demand: load -> its consumption in kW.
+        often: kW -> the probability, over the year, that a load uses at least that much at this time of day.
     """
 
     grid: str
@@ -47,7 +46,7 @@ class Feeder:
 
 
 def neighbours(buses: Mapping[str, Any], lines: Iterable[tuple[Any, Any]]) -> list[tuple[str, str]]:
-    """Who is next to whom along the lines: a bus without a load belongs to the nearest one that has some.
+    """Return the pairs of adjacent loads. A bus without loads is merged into the nearest bus with some.
 
     Raises:
         ValueError: if not all loads are connected.
@@ -70,8 +69,10 @@ def neighbours(buses: Mapping[str, Any], lines: Iterable[tuple[Any, Any]]) -> li
 
 
 def halves(values: Iterable[float]) -> tuple[float, float, float]:
-    """The means of the smaller and of the larger ones, and the smallest of the larger: the split after which
-    they differ least from their means."""
+    """Split the values into two clusters by least squares.
+
+    Return the lower mean, the upper mean, and the smallest value in the upper cluster.
+    """
     ordered = sorted(values)
 
     def off(k: int) -> float:
@@ -86,7 +87,9 @@ def halves(values: Iterable[float]) -> tuple[float, float, float]:
 
 
 def cost_for(setting: SharingProblem, counts: tuple[int, ...], part: float) -> float:
-    """The cost at which the most efficient shares are this part of what everybody wants."""
+    """Return the cost coefficient at which the efficient supply is the fraction ``part`` of the
+    full demand.
+    """
     wanted = math.fsum(2.0 * n * theta for n, theta in zip(counts, setting.types, strict=True))
     low, high = 0.0, setting.types[-1] / (2.0 * part * wanted)
     for _ in range(60):
@@ -98,11 +101,11 @@ def cost_for(setting: SharingProblem, counts: tuple[int, ...], part: float) -> f
 
 
 def scenario(feeder: Feeder, part: float, eps: float) -> str:
-    """The scenario file.
+    """Return the text of the scenario file.
 
     Args:
-        part: of what everybody wants, that the supplier would like to deliver.
-        eps: of the fair mechanism, times the highest valuation that there can be.
+        part: the fraction of the demand that is efficient to supply.
+        eps: the fairness parameter, in units of 1 / the highest valuation.
     """
     low, high, least_high = halves(feeder.demand.values())
     types = (round(0.5 * low, 4), round(0.5 * high, 4))
@@ -172,7 +175,7 @@ def _connections(net: Any) -> list[tuple[Any, Any]]:
 
 
 def read(code: str, time: str | None) -> Feeder:
-    """Out of SimBench; without a time in the quarter of an hour in which the grid is loaded most.
+    """Read a grid from SimBench at the given quarter hour, by default at its peak load.
 
     Raises:
         SystemExit: if SimBench is not installed, or has no such grid or time.

@@ -1,7 +1,7 @@
-"""What a report is worth to an agent that knows its own type and what to expect of the others.
+"""Interim values: the expected value of each report to an agent that knows only its own type.
 
-Source: section 4 of the thesis' chapter 5. Taxes make the truth best on average if, for all types k and j,
-an agent of type k expects the tax of k to be higher than that of j by at most ``gains[k][j]``.
+See section 5.4 of Sinha's thesis. Taxes are Bayesian incentive compatible if every type k expects to pay at
+most ``gains[k][j]`` more for reporting k than for reporting j.
 """
 
 from __future__ import annotations
@@ -18,18 +18,18 @@ if TYPE_CHECKING:
 
 
 def joined(counts: Counts, kind: int) -> Counts:
-    """With one more of this type."""
+    """Return the counts with one more agent of this type."""
     return (*counts[:kind], counts[kind] + 1, *counts[kind + 1 :])
 
 
 def expected(beliefs: Beliefs, agents: int, kind: int, of: Callable[[Counts], float]) -> float:
-    """The mean of something over what the others may be, to an agent of this type."""
+    """Return the expectation of a function of the others' type counts, given an agent's own type."""
     return math.fsum(p * of(n) for n, p in others(beliefs, agents, kind).items())
 
 
 @functools.lru_cache(maxsize=64)
 def gains(setting: SharingProblem, beliefs: Beliefs, agents: int) -> tuple[tuple[float, ...], ...]:
-    """[k][j]: what the truth is worth more to an agent of type k than saying j, before taxes."""
+    """Return, at [k][j], type k's expected gain before taxes from reporting k instead of j."""
     numbers = range(len(setting.types))
 
     def more(k: int, j: int) -> Callable[[Counts], float]:
@@ -45,7 +45,7 @@ def gains(setting: SharingProblem, beliefs: Beliefs, agents: int) -> tuple[tuple
 
 
 def worth(setting: SharingProblem, beliefs: Beliefs, agents: int) -> tuple[float, ...]:
-    """What an agent of each type expects its share to be worth."""
+    """Return each type's expected valuation of its share."""
     return tuple(
         expected(beliefs, agents, k, functools.partial(_share_worth, setting, k))
         for k in range(len(setting.types))
@@ -57,7 +57,7 @@ def _share_worth(setting: SharingProblem, kind: int, others: Counts) -> float:
 
 
 def supply(setting: SharingProblem, beliefs: Beliefs, agents: int) -> float:
-    """What the supplier expects to pay."""
+    """Return the expected supply cost."""
 
     def cost(n: Counts) -> float:
         return setting.supply_cost(math.fsum(m * x for m, x in zip(n, allocate(setting, n), strict=True)))
@@ -66,12 +66,12 @@ def supply(setting: SharingProblem, beliefs: Beliefs, agents: int) -> float:
 
 
 def externality(setting: SharingProblem, beliefs: Beliefs, agents: int, *, supplier: bool) -> float:
-    """H, condition (A2): the least, over types and lies, of what a lie is expected to cost all together.
+    """Return H of condition (A2) in the thesis: the smallest expected welfare loss from a misreport.
 
-    Above 0 it suffices, with condition (B), for taxes that make the truth best and add up to zero.
+    Together with condition (B), H > 0 is sufficient for truthful, budget-balanced taxes.
 
     Args:
-        supplier: whether its cost counts. The condition may be tried either way.
+        supplier: whether welfare includes the supply cost. The condition may be tested either way.
     """
     least = math.inf
     for k in range(len(setting.types)):

@@ -1,4 +1,4 @@
-"""How a run ended in which agents of a few types shared a good, and whether a lie would have paid."""
+"""Evaluate a fair-sharing run, and check that no misreport would have been profitable."""
 
 from __future__ import annotations
 
@@ -35,36 +35,35 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.fair.beliefs import Counts
     from vicinal.runner.judge.result import Result
 
-# The tolerance for rounding: relative to the largest possible share, or to what shares are worth.
+# The tolerance for rounding, relative to the largest possible share or to the value of a share.
 EXACT = 1e-9
 _PRESCRIBED = "prescribed-shares"
 
 
 def judge(run: FinishedRun) -> dict[str, Any]:
-    """Hold shares and taxes against the true types, of each part of the network by itself.
+    """Compare shares and taxes with those for the true types, separately in each component.
 
     Returns:
-        allocation, due: agent -> one number; what it got, and what it should have by the true types.
-        taxes: agent -> money. tax_sum: of all.
-        allocation_error: largest difference between the two, in units of the good.
-        gain: the most that an agent would have gained by another report, by its true type; relative to what
-            the shares are worth.
-        loss: the most that an agent has lost by taking part, likewise; 0 if nobody has.
-        excess: by how much more was given than there is, or less than the minimum, in units of the good.
-        gini, gini_taxes: of what everybody's share is worth to it, and of the taxes; None without a positive
-            mean. efficient_gini: the former for the most efficient shares.
-        tax_deviation: sample standard deviation of the taxes.
-        peak, efficient_peak: what all get together, and would by the most efficient shares.
-        eps_max: the most fairness under which taxes can make the truth best whatever others report; None
-            without a limit, and by other mechanisms.
-        compulsory: why somebody may be worse off for taking part, in words; empty: nobody may.
-        balanced: whether taxes are to add up to zero.
-        minimum_holds: whether everybody gets the minimum.
-        supply_cost: of the peak. welfare, optimal_welfare: valuations less that cost.
+        allocation, due: each agent's actual share, and the share prescribed for the true types.
+        allocation_error: the largest difference between the two, in units of the good.
+        taxes, tax_sum: each agent's tax, and their sum.
+        gain: the largest gain from a different report, relative to the value of a share.
+        loss: the largest loss from taking part, on the same scale; 0 if no agent loses.
+        excess: the violation of the capacity or the minimum, in units of the good.
+        gini, gini_taxes: the Gini indices of valuations and of taxes; None unless the mean is positive.
+        efficient_gini: the Gini index of valuations under the efficient allocation.
+        tax_deviation: the sample standard deviation of the taxes.
+        peak, efficient_peak: the total of the actual shares, and of the efficient ones.
+        eps_max: the largest eps at which truth can be dominant; None if unlimited, or for other mechanisms.
+        compulsory: the reason why individual rationality is not guaranteed; empty if it is.
+        balanced: whether taxes must sum to zero.
+        minimum_holds: whether every agent must get the minimum.
+        supply_cost: the cost of supplying ``peak``.
+        welfare, optimal_welfare: the actual and the optimal sum of valuations minus the supply cost.
         benchmark_welfare: the optimum under the constraints that the mechanism respects. It differs from
             ``optimal_welfare`` for ``peak-price``, which ignores the minimum.
-        efficient: whether the mechanism promises the optimum.
-        amount_scale, tax_scale: what errors of amounts and of money are relative to.
+        efficient: whether the mechanism guarantees the optimum.
+        amount_scale, tax_scale: the scales for relative errors of amounts and of money.
     """
     held = [
         _hold(run.game.among(part.agents), {i: run.results[i] for i in part.reported}, part.reported)
@@ -100,7 +99,7 @@ def _eps_max(game: Game) -> float | None:
 
 
 def _compulsory(rules: Rules) -> str:
-    """Why somebody may lose by taking part."""
+    """Return the reason why individual rationality is not guaranteed, or "" if it is."""
     if rules["mechanism"] == "clarke" and rules["minimum"] > 0.0:
         return "every agent must receive the minimum and pay for it"
     if rules["mechanism"] == "fair-bayesian" and rules["taxes"] in ("balanced", "unique"):
@@ -113,7 +112,7 @@ def _compulsory(rules: Rules) -> str:
 
 
 def _hold(game: Game, results: Results, heard: Sequence[str]) -> dict[str, Any]:
-    """One part of the network; ``heard`` are those of it whose result is known."""
+    """Evaluate one component. ``heard`` lists its agents that reported a result."""
     setting, counts = setting_of(game.rules), counts_of(game)
     kinds = {i: game.private[i]["kind"] for i in heard}
     due = terms_of(game.rules, counts, _table({i: results[i] for i in heard})).shares
@@ -146,8 +145,10 @@ def _hold(game: Game, results: Results, heard: Sequence[str]) -> dict[str, Any]:
 
 
 def _gains(game: Game, results: Results, heard: Sequence[str]) -> Iterator[float]:
-    """What every agent would gain by every other report; agents of one type and report are in one place,
-    unless taxes depend on who reports what."""
+    """Yield the gain from every possible report of every agent.
+
+    If taxes are anonymous, agents with the same type and report are evaluated only once.
+    """
     by_name = game.rules.get("taxes") == "unique"
     places = {(game.private[i]["kind"], results[i]["kind"], i if by_name else ""): i for i in heard}
     for (_, said, _), i in places.items():
@@ -156,12 +157,13 @@ def _gains(game: Game, results: Results, heard: Sequence[str]) -> Iterator[float
 
 
 def payoff(game: Game, results: Results, agent: str) -> Payoff:
-    """What an agent is paid for what it reports while the others' reports stay: by a strategy, or by the
-    number of a type. Where taxes make the truth best on average, it is what an agent of its type is paid on
-    average over what the others may be."""
+    """Return an agent's payoff as a function of its strategy or reported type index.
+
+    The other reports stay fixed. For the Bayesian mechanism, the payoff is the expectation over their types.
+    """
     rules, own = game.rules, int(game.private[agent]["kind"])
     setting, others = setting_of(rules), [0] * len(rules["types"])
-    for i in game.private:  # of one that has told nobody its result: its own type
+    for i in game.private:  # use the true type of an agent that reported no result
         others[results[i]["kind"] if i in results else game.private[i]["kind"]] += i != agent
     table, most = _table(results), rules.get("nudge", 0.0)
 
@@ -185,7 +187,7 @@ def payoff(game: Game, results: Results, agent: str) -> Payoff:
 
 
 def _table(results: Results) -> tuple[float, ...]:
-    """The one that all agents hold, if they have any."""
+    """Return the tax table that all agents share, or () if there is none."""
     return next((tuple(r["table"]) for r in results.values()), ())
 
 
@@ -195,7 +197,7 @@ def _gini(values: Sequence[float]) -> float | None:
 
 
 def laws(found: Result) -> Iterator[Check]:
-    """Shares are exact, no report pays better than the truth, and nobody is worse off for taking part."""
+    """Yield the checks of shares, truthfulness, individual rationality, budget balance and feasibility."""
     yield _efficiency(found)
     text = "largest distance from the share that the rule prescribes, relative to the largest possible share"
     yield measured(_PRESCRIBED, relative(found.allocation_error, found.amount_scale), EXACT, text)
@@ -225,12 +227,12 @@ def laws(found: Result) -> Iterator[Check]:
 
 
 def _not_promised(name: str, number: float | None, text: str, why: str, value: str = "") -> Check:
-    """Return a law that the mechanism does not guarantee, with the number that the run reached."""
+    """Return a check for a property that is not guaranteed, with its measured value."""
     return Check(name, "does not apply", number, None, f"{text}; not guaranteed: {why}", value=value)
 
 
 def _efficiency(found: Result) -> Check:
-    """Compare welfare with the optimum. The law's number is the fraction of the optimum that is lost."""
+    """Compare welfare with the optimum. The check's number is the fraction of the optimum that is lost."""
     best = found.benchmark_welfare
     why = "shares follow the mechanism's rule" if found.minimum_holds else "the price maximises profit"
     if best is None:

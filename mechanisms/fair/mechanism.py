@@ -1,4 +1,4 @@
-"""Fair shares in dominant strategies as a family."""
+"""The two fair-sharing mechanisms and their baselines, Clarke taxes and peak-load pricing."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ BUYING = "vicinal.mechanisms.fair.agent:buying"
 
 
 class FairSharingMechanism(Mechanism):
-    """What all mechanisms for agents of a few types have in common."""
+    """Base class of the mechanisms for the environment ``types``."""
 
     outcome = OutcomeSpec(payment=Column("tax", "taxes"))
     environments = ("types",)
@@ -41,7 +41,7 @@ class FairSharingMechanism(Mechanism):
     }
 
     def rules(self, spec: Scenario) -> Rules:
-        """With what everybody knows of what is shared."""
+        """Return the public rules, including the environment's parameters."""
         rules = {**super().rules(spec), **environment.rules_of(spec.environment)}
         return rules if spec.defaults == 1 else {**rules, "scaled": True}
 
@@ -55,7 +55,7 @@ class FairSharingMechanism(Mechanism):
         return {"amount_scale": 1.0, "efficient": False, "benchmark_welfare": benchmark, **found}
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
-        """Reports on the way; shares and taxes in the end."""
+        """Yield the quantities to plot: the number of revealed reports, and the final shares and taxes."""
         yield _known({i: [float(part.size)] for part in found.components for i in part.reported})
         yield Quantity(
             "allocation",
@@ -71,11 +71,11 @@ class FairSharingMechanism(Mechanism):
         yield Quantity("tax", "taxes", "Taxes", "money", taxes)
 
     def target(self, game: Game) -> Quantity | None:
-        """Everybody's report at every agent."""
+        """Return the progress target: every agent knows all reports."""
         return _known({i: [float(len(game.private))] for i in game.private})
 
     def workloads(self) -> Mapping[str, Workload]:
-        """As ``mechanisms.fair.simulated``."""
+        """Return the generator of random instances for ``vicinal simulate``."""
         from vicinal.mechanisms.fair.simulated import workloads
 
         return workloads(self.name)
@@ -95,7 +95,7 @@ def _known(targets: Mapping[str, Sequence[float]]) -> Quantity:
 
 
 class Fair(FairSharingMechanism):
-    """Truth is best whatever others report, up to an eps_max that is found."""
+    """Fair sharing in which truthful reporting is a dominant strategy, for eps up to a computed limit."""
 
     name = "fair"
     section: ClassVar[type[Section]] = sections.FairMechanism
@@ -105,27 +105,27 @@ class Fair(FairSharingMechanism):
     }
 
     def check(self, spec: Scenario) -> None:
-        """Two types."""
+        """Check that there are exactly two types."""
         types = spec.environment.types
         if len(types) != 2:
             expected = f'two, because mechanism.name = "{self.name}"'
             raise Invalid(Problem("environment.types", f"got {len(types)} types", expected))
 
     def forecast(self, game: Game, *, thorough: bool = False) -> Precheck:
-        """Whether any taxes make the truth best at this eps, and up to which one some do."""
+        """Check that truthful taxes exist at this eps, and compute the largest eps at which they do."""
         from vicinal.mechanisms.fair.precheck import dominant
 
         return dominant(game)
 
 
 class Bayesian(FairSharingMechanism):
-    """Truth is best on average over what the others may be; taxes can then add up to zero."""
+    """Fair sharing in which truthful reporting is optimal in expectation, which allows balanced taxes."""
 
     name = "fair-bayesian"
     section: ClassVar[type[Section]] = sections.BayesianMechanism
 
     def check(self, spec: Scenario) -> None:
-        """Taxes that are not balanced are there for two types that are independent."""
+        """Check that the chosen taxes and nudges support the environment's types and valuation."""
         environment, taxes = spec.environment, spec.mechanism.taxes
         able = environment.weather is None and (len(environment.types) == 2 or taxes == "unique")
         if taxes != "balanced" and not able:
@@ -139,7 +139,7 @@ class Bayesian(FairSharingMechanism):
             raise Invalid(Problem("mechanism.nudge", f"got {spec.mechanism.nudge:g}", expected))
 
     def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
-        """Whether agents are few enough for taxes that depend on who reports what."""
+        """Check that the table for ``taxes = "unique"`` is not too large for this number of agents."""
         numbers = alone.size(len(spec.environment.types), len(graph))
         if spec.mechanism.taxes == "unique" and numbers > alone.MOST:
             got = f'got "unique" for {len(graph)} agents of {len(spec.environment.types)} types'
@@ -152,14 +152,14 @@ class Bayesian(FairSharingMechanism):
 
 
 class Clarke(FairSharingMechanism):
-    """The most efficient shares, by the taxes of Vickrey, Clarke and Groves: a baseline."""
+    """A baseline: the efficient allocation with Vickrey-Clarke-Groves taxes."""
 
     name = "clarke"
     section: ClassVar[type[Section]] = sections.ClarkeMechanism
 
 
 class PeakPrice(FairSharingMechanism):
-    """A price for all that the supplier sets: a baseline in which nobody reports anything."""
+    """A baseline without reports: the supplier posts one price for all agents."""
 
     name = "peak-price"
     section: ClassVar[type[Section]] = sections.PeakPriceMechanism
@@ -168,16 +168,16 @@ class PeakPrice(FairSharingMechanism):
     says = ""
 
     def check(self, spec: Scenario) -> None:
-        """Power."""
+        """Check that the valuation is ``grid``, the only one with a supplier."""
         if spec.environment.valuation != "grid":
             expected = f'"grid", because mechanism.name = "{self.name}"'
             got = f'got "{spec.environment.valuation}"'
             raise Invalid(Problem("environment.valuation", got, expected))
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
-        """Shares and taxes: there are no reports."""
+        """Yield only shares and taxes, since this mechanism has no reports."""
         return (quantity for quantity in super().quantities(found) if quantity.name != "known")
 
     def target(self, game: Game) -> Quantity | None:
-        """None: everybody has its share in the round in which it knows the price."""
+        """Return no progress target: an agent knows its share as soon as it knows the price."""
         return None

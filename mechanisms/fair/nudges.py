@@ -1,11 +1,10 @@
-"""The extra message that makes the truth the only equilibrium: ask for a little more or less than the share.
+"""The *nudge*, an auxiliary message that makes truthful reporting the unique equilibrium.
 
-Source: (5.16) and theorem 5.1 of the thesis' chapter 5. Beside its type an agent says a number y between -d
-and d. It gets y more than its share and pays for it what a unit is worth at the margin to the type that it
-reports; for y = -d and d itself it pays more than anything is worth. To an agent that tells the truth, y = 0
-is best. One that does not would like y as near to d as there are numbers, so it has no best message, and no
-equilibrium has a lie in it, if messages are continuous. ``mechanisms.fair.equilibria`` shows what comes of it
-if they are not.
+See equation 5.16 and Theorem 5.1 of Sinha's thesis. With its type, an agent sends a number y in [-d, d]. It
+gets y in addition to its share, at the marginal value of its reported type; at y = -d or d it pays a
+prohibitive penalty. A truthful agent prefers y = 0. A misreporting agent wants |y| arbitrarily close to d, so
+it has no best response, and no equilibrium contains a misreport. This needs continuous messages;
+``equilibria`` examines quantised ones.
 """
 
 from __future__ import annotations
@@ -23,31 +22,30 @@ from vicinal.mechanisms.fair.valuations import PARABOLAS, slope
 if TYPE_CHECKING:
     from vicinal.mechanisms.fair.beliefs import Beliefs, Counts
 
-# What the bound is found to.
+# The relative accuracy of the bisection in `bound`.
 EXACT = 1e-9
 
 
 def held_back(setting: SharingProblem, agents: int, most: float) -> SharingProblem:
-    """The setting in which shares are given: what is asked for beside them is there, and nobody falls below
-    the minimum."""
+    """Tighten the capacity and the minimum, so that every agent can change its share by up to ``most``."""
     capacity = setting.capacity if setting.form == "grid" else setting.capacity - agents * most
     return replace(setting, capacity=capacity, minimum=setting.minimum + most)
 
 
 def price(setting: SharingProblem, share: float, kind: int) -> float:
-    """What a unit beside its share costs an agent that reported this type."""
+    """Return the unit price of an extra amount: the reported type's marginal value at its share."""
     return slope(setting.form, share, setting.types[kind])
 
 
 def extra(setting: SharingProblem, share: float, kind: int, nudge: float, most: float) -> float:
-    """What an agent pays for its nudge; at the bound more than any share is worth."""
+    """Return the payment for the extra amount ``nudge``, which is prohibitive at the bound ``most``."""
     if abs(nudge) >= most:
         return 10.0 * PARABOLAS[setting.form].highest(setting.types[-1])
     return nudge * price(setting, share, kind)
 
 
 def only_truth(setting: SharingProblem, beliefs: Beliefs, agents: int, most: float) -> bool:
-    """Whether nudges up to ``most`` leave the truth an equilibrium, and no other one."""
+    """Return whether truthful reporting is the unique equilibrium with nudges bounded by ``most``."""
     held = held_back(setting, agents, most)
     if held.capacity <= agents * held.minimum and setting.form != "grid":
         return False
@@ -61,8 +59,10 @@ def only_truth(setting: SharingProblem, beliefs: Beliefs, agents: int, most: flo
 
 
 def _pays(setting: SharingProblem, beliefs: Beliefs, agents: int, true: int, said: int, most: float) -> float:
-    """The most that an agent of type ``true`` gains by a nudge if it reports ``said``; infinite unless it
-    gains more the nearer it comes to the bound, whatever the others report."""
+    """Return the supremum of the gain from a nudge for type ``true`` when it reports ``said``.
+
+    Return infinity unless the gain increases all the way to the bound, for all reports of the others.
+    """
     theta = setting.types[true]
 
     def share(n: Counts) -> float:
@@ -90,9 +90,9 @@ def _pays(setting: SharingProblem, beliefs: Beliefs, agents: int, true: int, sai
 
 @functools.lru_cache(maxsize=16)
 def bound(setting: SharingProblem, beliefs: Beliefs, agents: int) -> float:
-    """The d up to which nudges leave the truth as the only equilibrium; 0: there is none."""
+    """Return the largest nudge bound d that makes truth the unique equilibrium, or 0 if none does."""
     if setting.form == "linear":
-        return 0.0  # a unit is worth the same to whoever says so, however much it has
+        return 0.0  # the construction needs marginal values that vary with the amount
     low, high = 0.0, setting.capacity / agents if setting.form != "grid" else setting.types[-1]
     while high - low > EXACT * high:
         middle = 0.5 * (low + high)

@@ -1,7 +1,7 @@
-"""A price for all, set by a supplier that knows how likely each type is: peak-load pricing.
+"""Peak-load pricing: a supplier that knows the prior posts one price for all households.
 
-The baseline of the thesis' chapter 5 in which nobody reports anything. Households may go without: at a given
-price demand is 2 max(theta - price, 0), whatever they are said to need at least.
+This baseline from chapter 5 of Sinha's thesis needs no reports. Demand is 2 max(theta - price, 0) regardless
+of the minimum share, so a household may get nothing.
 """
 
 from __future__ import annotations
@@ -19,9 +19,10 @@ if TYPE_CHECKING:
 
 @functools.lru_cache(maxsize=256)
 def posted_price(setting: SharingProblem, prior: tuple[float, ...], agents: int) -> float:
-    """The price that maximises the expected profit, revenue less cost, of a supplier of so many households.
+    """Return the price that maximises the supplier's expected profit from ``agents`` households.
 
-    Between two types' theta the profit is a parabola in the price: its top is there, or at an end.
+    Between consecutive types the profit is quadratic in the price, so the maximum is a vertex or an end
+    point.
     """
     candidates = [*setting.types]
     for low, high in itertools.pairwise((0.0, *setting.types)):
@@ -33,7 +34,7 @@ def posted_price(setting: SharingProblem, prior: tuple[float, ...], agents: int)
 
 
 def expected_profit(setting: SharingProblem, prior: Sequence[float], agents: int, price: float) -> float:
-    """E[price X - cost X^2], X being what all households take."""
+    """Return E[price X - cost X^2], where X is the total demand."""
     wanted = [setting.wanted(price, k) for k in range(len(prior))]
     mean = math.fsum(p * x for p, x in zip(prior, wanted, strict=True))
     square = math.fsum(p * x * x for p, x in zip(prior, wanted, strict=True))
@@ -42,7 +43,7 @@ def expected_profit(setting: SharingProblem, prior: Sequence[float], agents: int
 
 
 def _parabola(buyers: Sequence[tuple[float, float]], cost: float, agents: int) -> tuple[float, float]:
-    """The coefficients of price^2 and of price in the expected profit, where these types buy."""
+    """Return the coefficients of price^2 and price in the expected profit, if only these types buy."""
     some = math.fsum(p for p, _ in buyers)
     mean = math.fsum(p * theta for p, theta in buyers)
     # x = 2 (theta - q): E[x] = 2 (mean - some q), E[x^2] = 4 (... - 2 mean q + some q^2).

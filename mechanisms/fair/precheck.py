@@ -1,4 +1,4 @@
-"""What is known before reports are made: how much fairness the truth bears."""
+"""Pre-run checks that truthful taxes exist for the requested fairness."""
 
 from __future__ import annotations
 
@@ -26,12 +26,12 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.fair.beliefs import Beliefs
 
 
-# What condition (B) takes grows with the square of the number of profiles of types.
+# The most type profiles for which condition (B) is checked. The cost is quadratic in their number.
 MOST_PROFILES = 1024
 
 
 def dominant(game: Game) -> Precheck:
-    """Refuses an eps at which some agent would rather lie, whatever the taxes."""
+    """Refuse an eps at which no taxes make truthful reporting dominant, and report the limit."""
     setting, agents = setting_of(game.rules), len(game.private)
     limit = largest_eps(setting.at(0.0), agents)
     high = witness(setting, agents)
@@ -50,9 +50,9 @@ def dominant(game: Game) -> Precheck:
 
 
 def bayesian(game: Game, *, thorough: bool = False) -> Precheck:
-    """How much room taxes can leave the truth, and the conditions that suffice for ones that add up to zero.
+    """Compute the incentive slack, and evaluate the sufficient conditions for budget-balanced taxes.
 
-    The conditions are sufficient only; whether there are taxes is decided by looking for some.
+    The conditions are not necessary, so feasibility is decided by constructing the taxes.
     """
     beliefs, agents = beliefs_of(game.rules), len(game.private)
     setting = shared_setting(game.rules, agents)

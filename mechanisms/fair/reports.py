@@ -1,4 +1,4 @@
-"""What all mechanisms here begin and end with: everybody's reports, and that all made the same of them."""
+"""Shared protocol steps: exchange type reports, and confirm that all agents computed the same outcome."""
 
 from __future__ import annotations
 
@@ -18,30 +18,30 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentConfig, AgentId
     from vicinal.node.protocol.routes import Routes
 
-# Amounts and money are compared in whole millionths: what is below is noise of whoever solved for them.
+# Amounts and taxes are compared to six decimals, to ignore numerical noise from solvers.
 GRAIN = 1e6
 
 
 class BrokenSeal(AgentError):
-    """An agent was not bound by what it had committed to; the text names it and says what it did."""
+    """An agent broke its commitment. The message names the agent and the violation."""
 
 
 class Disagreement(AgentError):
-    """A neighbour made something else of the same reports."""
+    """A neighbour computed a different outcome from the same reports."""
 
 
 class BadTaxes(AgentError):
-    """What one agent has solved for does not make the truth best, or does not add up."""
+    """The proposed tax table is not incentive compatible or not balanced."""
 
 
 @dataclass(frozen=True, slots=True)
 class Reports:
-    """What all have said, the same at every agent.
+    """The revealed reports, which are the same at every agent.
 
     Attributes:
-        kinds: agent -> the number of the type that it says it is; ids ascending.
-        nudges: agent -> what it asks for beside its share; empty where nobody may.
-        counts: how many report each type.
+        kinds: agent -> the index of its reported type, by ascending id.
+        nudges: agent -> the extra amount that it requests; empty if nudges are disabled.
+        counts: the number of agents that report each type.
     """
 
     kinds: Mapping[AgentId, int]
@@ -52,12 +52,13 @@ class Reports:
 def reporting(
     part: AgentConfig, routes: Routes | None, kind: int, nudge: float
 ) -> Generator[Say, Heard, tuple[Routes, Reports]]:
-    """Commit to a type and open it; nobody learns a report before its own is bound.
+    """Commit to a type and reveal it. No agent sees another's report before committing to its own.
 
     Args:
-        routes: None: commitments travel with the survey.
-        kind: the number of the type to report.
-        nudge: what to ask for beside the share, if the rules allow it.
+        routes: the result of discovery; None runs discovery and sends the commitments with it.
+        kind: the index of the type to report.
+        nudge: the extra amount to request, if the rules allow one.
+
     Raises:
         BrokenSeal: at every agent in the same round.
     """
@@ -94,14 +95,14 @@ def reporting(
 def _recorded(
     sealing: Generator[Say, Heard, RevealedValues], facts: dict[str, float]
 ) -> Generator[Say, Heard, RevealedValues]:
-    """The same, with how many reports this agent knows in each round."""
+    """Run the commit-and-reveal exchange, recording the number of known reports in each round."""
     try:
         say = next(sealing)
         while True:
             say.record = {**facts, "known": float(say.report if say.kind == "opening" else 0)}
             facts = {}
             say = sealing.send((yield say))
-    except StopIteration as end:  # at once where an agent is alone
+    except StopIteration as end:  # raised immediately if the agent is alone
         opened: RevealedValues = end.value
         return opened
 
@@ -109,11 +110,12 @@ def _recorded(
 def settling(
     part: AgentConfig, computed: tuple[float, ...], record: Mapping[str, float]
 ) -> Generator[Say, Heard, None]:
-    """Compare what was computed with the neighbours: on a connected graph all then have the same.
+    """Compare a hash of the outcome with each neighbour. On a connected graph this proves global agreement.
 
     Args:
-        computed: amounts and money that every agent computes.
-        record: what this agent comes to.
+        computed: the amounts and taxes that every agent computes.
+        record: this agent's measurements.
+
     Raises:
         Disagreement: naming the neighbour.
     """

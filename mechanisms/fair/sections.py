@@ -1,4 +1,4 @@
-"""The sections of a scenario in which agents of a few types share one good."""
+"""The scenario sections of fair sharing."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ from pydantic_core import PydanticCustomError
 from vicinal.interface.section import Section
 from vicinal.topologies.values import AgentId, Number, crossed
 
-# What probabilities may be off a sum of 1: decimals have no exact double.
+# The error allowed in a sum of probabilities, since decimals are not exact in float64.
 SUM = 1e-12
 
 
 def probabilities(values: tuple[float, ...]) -> tuple[float, ...]:
-    """The same; raises PydanticCustomError unless all are > 0 and sum to 1."""
+    """Return the values, or raise ``PydanticCustomError`` unless they are positive and sum to 1."""
     if min(values, default=0.0) <= 0.0 or abs(math.fsum(values) - 1.0) > SUM:
         raise PydanticCustomError("prior", "no probabilities")
     return values
@@ -27,7 +27,7 @@ Numbers = Annotated[tuple[Number, ...], Field(strict=False)]
 
 
 class CommonStateSection(Section):
-    """Circumstances that all agents have in common and none is told of."""
+    """One hidden state common to all agents, with its probability and its distribution of types."""
 
     likely: float = Field(gt=0, le=1, description="a probability > 0")
     prior: Numbers = Field(description="a probability > 0 for each type, summing to 1")
@@ -39,7 +39,7 @@ class CommonStateSection(Section):
 
 
 class TypesEnvironment(Section):
-    """One divisible good, and agents that want it each as one of a few types that everybody knows."""
+    """One divisible good, and agents whose private types come from a small public set."""
 
     kind: Literal["types"] = Field(description="the name of an environment")
     valuation: Literal["grid", "linear", "corn"] = Field(description='"grid", "linear" or "corn"')
@@ -111,14 +111,14 @@ class TypesEnvironment(Section):
 
     @property
     def beliefs(self) -> tuple[tuple[float, ...], tuple[tuple[float, ...], ...]]:
-        """How likely each of the common circumstances is, and in each of them how likely each type is."""
+        """The probability of each common state, and the distribution of types in each state."""
         if self.weather is not None:
             return tuple(w.likely for w in self.weather), tuple(w.prior for w in self.weather)
         return (1.0,), (self.prior or (1.0 / len(self.types),) * len(self.types),)
 
 
 class FairMechanism(Section):
-    """Shares that are more equal than the most efficient ones, and taxes under which the truth is best."""
+    """The settings of ``fair``: more equal shares, with taxes that make truthful reporting dominant."""
 
     name: Literal["fair"] = Field(description="the name of a mechanism")
     eps: float = Field(
@@ -128,7 +128,7 @@ class FairMechanism(Section):
 
 
 class BayesianMechanism(Section):
-    """The same shares, and taxes under which the truth is best on average over what the others may be."""
+    """The settings of ``fair-bayesian``: fair shares, with taxes that make truth optimal in expectation."""
 
     name: Literal["fair-bayesian"] = Field(description="the name of a mechanism")
     eps: float = Field(default=0.0, ge=0, description="a finite number >= 0")
@@ -163,12 +163,12 @@ class BayesianMechanism(Section):
 
 
 class ClarkeMechanism(Section):
-    """The most efficient shares, and taxes by what everybody costs the others (VCG)."""
+    """The settings of ``clarke``: efficient shares with VCG taxes."""
 
     name: Literal["clarke"] = Field(description="the name of a mechanism")
 
 
 class PeakPriceMechanism(Section):
-    """One price for all, set by a supplier that knows the prior and wants the highest profit."""
+    """The settings of ``peak-price``: the supplier posts the price that maximises its expected profit."""
 
     name: Literal["peak-price"] = Field(description="the name of a mechanism")

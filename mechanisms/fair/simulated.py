@@ -1,4 +1,4 @@
-"""Fair shares in simulation: how a game is drawn."""
+"""Random fair-sharing instances for ``vicinal simulate``."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ if TYPE_CHECKING:
     from vicinal.interface.game import PrivateInput, Rules
 
 
-# Up to so many agents some may leave on the way.
+# Agents may leave during a simulated run only in graphs of up to this size.
 MEMBERS = 31
 
 
 def workloads(name: str) -> Mapping[str, Workload]:
-    """Of one of the mechanisms."""
+    """Return the instance generators for the named mechanism."""
 
     def draw(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, PrivateInput]]:
         return _drawn(name, graph, rng)
@@ -46,11 +46,11 @@ def _drawn(name: str, graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dic
     )
     left = range(1, len(graph) + 1) if len(graph) <= MEMBERS else (len(graph),)
     if any(witness(setting, agents) is not None for agents in left):
-        setting = setting.at(0.0)  # nobody would be let play it, or those that are left could not go on
+        setting = setting.at(0.0)  # the sampled eps has no truthful taxes, at the start or after agents leave
     own: Rules = {}
     if name == "fair":
         own = {"eps": setting.eps, "taxes": rng.choice(("highest", "strict"))}
-    elif name == "fair-bayesian":  # types that depend on each other need SciPy: they are in a scenario
+    elif name == "fair-bayesian":  # correlated types need SciPy, so a bundled scenario covers them
         own = {"eps": setting.eps, "taxes": rng.choice(("balanced", "least")), "margin": 0.0, "nudge": 0.0}
     rules: Rules = {
         "mechanism": name,
@@ -69,7 +69,7 @@ def _drawn(name: str, graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dic
 
 
 def own_of(form: str, types: list[float], kind: int, agent: str) -> PrivateInput:
-    """What an agent of this type is told."""
+    """Return the private input of an agent of this type."""
     return {
         "family": "type",
         "valuation": form,

@@ -1,4 +1,4 @@
-"""Lies of agents that report a type: another one."""
+"""Deviation strategies for fair sharing."""
 
 from __future__ import annotations
 
@@ -12,8 +12,9 @@ if TYPE_CHECKING:
 
 
 class Misreport(Strategy):
-    """Report the type that is ``size`` steps higher, or lower if it is negative; honest at 0. Where nudges
-    are allowed it asks for the one that suits the lie best."""
+    """Report the type ``size`` steps higher, or lower if negative; honest at 0. If nudges are allowed, also
+    request the most profitable one.
+    """
 
     honest = 0.0
     sizes = (-1.0, 0.0, 1.0)
@@ -25,8 +26,7 @@ class Misreport(Strategy):
 
 
 class Nudge(Strategy):
-    """Report the truth and ask for ``size`` times the largest nudge beside the share; -1 to 1, honest
-    at 0."""
+    """Report truthfully, but request ``size`` times the largest extra amount; -1 to 1, honest at 0."""
 
     honest = 0.0
     sizes = (-0.99, -0.5, 0.0, 0.5, 0.99, 1.0)
@@ -46,9 +46,9 @@ STRATEGIES: Mapping[str, type[Strategy]] = {
 
 
 def reported(strategy: Any, kind: int, types: Sequence[float]) -> int:
-    """The number of the type that an agent with this strategy says it is.
+    """Return the index of the type that an agent with this strategy reports.
 
-    One that plays another utility says the type that is nearest to it; of two as near the lower one.
+    A strategy that distorts the utility reports the nearest type, or the lower one in a tie.
     """
     if isinstance(strategy, Misreport):
         return min(max(kind + int(strategy.size), 0), len(types) - 1)
@@ -58,10 +58,10 @@ def reported(strategy: Any, kind: int, types: Sequence[float]) -> int:
 
 
 def nudged(strategy: Any, kind: int, said: int, most: float) -> float:
-    """What an agent with this strategy asks for beside its share, having said that it is of that type.
+    """Return the extra amount that an agent of type ``kind`` requests after reporting ``said``.
 
     Args:
-        most: the bound of nudges; 0 where there are none.
+        most: the bound on the amount; 0 if nudges are disabled.
     """
     if isinstance(strategy, Nudge):
         return strategy.size * most

@@ -1,8 +1,7 @@
-"""Taxes for types that depend on each other: a table that one agent solves for and all others check.
+"""Tax tables for correlated types. One agent computes the table, and the others verify it.
 
-Agents are alike before they know their types, so a table for each way in which reports can turn out does as
-well as taxes that depend on who reports what. Solvers differ in the last digits, and in the table where
-several are as good; to check one takes sums alone.
+Agents are symmetric ex ante, so taxes by type counts are as good as taxes by identity. Solvers differ in
+rounding and in their choice among optimal tables, whereas verification needs only sums.
 """
 
 from __future__ import annotations
@@ -19,44 +18,44 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
 Table = tuple[float, ...]
-# How far taxes may be from a sum of zero, relative to the largest that there may be.
+# The largest budget imbalance allowed, relative to the limit on taxes.
 BALANCED = 1e-9
-# How exact solvers are, and room that is enough, relative to the most that a share can be worth.
+# The solver's accuracy and the cap on incentive slack, both relative to the largest value of a share.
 SOLVED, ENOUGH = 1e-6, 0.1
 
 
 @functools.lru_cache(maxsize=16)
 def places(types: int, agents: int) -> Mapping[tuple[Counts, int], int]:
-    """(how many report each type, one of them that somebody reports) -> where its tax stands in the table."""
+    """Return the table index for each pair (type counts, a type that occurs in them)."""
     every = [(n, k) for n in drawn((1.0,) * types, agents) for k in range(types) if n[k]]
     return {key: at for at, key in enumerate(every)}
 
 
 def size(types: int, agents: int) -> int:
-    """Numbers in the table."""
+    """Return the number of entries in the tax table."""
     return len(places(types, agents))
 
 
 @functools.lru_cache(maxsize=16)
 def largest(setting: SharingProblem, agents: int) -> float:
-    """What no tax is above: the most that a share can be worth to anybody."""
+    """Return the limit on taxes: the largest possible value of a share."""
     types = len(setting.types)
     return max(setting.value(allocate(setting, n)[k], k) for n, k in places(types, agents))
 
 
 def limits(setting: SharingProblem, agents: int) -> tuple[float, float]:
-    """What |tax| and the room may be at most, for a solver that is exact to some digits only."""
+    """Return the solver's limits on |tax| and on the slack, with a margin for its inaccuracy."""
     most = largest(setting, agents)
     return most * (1.0 - SOLVED), ENOUGH * most
 
 
 def solve(setting: SharingProblem, beliefs: Beliefs, agents: int) -> Table:
-    """The smallest taxes that add up to zero and leave the truth as much room as any do, or ``ENOUGH``.
+    """Return the smallest balanced taxes that maximise the incentive slack, up to the cap ``ENOUGH``.
 
-    Without an end to the room they would be bets on the others' reports as high as they may be.
+    Without the cap, the taxes would be maximal bets on the other agents' reports.
 
     Raises:
-        vicinal.mechanisms.fair.program.Unsolved: if the solver gives up.
+        vicinal.mechanisms.fair.program.Unsolved: if the solver fails.
     """
     from vicinal.mechanisms.fair.program import TaxProgram
 
@@ -73,7 +72,7 @@ def solve(setting: SharingProblem, beliefs: Beliefs, agents: int) -> Table:
     every = sorted({n for n, _ in at})
     program.sums = [{at[n, k]: float(m) for k, m in enumerate(n) if m} for n in every]
     taxes = program.smallest(largest(setting, agents) if setting.scaled else None)
-    for n in every:  # what a solver leaves over is given back in equal parts
+    for n in every:  # refund the solver's residual imbalance equally
         over = math.fsum(m * taxes[at[n, k]] for k, m in enumerate(n) if m) / agents
         for k, m in enumerate(n):
             if m:
@@ -82,7 +81,7 @@ def solve(setting: SharingProblem, beliefs: Beliefs, agents: int) -> Table:
 
 
 def fault(setting: SharingProblem, beliefs: Beliefs, agents: int, table: Table) -> str | None:
-    """What is wrong with a table, in words; None if it may be used."""
+    """Describe why a tax table is invalid; return None if it is valid."""
     _types, at, most = len(setting.types), places(len(setting.types), agents), largest(setting, agents)
     if len(table) != len(at):
         return f"{len(table)} taxes; expected {len(at)}"
@@ -99,18 +98,18 @@ def fault(setting: SharingProblem, beliefs: Beliefs, agents: int, table: Table) 
 
 
 def room(setting: SharingProblem, beliefs: Beliefs, agents: int, table: Table) -> float:
-    """By how much the best lie loses on average; below 0: gains."""
+    """Return the smallest expected loss from a misreport. It is negative if a misreport is profitable."""
     types, at = range(len(setting.types)), places(len(setting.types), agents)
     bounds = gains(setting, beliefs, agents)
 
     def paid(k: int, j: int) -> float:
-        """What an agent of type k expects to pay if it reports j."""
+        """Return the expected tax of type k when it reports j."""
         return expected(beliefs, agents, k, lambda n: table[at[joined(n, j), j]])
 
     return min(bounds[k][j] - paid(k, k) + paid(k, j) for k in types for j in types if j != k)
 
 
 def taxes_of(table: Table, counts: Counts) -> tuple[float, ...]:
-    """By type; 0 of one that nobody reports."""
+    """Look up the tax of each type. A type that no agent reports gets 0."""
     at = places(len(counts), sum(counts))
     return tuple(table[at[counts, k]] if n else 0.0 for k, n in enumerate(counts))

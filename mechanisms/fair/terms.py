@@ -1,7 +1,7 @@
-"""What reports come to by each mechanism: shares and taxes of an agent of each type.
+"""The outcome function of each mechanism: a share and a tax for each type.
 
-Pure functions of the public rules and of how many agents reported which type. Agents settle by them, and
-whoever judges a run asks them what another report would have come to.
+These are pure functions of the public rules and the reported type counts. Agents use them to compute their
+results, and the runner uses them to evaluate misreports.
 """
 
 from __future__ import annotations
@@ -27,10 +27,10 @@ Counts = tuple[int, ...]
 
 @dataclass(frozen=True, slots=True)
 class SharingRule:
-    """What reports come to.
+    """The outcome for one set of reports.
 
     Attributes:
-        shares, taxes: of an agent of each type; of a type that nobody reported the tax is 0.
+        shares, taxes: the values for an agent of each type. A type that no agent reported has tax 0.
     """
 
     shares: tuple[float, ...]
@@ -38,7 +38,7 @@ class SharingRule:
 
 
 def setting_of(rules: Mapping[str, Any]) -> SharingProblem:
-    """What is shared, and how fairly, by the public rules."""
+    """Build the sharing problem from the public rules."""
     return SharingProblem(
         form=rules["valuation"],
         types=tuple(rules["types"]),
@@ -51,10 +51,10 @@ def setting_of(rules: Mapping[str, Any]) -> SharingProblem:
 
 
 def dominant(rules: Mapping[str, Any], counts: Counts) -> SharingRule:
-    """Fair shares, and taxes under which the truth is best whatever others report.
+    """Return fair shares, with taxes that make truthful reporting dominant.
 
     Raises:
-        TooFew: if so few agents are left that nothing makes the truth best at this eps.
+        TooFew: if too few agents remain for truthful taxes to exist at this eps.
     """
     setting, agents, strict = setting_of(rules), sum(counts), rules["taxes"] == "strict"
     if (high := witness(setting, agents)) is not None:
@@ -70,8 +70,7 @@ def dominant(rules: Mapping[str, Any], counts: Counts) -> SharingRule:
 
 
 def clarke(rules: Mapping[str, Any], counts: Counts) -> SharingRule:
-    """The most efficient shares, and everybody pays what the others lose because it is there. Without it they
-    would not have to supply its minimum either."""
+    """Return efficient shares with Clarke taxes. An agent's tax includes the cost of its minimum share."""
     setting = setting_of(rules)
     shares, best = allocate(setting, counts), setting.welfare(counts)
     taxes = [0.0] * len(counts)
@@ -83,23 +82,24 @@ def clarke(rules: Mapping[str, Any], counts: Counts) -> SharingRule:
 
 
 def shared_setting(rules: Mapping[str, Any], agents: int) -> SharingProblem:
-    """The same, less what is held back for nudges."""
+    """Build the sharing problem, with a reserve for the extra amounts (nudges) that agents may request."""
     most = rules.get("nudge", 0.0)
     return nudges.held_back(setting_of(rules), agents, most) if most else setting_of(rules)
 
 
 def beliefs_of(rules: Mapping[str, Any]) -> Beliefs:
-    """What everybody expects of everybody, by the public rules."""
+    """Build the common prior from the public rules."""
     return Beliefs(tuple(rules["weather"]), tuple(map(tuple, rules["priors"])))
 
 
 def bayesian(rules: Mapping[str, Any], counts: Counts, table: Table = ()) -> SharingRule:
-    """Fair shares, and taxes under which the truth is best on average over what the others may be.
+    """Return fair shares, with taxes that make truthful reporting optimal in expectation.
 
     Args:
-        table: of taxes, where types depend on each other.
+        table: the tax table, for correlated types.
+
     Raises:
-        TooFew: if nothing makes the truth best among so few.
+        TooFew: if too few agents remain for truthful taxes to exist.
     """
     agents = sum(counts)
     if agents < 2:
@@ -113,11 +113,11 @@ def bayesian(rules: Mapping[str, Any], counts: Counts, table: Table = ()) -> Sha
 
 
 def expected_taxes(rules: Mapping[str, Any], counts: Counts, table: Table = ()) -> tuple[float, ...]:
-    """The taxes of ``bayesian``, by type; raises NotTruthful if there are none."""
+    """Return the Bayesian mechanism's tax for each type, or raise ``NotTruthful`` if none exist."""
     beliefs, agents = beliefs_of(rules), sum(counts)
     setting = shared_setting(rules, agents)
     if rules["taxes"] == "unique":
-        return (0.0,) * len(counts)  # they depend on who reports what
+        return (0.0,) * len(counts)  # these taxes depend on identities, so callers look them up in the table
     if not beliefs.independent:
         return tables.taxes_of(table, counts)
     if rules["taxes"] == "balanced":
@@ -128,7 +128,7 @@ def expected_taxes(rules: Mapping[str, Any], counts: Counts, table: Table = ()) 
 
 
 def solver_of(rules: Mapping[str, Any]) -> ModuleType | None:
-    """What solves for a table of taxes and checks one, where there is one: ``tables`` or ``alone``."""
+    """Return the module that computes and verifies the tax table, or None if no table is needed."""
     if rules["mechanism"] != "fair-bayesian":
         return None
     if rules["taxes"] == "unique":
@@ -137,14 +137,14 @@ def solver_of(rules: Mapping[str, Any]) -> ModuleType | None:
 
 
 def posted(rules: Mapping[str, Any], counts: Counts) -> SharingRule:
-    """What households take at the supplier's price, and what they pay for it."""
+    """Return each type's demand and payment at the supplier's price."""
     setting = setting_of(rules)
     price = posted_price(setting, beliefs_of(rules).prior, sum(counts))
     shares = tuple(setting.wanted(price, k) for k in range(len(setting.types)))
     return SharingRule(shares, tuple(price * x for x in shares))
 
 
-# mechanism -> what reports come to.
+# Mechanism name -> outcome function.
 RULES: Mapping[str, Callable[[Mapping[str, Any], Counts], SharingRule]] = {
     "fair": dominant,
     "fair-bayesian": bayesian,
@@ -154,5 +154,5 @@ RULES: Mapping[str, Callable[[Mapping[str, Any], Counts], SharingRule]] = {
 
 
 def terms_of(rules: Mapping[str, Any], counts: Counts, table: Table = ()) -> SharingRule:
-    """By the mechanism that the rules name; ``table`` as in ``bayesian``."""
+    """Return the outcome of the mechanism named in the rules. ``table`` is passed to ``bayesian``."""
     return bayesian(rules, counts, table) if table else RULES[rules["mechanism"]](rules, counts)

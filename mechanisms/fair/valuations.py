@@ -1,13 +1,11 @@
-"""What an amount is worth to an agent of a type, in the three forms of the examples.
+"""The three valuation functions from chapter 5 of Sinha's thesis. Theta is the type and x the amount.
 
-Source: the thesis' chapter 5; theta is the type, x the amount.
-
-``grid``    theta x - x^2/4 up to 2 theta, theta^2 from there on: electricity.
+``grid``    theta x - x^2/4 up to x = 2 theta, and theta^2 beyond: electricity.
 ``linear``  theta x.
 ``corn``    2 theta x - theta x^2, for x up to 1.
 
-The agents of a run compute with these, and all of them must come to the same bits on any machine: only
-arithmetic and square roots, which IEEE 754 rounds alike everywhere.
+All agents must get bit-identical results on any machine, so the code uses only arithmetic and square roots,
+whose rounding IEEE 754 fixes.
 """
 
 from __future__ import annotations
@@ -23,12 +21,13 @@ FORMS = ("grid", "linear", "corn")
 
 @dataclass(frozen=True, slots=True)
 class Form:
-    """A valuation that is a parabola up to its top: v = highest - bend u^2, with u = v'(x).
+    """A valuation that is quadratic up to its maximum: v = highest - bend u^2, with u = v'(x).
 
     Attributes:
-        highest: theta -> the most that any amount is worth.
-        bend: theta -> how v falls short of it by the slope.
-        slope: (x, theta) -> v'(x). amount: (u, theta) -> the x where v' = u > 0.
+        highest: theta -> the maximum of v.
+        bend: theta -> the coefficient of u^2.
+        slope: (x, theta) -> v'(x).
+        amount: (u, theta) -> the x at which v' = u > 0.
     """
 
     highest: Callable[[float], float]
@@ -37,16 +36,16 @@ class Form:
     amount: Callable[[float, float], float]
 
     def value(self, x: float, theta: float) -> float:
-        """v(x; theta)."""
+        """Return the valuation v(x; theta)."""
         u = self.slope(x, theta)
         return self.highest(theta) - self.bend(theta) * u * u
 
     def demand(self, price: float, theta: float, eps: float, least: float) -> float:
-        """The smallest x >= ``least`` where (1 - 2 eps v(x)) v'(x), what a little more adds to g(v), is down
-        to the price; ``least`` if it is below it there.
+        """Return the smallest x >= ``least`` whose marginal objective (1 - 2 eps v(x)) v'(x) is at most the
+        price.
 
-        In terms of the slope u that is a cubic, convex and rising above its largest root: Newton's steps from
-        the right come down to it and never pass it, until rounding lets them go no further.
+        In the slope u the equation is a cubic, convex and increasing above its largest root. Newton's method
+        therefore converges monotonically from the right, and stops when rounding prevents progress.
         """
         bend, flat = 2.0 * eps * self.bend(theta), 1.0 - 2.0 * eps * self.highest(theta)
         u = start = self.slope(least, theta)
@@ -75,10 +74,10 @@ PARABOLAS: Mapping[str, Form] = {
 
 
 def value(form: str, x: float, theta: float) -> float:
-    """v(x; theta) in money."""
+    """Return the valuation v(x; theta), in money."""
     return theta * x if form == "linear" else PARABOLAS[form].value(x, theta)
 
 
 def slope(form: str, x: float, theta: float) -> float:
-    """v'(x; theta), money a unit."""
+    """Return the marginal valuation v'(x; theta), in money per unit."""
     return theta if form == "linear" else PARABOLAS[form].slope(x, theta)

@@ -1,1 +1,1 @@
-"""The figures of the thesis' chapter 5 on fair allocation, played again."""
+"""Reproduce the figures on fair allocation in chapter 5 of Sinha's thesis."""

@@ -1,4 +1,4 @@
-"""Figures 16 to 18 of the thesis, drawn from what was recorded."""
+"""Plot Figures 16 to 18 of the thesis from the saved results."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _COLOURS = (BLUE, ORANGE, GREEN)
 
 
 def draw_all(points: Sequence[FairnessPoint], rooms: Sequence[Room], directory: Path) -> list[Path]:
-    """All three.
+    """Plot all three figures and return their paths.
 
     Raises:
         PlotUnavailable: if matplotlib is not installed.

@@ -1,4 +1,4 @@
-"""What is played for the figures: agents report their types, and what they get and pay is kept."""
+"""Run the agents for each data point of the figures, and collect their shares and taxes."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
     from vicinal.interface.game import Rules
 
-# The households of sections 2.1 and 7, and the example of section 6.
+# The households of sections 5.2.1 and 5.7 of the thesis (GRID), and the example of section 5.6 (LINEAR).
 GRID: Rules = {
     "valuation": "grid",
     "types": [5.0, 15.0],
@@ -35,19 +35,19 @@ GRID: Rules = {
 LINEAR: Rules = {**GRID, "valuation": "linear", "types": [0.75, 1.0], "cost": 0.0, "minimum": 0.0}
 HOUSEHOLDS, LIKELY = 100, 10
 SHARERS, HIGHS = 50, (9, 24, 39)
-LARGEST = {"linear": 14.25, "grid": 0.2}  # eps of the figures
+LARGEST = {"linear": 14.25, "grid": 0.2}  # the largest eps in the figures
 BELIEFS = Beliefs((1.0,), ((0.9, 0.1),))
 
 
 @dataclass(frozen=True, slots=True)
 class FairnessPoint:
-    """One run.
+    """The parameters and outcome of one run.
 
     Attributes:
-        mechanism, valuation, agents: what was played, by how many.
-        high: how many are of the high type.
-        eps: how fair.
-        shares, taxes: of a low and of a high type.
+        mechanism, valuation: their names.
+        agents, high: the number of agents, in total and of the high type.
+        eps: the fairness parameter.
+        shares, taxes: the values for the low and the high type.
     """
 
     mechanism: str
@@ -59,20 +59,20 @@ class FairnessPoint:
     taxes: tuple[float, float]
 
     def worth(self) -> list[float]:
-        """Everybody's, of its share."""
+        """Return each agent's valuation of its share."""
         setting = SharingProblem(
             self.valuation, tuple((GRID if self.valuation == "grid" else LINEAR)["types"])
         )
         return self.every(tuple(setting.value(x, k) for k, x in enumerate(self.shares)))
 
     def every(self, pair: tuple[float, ...]) -> list[float]:
-        """Agent by agent."""
+        """Expand a (low, high) pair to one value per agent, high types first."""
         return [pair[1]] * self.high + [pair[0]] * (self.agents - self.high)
 
 
 @dataclass(frozen=True, slots=True)
 class Room:
-    """What Figure 17 shows at one eps: H, without and with the supplier, and A."""
+    """One point of Figure 17: the externality H without and with the supplier, and the incentive slack A."""
 
     eps: float
     alone: float
@@ -81,7 +81,7 @@ class Room:
 
 
 def wanted(*, quick: bool) -> list[tuple[str, Rules, int, int, float]]:
-    """(mechanism, rules, agents, how many of the high type, eps) of every run."""
+    """Return (mechanism, rules, agents, number of high types, eps) for every run."""
     steps = 8 if quick else 19
     found: list[tuple[str, Rules, int, int, float]] = [("clarke", GRID, HOUSEHOLDS, LIKELY, 0.0)]
     for high in HIGHS:
@@ -91,15 +91,15 @@ def wanted(*, quick: bool) -> list[tuple[str, Rules, int, int, float]]:
 
 
 def spaced(largest: float, steps: int) -> list[float]:
-    """From 0 to the largest."""
+    """Return ``steps + 1`` evenly spaced values from 0 to ``largest``."""
     return [largest * k / steps for k in range(steps + 1)]
 
 
 def play(mechanism: str, rules: Rules, agents: int, high: int, eps: float) -> FairnessPoint:
-    """Let the agents play on a star, in lockstep.
+    """Run the agents in lockstep on a star.
 
     Raises:
-        RunFailed: if agents of one type come to different shares or taxes.
+        RunFailed: if agents of one type get different shares or taxes.
     """
     fair = {"eps": eps, "taxes": "highest"} if mechanism == "fair" else {}
     ids = agent_ids(agents)
@@ -121,7 +121,7 @@ def play(mechanism: str, rules: Rules, agents: int, high: int, eps: float) -> Fa
 
 
 def rooms(*, quick: bool) -> Iterator[Room]:
-    """The curves of Figure 17, which nobody plays: they are about what agents expect."""
+    """Yield the points of Figure 17. They are expectations, so no run is needed."""
     grid = SharingProblem("grid", (5.0, 15.0), cost=0.3, minimum=0.1)
     for eps in sorted({*spaced(0.21, 14 if quick else 84), 0.025, 0.026, 0.1998}):
         at, bounds = grid.at(eps), gains(grid.at(eps), BELIEFS, HOUSEHOLDS)
@@ -134,12 +134,12 @@ def rooms(*, quick: bool) -> Iterator[Room]:
 
 
 def plain(points: list[FairnessPoint], rooms: list[Room]) -> dict[str, Any]:
-    """JSON-able."""
+    """Convert the results to JSON-serialisable data."""
     return {"points": [asdict(p) for p in points], "rooms": [asdict(r) for r in rooms]}
 
 
 def read(data: dict[str, Any]) -> tuple[list[FairnessPoint], list[Room]]:
-    """Inverse of ``plain``; raises KeyError, TypeError."""
+    """Parse the output of ``plain``. Malformed data raises KeyError or TypeError."""
     points = [
         FairnessPoint(**{**p, "shares": tuple(p["shares"]), "taxes": tuple(p["taxes"])})
         for p in data["points"]

@@ -1,4 +1,4 @@
-"""The chapter on fair allocation as a reproduction."""
+"""The entry point of ``vicinal reproduce chapter5``."""
 
 from __future__ import annotations
 
@@ -22,10 +22,10 @@ FILE = "points.json"
 
 
 class Chapter5:
-    """Table 2 and figures 16 to 18."""
+    """The reproduction of Table 2 and Figures 16 to 18 of Sinha's thesis."""
 
     def play(self, wish: ReproduceOptions) -> None:
-        """Every point of the figures, and the curves that need no play."""
+        """Compute and save all data points of the figures."""
         if wish.seeds is not None:
             raise UserError(f"--seeds {wish.seeds} is not supported: chapter 5 uses no random numbers")
         if wish.over is not None:
@@ -39,7 +39,7 @@ class Chapter5:
         directory.write_json(wish.out / FILE, points.plain(found, rooms))
 
     def report(self, where: Path, warn: Callable[[str], None]) -> tuple[list[Claim], list[Path]]:
-        """From the recorded points."""
+        """Evaluate the claims and plot the figures from the saved points."""
         try:
             found, rooms = points.read(json.loads((where / FILE).read_text(encoding="utf-8")))
             claims = judge(found, rooms)

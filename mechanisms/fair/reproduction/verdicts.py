@@ -1,4 +1,4 @@
-"""What is printed in sections 2, 6 and 7 of the thesis' chapter 5, beside what came out."""
+"""Compare the values published in sections 5.2, 5.6 and 5.7 of the thesis with the computed ones."""
 
 from __future__ import annotations
 
@@ -25,12 +25,12 @@ PAGE = "docs/errata.md"
 
 
 def judge(points: Sequence[FairnessPoint], rooms: Sequence[Room]) -> list[Claim]:
-    """All claims, in order."""
+    """Evaluate all claims, in the order of the thesis."""
     return [*_table_two(points), *_figure_16(points), *_figure_17(rooms), *_figure_18(points), *_taxes()]
 
 
 def printed(where: str, claim: str, published: str, ours: float, note: str = "") -> Claim:
-    """A number that is printed: the same if it agrees to the digits that there are."""
+    """Compare with a published number, allowing one unit in its last digit."""
     digits = len(published.rstrip(" %").partition(".")[2])
     unit = 10.0**-digits
     same = abs(ours - float(published.rstrip(" %"))) < unit
@@ -109,7 +109,7 @@ def _figure_18(points: Sequence[FairnessPoint]) -> Iterator[Claim]:
 
 
 def _taxes() -> Iterator[Claim]:
-    """Figures 19 and 20 in words: of these only the baseline can be had."""
+    """Yield the claims about Figures 19 and 20, of which only the VCG baseline can be reproduced."""
     grid = SharingProblem("grid", (5.0, 15.0), cost=0.3, minimum=0.1)
     spread = math.fsum(
         p * deviation([t[1]] * n[1] + [t[0]] * n[0])
