@@ -1,4 +1,4 @@
-"""Dynamic games of private types: agents learn from what others do (thesis, chapter 6)."""
+"""Dynamic games with private types, in which agents learn from observed actions (Sinha's thesis, ch. 6)."""
 
 FAMILIES = {"dynamic-game": "mechanism:DynamicGame"}
 ENVIRONMENTS = {"contribution": "environment:ContributionGame", "typed-game": "environment:ExplicitGame"}

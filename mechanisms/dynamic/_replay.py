@@ -1,4 +1,4 @@
-"""Play a game again from all types and secrets, and compare every agent's result with that play."""
+"""Replay a game from all types and secrets, and compare every agent's result with the replay."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ ROUNDING = 1e-12
 
 
 def replay(game: Game) -> dict[str, Any]:
-    """Return the public fields of ``agent.Played`` as honest play gives them."""
+    """Return the public fields of ``DynamicGameResult`` for a game in which all players are honest."""
     typed, players = payoffs.setting(game)
     solved = solver(game.rules, players)
     book = solved.book()

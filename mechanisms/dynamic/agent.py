@@ -1,4 +1,4 @@
-"""What agents play: all know the public beliefs, each its own type; what somebody does tells of its type."""
+"""The protocol of a dynamic game. Types are private, and public beliefs are updated from the actions."""
 
 from __future__ import annotations
 
@@ -29,27 +29,29 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import Heard
     from vicinal.node.protocol.part import AgentConfig, AgentId
 
-    # (prescriptions of the own types (K, A), own type, stage from 0) -> pmf over the own actions
+    # A strategy: (prescriptions for the agent's types (K, A), its type, stage from 0) -> action
+    # probabilities.
     Choice = Callable[[Array, int, int], Array]
 
-_ACTION = row(exactly(int), text(16, 16))  # with the fingerprint of the beliefs
+_ACTION = row(exactly(int), text(16, 16))  # (action, hash of the public beliefs)
 
 
 @dataclass(frozen=True, slots=True)
 class DynamicGameResult:
-    """What an agent knows in the end. All of it but ``allocation`` is public, and the same at every agent.
+    """One agent's result of a dynamic game. All fields except ``allocation`` are the same at every agent.
 
     Attributes:
-        agents, diameter: of its part of the network.
-        play_rounds: rounds of the stages.
+        agents, diameter: the size and diameter of the agent's component.
+        play_rounds: the number of message rounds that the stages took.
         satisfied: whether all stages were played.
-        allocation: its own action, stage by stage; of who only passes on, empty.
-        players: who plays, ascending.
-        actions: stage by stage what every player did.
-        beliefs: before every stage and in the end, player by player the pmf of its type.
+        allocation: the agent's action in each stage; empty if it only relays.
+        players: the players' ids, ascending.
+        actions: the action profile of each stage.
+        beliefs: the distribution of each player's type, before each stage and after the last.
         residual: the largest regret at any grid point.
-        reached: the largest regret at any beliefs that play has come to.
-        sweeps: of the recursion. table: its fingerprint.
+        reached: the largest regret at the beliefs that the game visited.
+        sweeps: the number of sweeps of the backward recursion.
+        table: the hash of the policy tables.
     """
 
     agents: int
@@ -68,11 +70,13 @@ class DynamicGameResult:
 
 @dataclass(frozen=True, slots=True)
 class _State:
-    """Before a stage. ``astuple`` gives plain values.
+    """An agent's state before a stage. ``astuple`` converts it to a snapshot.
+
+    Fields not listed here are as in ``DynamicGameResult``.
 
     Attributes:
-        more, tables: of the book; values and prescriptions. kind: the own type.
-        The others are as in ``DynamicGameResult``.
+        more, tables: the extra grid points and the (values, prescriptions) of the ``PolicyBook``.
+        kind: the agent's current type.
     """
 
     agents: tuple[str, ...]
@@ -88,23 +92,24 @@ class _State:
 
     @property
     def stage(self) -> int:
-        """How many have been played."""
+        """The number of stages played so far."""
         return len(self.actions)
 
 
 def play(
     part: AgentConfig, resume: Any = None, choice: Choice | None = None
 ) -> Generator[Say, Heard, DynamicGameResult]:
-    """Learn the equilibrium, then play it stage by stage.
+    """Obtain the equilibrium, then play it stage by stage.
 
     Args:
-        part: what this agent knows.
+        part: the agent's configuration.
         resume: a snapshot, or None.
-        choice: how it acts instead of what the equilibrium prescribes.
+        choice: a strategy to follow instead of the equilibrium.
+
     Raises:
-        TooFew: if fewer than two players are left, or the game is not defined without those who are gone.
-        NoEquilibrium: at all agents alike, unless the rules say ``unguaranteed``.
-        ValueError: naming who did not keep to the protocol.
+        TooFew: if fewer than two players remain, or the game needs a player that has left.
+        NoEquilibrium: at every agent, if verification fails and the rules do not set ``unguaranteed``.
+        ValueError: naming an agent that violated the protocol.
     """
     state = (yield from _prepare(part)) if resume is None else _State(*resume)
     rules, me, secret = part.rules, part.agent, str(part.private["secret"])
@@ -125,7 +130,7 @@ def play(
         context = part.context(f"stage {stage}")
         exchange = sealed(me, value, players, state.diameter, secret, context, _ACTION)
         say = next(exchange)
-        # Not `yield from`: a snapshot counts only if the outermost generator yields it.
+        # Forward messages by hand instead of using `yield from`, to attach the snapshot to the first one.
         say.snapshot, say.record = astuple(state), _measured(state, mine)
         while True:
             heard = yield say
@@ -167,7 +172,7 @@ def play(
 
 
 def _prepare(part: AgentConfig) -> Generator[Say, Heard, _State]:
-    """Find out who there is, and what is played at which beliefs; verify that it is an equilibrium."""
+    """Discover the agents, obtain the policy tables, and verify that they form an equilibrium."""
     rules = part.rules
     routes = yield from survey(part.agent)
     players = playing(rules, routes.agents)
@@ -189,10 +194,10 @@ def _prepare(part: AgentConfig) -> Generator[Say, Heard, _State]:
 
 
 def _close(me: AgentId, known: str, record: Mapping[str, float]) -> Generator[Say, Heard, None]:
-    """Compare the beliefs that all have come to with the neighbours'.
+    """Compare the hash of the final beliefs with each neighbour's.
 
     Raises:
-        ValueError: naming both.
+        ValueError: naming two agents that disagree.
     """
     heard = yield Say(known, kind="closing", accepts=TEXT, record=record)
     for j, theirs in heard.messages.items():
@@ -204,7 +209,7 @@ def _close(me: AgentId, known: str, record: Mapping[str, float]) -> Generator[Sa
 
 
 def _measured(state: _State, mine: int | None) -> dict[str, float]:
-    """What is known of the stage just played: the own action, and what all believe of the own type."""
+    """Return the measurements of the last stage: the agent's action and the public belief about its type."""
     if mine is None:
         return {}
     pi = state.beliefs[-1][mine]
@@ -215,15 +220,15 @@ def _measured(state: _State, mine: int | None) -> dict[str, float]:
 
 
 def _fingerprint(book: PolicyBook, pi: Beliefs) -> str:
-    """Of the tables and the public beliefs, bit for bit."""
+    """Return a hash of the policy tables and the exact public beliefs."""
     return hashlib.sha256(repr((book.mark, pi)).encode()).hexdigest()[:16]
 
 
 def _profile(values: Mapping[AgentId, Any], game: TypedGame, stage: int, known: str) -> tuple[int, ...]:
-    """What everybody did.
+    """Validate the revealed actions and return the action profile.
 
     Raises:
-        ValueError: naming who did what cannot be done, or believes something else.
+        ValueError: naming a player with an invalid action or different public beliefs.
     """
     for i, actions in zip(game.agents, game.actions, strict=True):
         action, theirs = values[i]

@@ -1,8 +1,8 @@
-"""Arithmetic that gives the same bits on every machine.
+"""Array arithmetic that gives bit-identical results on every machine.
 
-Agents solve for themselves and must come to the same beliefs, bit for bit. So there is no BLAS, no LAPACK and
-no reduction whose order hangs on the processor: what is added is added one by one, element by element. The
-last axis of every array is the batch.
+Agents compute the beliefs independently and must agree exactly. This module therefore avoids BLAS, LAPACK and
+reductions whose order depends on the processor, and adds terms one at a time. The last axis of every array is
+the batch axis.
 """
 
 from __future__ import annotations
@@ -20,18 +20,17 @@ Array = NDArray[np.float64]
 
 
 def total(terms: Iterable[Array]) -> Array:
-    """Their sum, from the first to the last."""
+    """Add the terms from first to last."""
     return functools.reduce(np.add, terms)
 
 
 def product(factors: Iterable[Array]) -> Array:
-    """Their product, from the first to the last."""
+    """Multiply the factors from first to last."""
     return functools.reduce(np.multiply, factors)
 
 
 def solve(matrix: Array, right: Array) -> Array:
-    """Solve many small systems at once by elimination with pivoting; where one is singular the answer is
-    not finite.
+    """Solve M small linear systems by elimination with pivoting. Singular systems give non-finite results.
 
     Args:
         matrix: (m, m, M). right: (m, M).
@@ -58,5 +57,5 @@ def solve(matrix: Array, right: Array) -> Array:
 
 
 def stacked(rows: Sequence[Any]) -> Array:
-    """Rows of equal length as one array."""
+    """Stack rows of equal length into one array."""
     return np.array(rows, float)

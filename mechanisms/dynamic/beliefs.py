@@ -1,4 +1,7 @@
-"""How public actions move public beliefs (thesis (6.7), spec 09, section 2)."""
+"""Bayesian updates of the public beliefs from observed actions (Sinha's thesis, equation 6.7).
+
+In array shapes, K is the number of types, A the number of actions and M the batch size.
+"""
 
 from __future__ import annotations
 
@@ -11,30 +14,30 @@ from vicinal.mechanisms.dynamic.arrays import Array, total
 if TYPE_CHECKING:
     from vicinal.mechanisms.dynamic.rules import TypedGame
 
-# What an action had to be as likely as, to be told from one that was not expected at all.
+# An action with at most this probability counts as off the equilibrium path.
 IMPOSSIBLE = 1e-14
 KEEP, INTUITIVE = "keep", "intuitive2"
 
 
 def likely(pi: Array, gamma: Array) -> tuple[Array, Array]:
-    """How likely an agent's actions are.
+    """Return the joint probabilities (K, A, M) of an agent's type and action, and the marginals (A, M).
 
     Args:
-        pi: (K, M), the belief about its type. gamma: (K, A, M), its prescription.
-    Returns:
-        (K, A, M) with its type, and (A, M).
+        pi: (K, M) the belief about the agent's type.
+        gamma: (K, A, M) its prescription: the action probabilities of each type.
     """
     joint = pi[:, None] * gamma
     return joint, total(joint)
 
 
 def posterior(pi: Array, joint: Array, action: Array, unexpected: str) -> Array:
-    """What an agent's actions tell of the type that it had: (A, K, M).
+    """Return the posterior (A, K, M) of an agent's type after each possible action.
 
     Args:
-        pi: (K, M). joint, action: as ``likely`` says.
-        unexpected: what an action says that nobody expected: ``keep``, nothing; ``intuitive2``, of two types
-            and actions: 0 the first type, 1 the last one, unless the type was known.
+        pi: (K, M) the prior.
+        joint, action: the results of ``likely``.
+        unexpected: the update after an action of probability 0. ``keep`` keeps the prior. ``intuitive2``, for
+            two types and actions, attributes action k to type k unless the type is already known.
     """
     types, actions, _ = joint.shape
     rows = []
@@ -53,7 +56,9 @@ def posterior(pi: Array, joint: Array, action: Array, unexpected: str) -> Array:
 
 
 def moved(game: TypedGame, j: int, belief: Array, profile: tuple[int, ...]) -> Array:
-    """The belief about the next type of agent j, (K, M), after its last type and everybody's actions."""
+    """Return the belief (K, M) about agent j's next type, by applying its transition kernel for
+    ``profile``.
+    """
     kernel = game.kernels[j]
     if kernel is None:
         return belief
@@ -68,7 +73,9 @@ def after(
     profile: tuple[int, ...],
     unexpected: str,
 ) -> tuple[Array, ...]:
-    """F: the beliefs after these actions were seen; agent by agent (K,) in and out."""
+    """Return the belief (K,) about each agent after observing ``profile``. This is the map F of the
+    thesis.
+    """
     found = []
     for j, (belief, rule) in enumerate(zip(pi, gamma, strict=True)):
         joint, action = likely(belief[:, None], rule[:, :, None])

@@ -1,4 +1,4 @@
-"""What is played at every belief, as agents hold it: verified, and read between the points of its grid."""
+"""The policy tables of a game: verification, and look-up on and between the points of the belief grid."""
 
 from __future__ import annotations
 
@@ -19,26 +19,28 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.dynamic.arrays import Array
     from vicinal.mechanisms.dynamic.rules import TypedGame
 
-# Of a table, which is told in one message.
+# The size limit of one table, which must fit in one message.
 MOST_BYTES = 900_000
-# Beliefs that are closer to a grid point lie on it.
+# A belief within this distance of a grid point counts as that point.
 ON = 1e-9
 
-Beliefs = tuple[tuple[float, ...], ...]  # agent by agent the pmf of its type
-More = tuple[tuple[float, ...], ...]  # agent by agent grid points beside the even ones
+Beliefs = tuple[tuple[float, ...], ...]  # the distribution of each agent's type
+More = tuple[tuple[float, ...], ...]  # each agent's extra grid points, added to the uniform grid
 
 
 @dataclass(frozen=True, slots=True)
 class SolverSettings:
-    """What makes an equilibrium one and the same at all agents, beside the game.
+    """The solver settings that all agents must share to select the same equilibrium.
 
     Attributes:
-        endless: whether the game goes on after its stages; there is then one table for all of them, and
-            rewards count 1 - delta each, so values are those of a round.
-        stages: that are played. grid: steps of the even grid.
-        unexpected: as ``vicinal.mechanisms.dynamic.beliefs.posterior`` has it.
-        tolerance: of a regret. sweeps: at most, of an endless game.
-        refine: how often the grid is refined at most at the beliefs that play can come to.
+        endless: whether the horizon is infinite. One table then serves all stages, and rewards are weighted
+            by 1 - delta so that values are per stage.
+        stages: the number of stages to play.
+        grid: the number of intervals of the uniform grid.
+        unexpected: the update after an action of probability 0; see ``beliefs.posterior``.
+        tolerance: the largest regret allowed.
+        sweeps: the sweep limit for an endless game.
+        refine: the limit on grid refinements at reachable beliefs.
         relative: whether all tolerances scale with the rewards; False with ``defaults = 1``.
     """
 
@@ -53,7 +55,7 @@ class SolverSettings:
 
     @classmethod
     def of(cls, rules: Mapping[str, Any]) -> SolverSettings:
-        """Out of the public rules."""
+        """Read the settings from the public rules."""
         return cls(**{name: rules[name] for name in cls.__slots__ if name in rules})
 
     def scale(self, game: TypedGame) -> float:
@@ -63,11 +65,12 @@ class SolverSettings:
 
 @dataclass(frozen=True, slots=True)
 class PolicyVerification:
-    """What somebody finds who verifies.
+    """The errors found by verifying the policy tables.
 
     Attributes:
-        residual: T1, the largest regret of any type at any grid point; at: the beliefs there, agent by agent.
-        bellman: T2, how far the values are from what the prescriptions are worth.
+        residual: the largest regret of any type at any grid point.
+        at: the beliefs at that grid point.
+        bellman: the largest difference between a stored value and the value of the prescriptions.
     """
 
     residual: float
@@ -77,12 +80,14 @@ class PolicyVerification:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class PolicyBook:
-    """The tables of a game.
+    """The policy tables for all stages of a game.
 
     Attributes:
-        game, terms: whose they are. more: grid points beside the even ones.
-        tables: the last stage first; one of an endless game.
-        mark: a fingerprint of them, bit for bit: two agents that break ties otherwise play no equilibrium.
+        game, terms: the game and the solver settings.
+        more: the extra grid points, added to the uniform grid.
+        tables: one table per stage, last stage first. An endless game has a single table.
+        mark: a hash of the tables. Agents compare it, because different tie-breaking would break the
+            equilibrium.
     """
 
     game: TypedGame
@@ -99,22 +104,22 @@ class PolicyBook:
 
     @property
     def grid(self) -> BeliefGrid:
-        """Of beliefs."""
+        """The grid of beliefs on which the tables are defined."""
         return grid(self.game.types, self.terms.grid, self.more)
 
     def ahead(self, stage: int) -> Array | None:
-        """The values after a stage, counted from 0."""
+        """Return the continuation values after a stage (counted from 0), or None after the last stage."""
         if self.terms.endless:
             return self.tables[0].values
         left = self.terms.stages - 2 - stage
         return self.tables[left].values if left >= 0 else None
 
     def outlook(self, ahead: Array | None) -> StageGame:
-        """A stage with these values after it."""
+        """Return the stage game with the continuation values ``ahead``."""
         return outlook(self.game, self.terms, self.grid, ahead)
 
     def verify(self) -> PolicyVerification:
-        """T1 and T2 (spec 09, section 7) of all tables; the worst of each."""
+        """Return the largest regret and the largest Bellman error over all tables."""
         beliefs = self.grid.beliefs()
         residual, at, bellman = -1.0, 0, 0.0
         for k, table in enumerate(self.tables):
@@ -128,14 +133,17 @@ class PolicyBook:
         )
 
     def prescribed(self, stage: int, pi: Beliefs) -> tuple[Array, float]:
-        """What is played at any beliefs. On the grid it is what the table says; elsewhere the inner fixed
-        point is solved again, with values read between the grid points: so nobody regrets anything there
-        either.
+        """Return the equilibrium prescriptions at any beliefs.
+
+        Grid points are looked up. Elsewhere the stage game is solved with interpolated continuation values,
+        so the prescriptions are best responses there too.
 
         Args:
-            stage: from 0. pi: agent by agent the pmf of its type.
+            stage: counted from 0.
+            pi: the distribution of each agent's type.
+
         Returns:
-            Probabilities of all agents, types and actions, one after the other; and the residual.
+            The action probabilities, flattened over agents, types and actions, and the largest regret.
         """
         key = (self.mark, 0 if self.terms.endless else stage, pi)
         if key not in _PLAYED:
@@ -145,7 +153,7 @@ class PolicyBook:
         return _PLAYED[key]
 
     def solved(self, stage: int, many: Sequence[Beliefs]) -> list[tuple[Array, float]]:
-        """``prescribed`` at many beliefs at once; the last bits may hang on which are together."""
+        """Compute ``prescribed`` for a batch of beliefs. The last bits may depend on the batch."""
         alike, found = self.game.alike, self._on_grid(stage, many)
         if len(found) == len(many):
             return [found[k] for k in range(len(many))]
@@ -169,7 +177,7 @@ class PolicyBook:
         return [found[k] for k in range(len(many))]
 
     def _on_grid(self, stage: int, many: Sequence[Beliefs]) -> dict[int, tuple[Array, float]]:
-        """Which of these the table has, and what it says."""
+        """Look up the beliefs that are grid points, and return index -> (prescriptions, regret)."""
         at, off = np.zeros(len(many), np.int64), np.zeros(len(many))
         for j, axis in enumerate(self.grid.axes):
             places, weights = axis.between(np.array([pi[j] for pi in many]).T)
@@ -188,11 +196,11 @@ class PolicyBook:
 
 
 def outlook(game: TypedGame, terms: SolverSettings, where: BeliefGrid, ahead: Array | None) -> StageGame:
-    """A stage of a game with these values after it."""
+    """Return the stage game with the continuation values ``ahead``."""
     unit = game.scale if terms.relative and game.scale else 1.0
     return StageGame(game, where, ahead, 1.0 - game.delta if terms.endless else 1.0, terms.unexpected, unit)
 
 
-# Agents of one process come to the same beliefs: what was solved there is kept, for so many of them.
+# The size of the cache of solved beliefs. Agents in one process visit the same beliefs and share it.
 MOST_KEPT = 20_000
 _PLAYED: dict[tuple[str, int, Beliefs], tuple[Array, float]] = {}

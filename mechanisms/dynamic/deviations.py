@@ -1,4 +1,4 @@
-"""What an agent may do instead of what the equilibrium prescribes, and what that is worth in expectation."""
+"""The deviation model of dynamic games."""
 
 from __future__ import annotations
 
@@ -16,18 +16,20 @@ if TYPE_CHECKING:
 
 
 class DynamicGameDeviations(DeviationModel):
-    """The others keep to their equilibrium, and their types are drawn by the prior: what a type of this agent
-    expects is found exactly, over all that play can come to."""
+    """Exact expected payoffs of unilateral deviations, computed over all reachable beliefs.
+
+    The other players follow the equilibrium, and their types follow the prior.
+    """
 
     protocol: ClassVar[str] = "vicinal.mechanisms.dynamic.strategies:acting"
     strategies: Mapping[str, type[Any]] = STRATEGIES
 
     def stopping(self, rules: Rules) -> Rules:
-        """A game ends after its stages, whoever lies."""
+        """Keep the stopping rule: deviations do not change the number of stages."""
         return dict(rules["stopping"])
 
     def unilateral_payoffs(self, game: Game, results: Results, agents: Sequence[str]) -> Mapping[str, Payoff]:
-        """What every agent expects, of the type that it has."""
+        """Return each agent's expected payoff as a function of its strategy, given its true type."""
         from vicinal.mechanisms.dynamic import reach
         from vicinal.mechanisms.dynamic.payoffs import setting
         from vicinal.mechanisms.dynamic.solver import solver

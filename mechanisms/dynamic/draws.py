@@ -1,4 +1,4 @@
-"""What an agent draws: it follows from its secret alone, so that a run can be played again."""
+"""Random draws derived only from an agent's secret, so that a run can be replayed."""
 
 from __future__ import annotations
 
@@ -14,26 +14,26 @@ if TYPE_CHECKING:
 
 
 def uniform(secret: str, what: str) -> float:
-    """A number in [0, 1), the same on every machine."""
+    """Derive a number in [0, 1) from a secret and a label, identically on every machine."""
     digest = hmac.digest(secret.encode(), what.encode(), "sha256")
     return (int.from_bytes(digest[:8], "big") >> 11) / 2.0**53
 
 
 def drawn(pmf: Sequence[float] | Array, u: float) -> int:
-    """The last outcome whose probability, with those after it, is more than u; of two: 1 if u < p."""
+    """Sample the last outcome whose upper tail probability exceeds u. With two outcomes, 1 if u < pmf[1]."""
     above = 0.0
     for outcome in reversed(range(len(pmf))):
         above += float(pmf[outcome])
         if u < above:
             return outcome
-    return int(np.argmax(pmf))  # rounding has left a gap at the end
+    return int(np.argmax(pmf))  # rounding left the sum below 1
 
 
 def action(secret: str, stage: int, pmf: Array) -> int:
-    """What an agent does in a stage, from 0."""
+    """Sample an agent's action in a stage (counted from 0)."""
     return drawn(pmf, uniform(secret, f"act/{stage}"))
 
 
 def next_type(secret: str, stage: int, pmf: Array) -> int:
-    """What it is after that."""
+    """Sample an agent's type after a stage."""
     return drawn(pmf, uniform(secret, f"move/{stage}"))

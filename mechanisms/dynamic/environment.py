@@ -1,4 +1,4 @@
-"""Private types as environments: contributions to a common good, and games that are spelt out."""
+"""The environments of dynamic games: the public-good contribution game, and games given as tables."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 
 
 class ExplicitGame(Environment):
-    """Every player's types, actions, rewards and moves, one by one."""
+    """A game given by each player's types, actions, rewards and type transitions."""
 
     kind = "typed-game"
     agent_table = "environment.players"
@@ -41,7 +41,7 @@ class ExplicitGame(Environment):
     mechanism = "dynamic-game"
 
     def rules(self, environment: Any) -> Rules:
-        """The public part of it, as ``vicinal.mechanisms.dynamic.rules.of`` reads it."""
+        """Return the public description of the game, in the form that ``rules.of`` reads."""
         players = {
             i: player.model_dump(mode="json", exclude={"type"}, exclude_none=True)
             for i, player in sorted(environment.players.items())
@@ -49,7 +49,7 @@ class ExplicitGame(Environment):
         return {"kind": self.kind, "delta": environment.delta, "agents": players}
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
-        """Everybody's type, given or drawn, and the secret from which its draws and seals follow."""
+        """Return each agent's type (given or sampled) and its secret for random draws and commitments."""
         environment, agents = spec.environment, tuple(graph)
         _there(environment.players, agents, "environment.players")
         _check_shapes(environment.players)
@@ -67,27 +67,27 @@ class ExplicitGame(Environment):
         return found
 
     def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
-        """With everybody's type."""
+        """Return the scenario sections with every player's type listed explicitly."""
         plain = spec.environment.model_dump(mode="json", exclude_none=True)
         for i, player in plain["players"].items():
             player["type"] = player["types"][own[i]["type"]]
         return {"environment": plain, **_mechanism(spec)}
 
     def optimum(self, game: Game) -> Amounts | None:
-        """What a planner who knows all types would have all do, stage by stage; None where types move."""
+        """Return the actions that a planner who knows all types would choose; None if types change."""
         return best_stage(game)
 
     def worth(self, game: Game, amounts: Amounts) -> Mapping[str, float]:
-        """The discounted rewards of everybody, of which each hangs on what all do."""
+        """Return each agent's discounted reward, which depends on the actions of all players."""
         return payoffs(game, amounts)
 
     def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
-        """The type."""
+        """Return a heading and the agent's initial type, for display."""
         kind = {"type": own["name"]} if "type" in own else {"passes on": "the players' messages"}
         return "[environment.players]  private: the initial type", kind
 
     def legend(self, game: Game) -> Legend:
-        """Who plays, and who passes on what players say."""
+        """Return a legend that marks each agent as a player or a relay."""
         from vicinal.interface.legend import Legend
 
         others = "relay"
@@ -95,14 +95,14 @@ class ExplicitGame(Environment):
 
 
 class ContributionGame(ExplicitGame):
-    """Chapter 6, section 5: who has the lower cost?"""
+    """The repeated public-good game with private costs (Sinha's thesis, section 6.5)."""
 
     kind = "contribution"
     agent_table = "environment.types"
     section = ContributionEnvironment
 
     def rules(self, environment: Any) -> Rules:
-        """Costs, priors, and who plays if not all do."""
+        """Return the public description of the game: costs, priors and any list of players."""
         many = len(environment.costs)
         players = {} if environment.players is None else {"players": sorted(environment.players)}
         return {
@@ -115,7 +115,7 @@ class ContributionGame(ExplicitGame):
         }
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
-        """Everybody's cost, given or drawn."""
+        """Return each player's cost (given or sampled) and each agent's secret."""
         environment, agents = spec.environment, tuple(graph)
         players = agents if environment.players is None else tuple(sorted(environment.players))
         _there(players, agents, "environment.players")
@@ -146,13 +146,13 @@ class ContributionGame(ExplicitGame):
         return found
 
     def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
-        """With everybody's cost."""
+        """Return the scenario sections with every player's cost listed explicitly."""
         plain = spec.environment.model_dump(mode="json", exclude_none=True)
         types = {i: o["cost"] for i, o in own.items() if "cost" in o}
         return {"environment": {**plain, "types": types}, **_mechanism(spec)}
 
     def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
-        """The cost."""
+        """Return a heading and the agent's cost, for display."""
         kind = {"cost": own["cost"]} if "cost" in own else {"passes on": "the players' messages"}
         return "[environment.types]  private: the cost of contributing", kind
 
@@ -170,7 +170,7 @@ def _drawn(seed: int, agent: str, prior: Sequence[float]) -> int:
 
 
 def _there(named: Collection[str], agents: Sequence[str], key: str) -> None:
-    """Whether those are agents that are named."""
+    """Raise ``Invalid`` if a name is not one of ``agents``."""
     for i in sorted(named):
         if i not in agents:
             expected = f"one of {listed(agents)}{did_you_mean(i, agents)}"
@@ -178,7 +178,7 @@ def _there(named: Collection[str], agents: Sequence[str], key: str) -> None:
 
 
 def _check_shapes(players: Mapping[str, Any]) -> None:
-    """Whether tables are as large as there are types and actions, and moves are probabilities."""
+    """Check that the tables match the numbers of types and actions, and that transitions are stochastic."""
     everybody = [player for _, player in sorted(players.items())]
     types, actions = tuple(len(p.types) for p in everybody), tuple(len(p.actions) for p in everybody)
     for i, player in sorted(players.items()):

@@ -1,7 +1,7 @@
-"""The inner fixed point: prescriptions that are best responses under the beliefs that they themselves make.
+"""Solve a stage game: find prescriptions that are best responses under the belief update they induce.
 
-One array program over all beliefs and patterns of supports. What is found is only proposed here: it is
-accepted by the same test that every agent applies to a table that it is told (``verify``).
+The search is vectorised over beliefs and support patterns. Its results are only candidates until they pass
+``PolicyBook.verify``, which every agent applies to the tables it receives.
 """
 
 from __future__ import annotations
@@ -21,31 +21,33 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.dynamic.outlook import StageGame
     from vicinal.mechanisms.dynamic.patterns import Index, Patterns, Tried
 
-# Probabilities closer to 0 or 1 are those of pure patterns: an action that is played that rarely reveals who
-# plays it, and passes any test of the residual although there may be no equilibrium.
+# Mixed probabilities stay this far from 0 and 1. A rarer action would still reveal the player's type, and
+# could pass the residual test even if no equilibrium exists.
 EDGE = 1e-9
-# Where one variable is free: values between which its root is looked for.
+# The points that bracket the roots when a pattern has one free probability.
 NODES = np.concatenate([[EDGE], np.arange(1, 32) / 32.0, [1.0 - EDGE]])
-# Where several are: steps of Newton's method, and starts for each variable, as many as may be afforded.
+# With several free probabilities: the number of Newton steps, and the options for the number of starting
+# points per variable. The largest option within EFFORT is used.
 STEPS, STARTS = 24, (4, 3, 2, 1)
-# Steps in which a candidate has to come twice as close; and how close is close enough.
+# A Newton candidate stops if its error does not halve in PATIENCE steps, or falls below CLOSE.
 PATIENCE, CLOSE = 4, 1e-13
-# For slopes.
+# The finite-difference step for derivatives.
 SHIFT = 1e-7
-# Candidates of several variables that are tried in one search, over all beliefs: seconds.
+# The limit on Newton candidates per search, over all beliefs. It keeps a search to seconds.
 EFFORT = 12_000
-# Candidates that are looked at together, times probabilities: memory.
+# The limit on candidates times probabilities in one batch, which bounds the memory.
 AT_ONCE = 400_000
 
 
 @dataclass(slots=True, eq=False)
 class StageEquilibria:
-    """What is played at M beliefs.
+    """The best prescriptions found at M beliefs.
 
     Attributes:
-        flat: (L, M) probabilities of all slots.
-        residual: (M,) the largest gain of a type by another action, or loss by one that it mixes.
-        free: (M,) how many variables are mixed; which: (M,) which pattern of these.
+        flat: (L, M) the action probabilities of all types, flattened.
+        residual: (M,) the largest regret of any type for an action that it plays.
+        free: (M,) the number of free probabilities in the support pattern.
+        which: (M,) the pattern's index among those with that number.
     """
 
     flat: Array
@@ -55,11 +57,11 @@ class StageEquilibria:
 
 
 class Slots:
-    """Which types of which agents choose together.
+    """The layout of the flattened prescriptions, in which symmetric agents share one strategy.
 
     Args:
-        outlook: of the stage.
-        groups: agent -> its group; groups are numbered as their first agents come.
+        outlook: the stage game.
+        groups: each agent's symmetry group, numbered in order of first appearance.
     """
 
     def __init__(self, outlook: StageGame, groups: Sequence[int]) -> None:
@@ -72,7 +74,7 @@ class Slots:
             self.starts.append(self.starts[-1] + game.types[i] * game.actions[i])
 
     def split(self, flat: Array) -> list[Array]:
-        """Agent by agent (K, A, M)."""
+        """Unflatten the probabilities into one prescription (K, A, M) per agent."""
         game = self.outlook.game
         rules = [
             flat[self.starts[g] : self.starts[g + 1]].reshape(game.types[i], game.actions[i], -1)
@@ -81,7 +83,7 @@ class Slots:
         return [rules[g] for g in self.groups]
 
     def judged(self, pi: Sequence[Array], flat: Array) -> Array:
-        """(M,): the largest regret."""
+        """Return the largest regret (M,) of any type at each belief."""
         gamma = self.split(flat)
         worth = self.outlook.worth(pi, gamma, self.first)
         each = [regret(w, gamma[i]).max(axis=0) for w, i in zip(worth, self.first, strict=True)]
@@ -92,14 +94,14 @@ class Slots:
 def equilibrium(
     slots: Slots, pi: Sequence[Array], tolerance: float, last: StageEquilibria | None = None
 ) -> StageEquilibria:
-    """The first equilibrium in the order of patterns at every belief, or the best that was seen.
+    """Return the first equilibrium in pattern order at each belief, or else the best candidate.
 
     Args:
-        slots: who chooses.
-        pi: agent by agent (K, M).
-        tolerance: the largest residual of what counts as an equilibrium, in the unit of the outlook.
-        last: what was played when less of the future was known. Among patterns of as many mixed variables the
-            one of then is tried first.
+        slots: the layout of the prescriptions.
+        pi: the belief (K, M) about each agent.
+        tolerance: the largest regret allowed, in multiples of ``StageGame.unit``.
+        last: the previous sweep's result. Its pattern is tried first among those with equally many free
+            probabilities.
     """
     many, tolerance = pi[0].shape[1], tolerance * slots.outlook.unit
     classes = supports.patterns(slots.tried)
@@ -124,7 +126,7 @@ def equilibrium(
                 left = np.flatnonzero(found.residual > tolerance)
         starts = _starts(m, len(each) * max(1, left.size))
         if not starts:
-            break  # it would take too long: what is left has no equilibrium of few mixed variables
+            break  # too expensive: the remaining beliefs have no equilibrium with few mixed actions
         several = 1 if m == 0 else len(NODES) if m == 1 else starts**m
         step = max(1, AT_ONCE // max(1, slots.starts[-1] * left.size * several))
         for begin in range(0, len(each), step):
@@ -137,7 +139,7 @@ def equilibrium(
 
 
 def _starts(m: int, pairs: int) -> int:
-    """Starts for each of m variables; 0 if not even one can be afforded."""
+    """Return the number of Newton starting points per variable, or 0 if even one exceeds ``EFFORT``."""
     return 1 if m < 2 else next((s for s in STARTS if pairs * s**m <= EFFORT), 0)
 
 
@@ -152,7 +154,7 @@ def _try(
     m: int,
     starts: int,
 ) -> None:
-    """Look for equilibria of some patterns, in order, at the beliefs that are left."""
+    """Search the support patterns ``some`` for equilibria at the unsolved beliefs ``left``."""
     rows = np.repeat(np.arange(left.size), some.size)
     which = np.tile(some, left.size)
     if m == 0:
@@ -181,13 +183,13 @@ def _keep(
     tolerance: float,
     m: int,
 ) -> None:
-    """Judge candidates; of each belief take the first one that is good, or the best."""
+    """Store the first valid candidate at each belief in ``found``, or else the one with the least regret."""
     flat = each.filled(which, free)
     residual = slots.judged([p[:, left[rows]] for p in pi], flat)
-    # Of three actions or more the free probabilities may sum to more than 1.
+    # With three or more actions, the free probabilities may sum to more than 1. Reject those candidates.
     residual = np.where(np.isfinite(residual) & (flat.min(axis=0) >= 0.0), residual, np.inf)
     good = residual <= tolerance
-    # The first pattern; inside it the smallest probabilities; among what is not good the smallest residual.
+    # Sort equilibria by pattern and then by probabilities, and other candidates by residual.
     keys = [
         *(np.where(good, free[v].round(9), 0.0) for v in reversed(range(m))),
         np.where(good, which, residual),
@@ -202,7 +204,7 @@ def _keep(
 
 
 def _gaps(slots: Slots, pi: Sequence[Array], each: Patterns, which: Index, free: Array) -> Array:
-    """(m, M) how much more the action of each variable is worth than the one it takes from."""
+    """Return the payoff difference (m, M) between the two actions that each free probability mixes."""
     worth = np.concatenate(
         [
             w.reshape(-1, free.shape[1]) / slots.outlook.unit
@@ -218,7 +220,7 @@ def _gaps(slots: Slots, pi: Sequence[Array], each: Patterns, which: Index, free:
 def _roots(
     slots: Slots, pi: Sequence[Array], each: Patterns, left: Index, rows: Index, which: Index
 ) -> tuple[Index, Index, Array]:
-    """Every change of sign of the one variable, closed in on by regula falsi (Illinois)."""
+    """Find the indifference points of patterns with one free probability, by regula falsi (Illinois)."""
     nodes = NODES.size
     wide, kinds = np.repeat(rows, nodes), np.repeat(which, nodes)
     z = np.tile(NODES, rows.size)[None]
@@ -250,14 +252,14 @@ def _roots(
 
 
 def _newton(slots: Slots, pi: Sequence[Array], each: Patterns, which: Index, free: Array) -> Array:
-    """Several variables at once, from where they are. Candidates do not meet: none hangs on another."""
+    """Solve the indifference equations by Newton's method from ``free``, independently for each candidate."""
     best = np.clip(free, EDGE, 1.0 - EDGE)
     value = np.full(free.shape[1], np.inf)
     going = np.arange(free.shape[1])
     z = best.copy()
     for step in range(STEPS):
         if step % PATIENCE == 0:
-            # It comes close fast or not at all.
+            # Newton's method converges quickly or not at all, so track progress and drop slow candidates.
             before = value[going] if step else np.full(going.size, np.inf)
         f, slope = _slopes(slots, [p[:, going] for p in pi], each, which[going], z)
         size = np.abs(f).max(axis=0)
@@ -275,7 +277,7 @@ def _newton(slots: Slots, pi: Sequence[Array], each: Patterns, which: Index, fre
 
 
 def _slopes(slots: Slots, pi: Sequence[Array], each: Patterns, which: Index, z: Array) -> tuple[Array, Array]:
-    """(m, M) the gaps, and (m, m, M) how each of them moves with each variable."""
+    """Return the payoff differences (m, M) and their finite-difference Jacobian (m, m, M)."""
     m, many = z.shape
     away = np.where(z < 0.5, SHIFT, -SHIFT)
     tried = np.tile(z, m + 1)

@@ -1,4 +1,4 @@
-"""How a game over time went, by somebody who knows all types, and whether anybody could have done better."""
+"""Evaluate a dynamic game with knowledge of all types, and search for profitable deviations."""
 
 from __future__ import annotations
 
@@ -33,33 +33,34 @@ if TYPE_CHECKING:
     from vicinal.interface.game import FinishedRun
     from vicinal.runner.judge.result import Result
 
-# Laws of this family alone.
+# The names of the checks that are specific to dynamic games.
 EQUILIBRIUM, BELIEFS, PLAY = "equilibrium", "beliefs", "prescriptions"
 
 
 def judge(run: FinishedRun) -> dict[str, Any]:
-    """Solve the game again, play it again with everybody's type and secret, and look for better strategies.
+    """Solve the game again, replay it from all types and secrets, and search for better strategies.
 
-    Of a network that has fallen apart the largest part is judged.
+    If the network has split, the largest component is evaluated.
 
     Returns:
-        players: who played. actions_of: agent -> what it did, stage by stage.
-        believed, truth: agent -> what all believe of its type in the end (of two types the probability of the
-            first one), and what is true.
-        learned: the largest distance between the two.
-        payoffs: agent -> its discounted rewards. welfare, optimal_welfare: their sum, and that of a planner
-            who knows all types; None where types move.
-        residual, bellman: T1 and T2 of the tables, solved again. reached: the largest regret on the way.
-        gain: what the best of all strategies would gain over the rule, in expectation, the largest of all
-            players and types; None if too many beliefs can be reached. scale: of a game's rewards.
-        approximate: what regrets and errors of values allow it to gain where play can come to beliefs between
-            the points of the grid; 0 where it cannot.
-        astray: stages in which somebody acted otherwise than type, secret and prescription say.
-        wrong: the largest distance of a reported belief from the one that follows from the actions.
-        same_table: whether agents played by the tables that the game has.
-        drift: T5, how far the expected next belief is off the present one, where types last.
-        allowed: what a type may regret, in units of the largest reward.
-        misreported: a message for each field of an agent's result that honest play does not give.
+        players, actions_of: the players, and each one's action in every stage.
+        believed, truth: the final belief about each player's type, and the true distribution. With two types,
+            only the probability of the first is given.
+        learned: the largest difference between ``believed`` and ``truth``.
+        payoffs, welfare: each agent's discounted reward, and their sum.
+        optimal_welfare: the welfare of a planner who knows all types; None if types change.
+        residual, bellman: the largest regret and Bellman error of the recomputed tables.
+        reached: the largest regret at the beliefs that the game visited.
+        gain: the largest expected gain of any type from any deviation; None if too many beliefs are
+            reachable.
+        scale: the size of the game's rewards.
+        approximate: the gain that interpolation errors can explain; 0 if only grid points are reachable.
+        astray: the number of stages with an action that does not follow from type, secret and prescription.
+        wrong: the largest difference between a reported and a recomputed belief.
+        same_table: whether the agents' tables equal the recomputed ones.
+        drift: the largest expected change of a belief in one stage, if types are constant. It should be 0.
+        allowed: the largest regret allowed, relative to the largest reward.
+        misreported: a message for each field of an agent's result that differs from the replay.
     """
     part = run.finished_components[0]
     game = run.game.among(part.agents)
@@ -68,7 +69,7 @@ def judge(run: FinishedRun) -> dict[str, Any]:
     book = solver(game.rules, players).book()
     verdict, terms = book.verify(), book.terms
     if not _well_formed(first, typed, terms.stages):
-        first = replay(game)  # nothing can be computed from such a result; `misreported` fails the run
+        first = replay(game)  # replace the malformed result by the replay; `misreported` fails the run
     actions = [tuple(map(int, profile)) for profile in first["actions"]]
     reported = [tuple(tuple(p) for p in pi) for pi in first["beliefs"]]
     types = paying.types(typed, game.private, actions)
@@ -131,7 +132,7 @@ def _apart(ours: Any, theirs: Any) -> float:
 
 
 def _drift(typed: Any, pi: Any, gamma: Any, unexpected: str) -> float:
-    """How far a belief moves on average, agent by agent."""
+    """Return the largest expected change of a belief. Bayesian beliefs are martingales, so it should be 0."""
     worst = 0.0
     for j, (belief, rule) in enumerate(zip(pi, gamma, strict=True)):
         joint, action = public.likely(belief[:, None], rule[:, :, None])
@@ -142,7 +143,7 @@ def _drift(typed: Any, pi: Any, gamma: Any, unexpected: str) -> float:
 
 
 def laws(found: Result) -> Iterator[Check]:
-    """What is promised: an equilibrium, at every belief and of all strategies; and what came of it."""
+    """Yield the checks of the equilibrium, the beliefs and the actions, followed by welfare figures."""
     most = found.allowed * found.scale
     flaw = None if found.same_table else "the agents' policy tables differ from the recomputed ones"
     yield measured(

@@ -1,4 +1,4 @@
-"""Structured perfect Bayesian equilibria as a family: solved, told, verified and played."""
+"""The mechanism ``dynamic-game``: compute, verify and play a structured perfect Bayesian equilibrium."""
 
 from __future__ import annotations
 
@@ -25,16 +25,16 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.result import Result
     from vicinal.topologies.model import Scenario
 
-# How often the grid of a game that ends is refined, if nobody says.
+# The default limit on grid refinements for a finite game.
 REFINED = 10
-# Sets of actions that types may mix, in all combinations: memory, and seconds.
+# The limit on support patterns, which bounds the solver's memory and time.
 MOST_PATTERNS = 100_000
-# Pure patterns at all beliefs of the grid: seconds for every sweep.
+# The limit on pure patterns times grid points, which keeps a sweep to seconds.
 MOST_TRIED = 1_000_000
 
 
 class DynamicGame(Mechanism):
-    """Agents that learn from what others do, and know that others learn from what they do."""
+    """A signalling game: agents learn from the others' actions, and know that their own are observed too."""
 
     outcome = OutcomeSpec(allocation=Column("allocation", "actions_of"), payment=None)
     name = "dynamic-game"
@@ -42,7 +42,8 @@ class DynamicGame(Mechanism):
     section: ClassVar[type[Section]] = DynamicMechanism
     protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.mechanisms.dynamic.agent:play"}
     agreed = ("play_rounds", "players", "actions", "beliefs", "table", "sweeps", "residual", "reached")
-    # Whoever is silent may come back, and two games under one seal would give the first action away.
+    # Silent agents cannot be dropped: one may return, and two games with the same commitment would reveal the
+    # first action.
     leaving = frozenset({"leave"})
     deviations = DynamicGameDeviations()
     says = "the players' actions, first committed and then revealed, relayed by all agents"
@@ -52,7 +53,7 @@ class DynamicGame(Mechanism):
     }
 
     def rules(self, spec: Scenario) -> Rules:
-        """The game, and what makes its equilibrium one and the same at all agents."""
+        """Return the game and the solver settings that make all agents select the same equilibrium."""
         mechanism, environment = spec.mechanism, spec.environment
         return {
             **super().rules(spec),
@@ -68,7 +69,7 @@ class DynamicGame(Mechanism):
         }
 
     def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
-        """Whether the game can be solved in a time that somebody would wait for."""
+        """Refuse a game that is too large to solve in reasonable time, or an unsuitable belief update."""
         rules = self.rules(spec)
         game = rules["game"]
         if "agents" in game:
@@ -96,7 +97,7 @@ class DynamicGame(Mechanism):
             raise Invalid(Problem("mechanism.grid", got, expected))
 
     def forecast(self, game: Game, *, thorough: bool = False) -> Precheck:
-        """Whether there is an equilibrium at every point of the grid; the judge needs the tables as well."""
+        """Check that every grid point has an equilibrium. The tables are cached for the final evaluation."""
         from vicinal.mechanisms.dynamic.solver import solver
 
         players = playing(game.rules, sorted(game.private))
@@ -116,7 +117,7 @@ class DynamicGame(Mechanism):
     checks = later("vicinal.mechanisms.dynamic.judge:laws")
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
-        """What everybody did, stage by stage, and what all have learnt of its type."""
+        """Yield the quantities to plot: the public beliefs and each player's actions."""
         yield Quantity(
             "belief",
             "beliefs",
@@ -137,7 +138,7 @@ class DynamicGame(Mechanism):
 
 
 def spec_rules(spec: Scenario) -> Rules:
-    """The public part of the environment."""
+    """Return the public description of the scenario's game."""
     from vicinal.interface import plugins
 
     environment: Any = plugins.environment(spec.environment.kind)

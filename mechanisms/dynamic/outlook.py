@@ -1,6 +1,6 @@
-"""What an action is worth: today's reward, and the future that the beliefs which it leads to promise.
+"""The value of an action: its immediate reward plus the continuation value at the updated beliefs.
 
-The prescription under which beliefs move is the candidate itself: so this is no game of fixed payoffs.
+The belief update depends on the candidate prescription, so the stage game has no fixed payoff matrix.
 """
 
 from __future__ import annotations
@@ -23,15 +23,15 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class StageGame:
-    """A stage: what is paid now, and what is known of later.
+    """One stage of a game, with its continuation values.
 
     Attributes:
-        game: its rules.
-        grid: of beliefs, on which the future is known.
-        ahead: (points, types of all agents one after the other), what is expected from the next stage on;
-            None: there is none.
-        weight: what a reward of this stage counts.
-        unexpected: what an action says that nobody expected (``beliefs.posterior``).
+        game: the dynamic game.
+        grid: the grid of beliefs on which ``ahead`` is defined.
+        ahead: (points, types of all agents) the expected values from the next stage on; None in the last
+            stage.
+        weight: the factor applied to this stage's rewards.
+        unexpected: the update after an action of probability 0; see ``beliefs.posterior``.
         unit: the amount of reward that the tolerances of the search are relative to.
     """
 
@@ -43,10 +43,11 @@ class StageGame:
     unit: float = 1.0
 
     def worth(self, pi: Sequence[Array], gamma: Sequence[Array], whom: Sequence[int]) -> list[Array]:
-        """For each agent of ``whom`` the value of every action of every type, (K, A, M).
+        """Return the value (K, A, M) of every type and action, for each of the selected agents.
 
         Args:
-            pi: agent by agent (K, M). gamma: agent by agent (K, A, M).
+            pi: the belief (K, M) about each agent.
+            gamma: each agent's prescription (K, A, M).
         """
         game = self.game
         chances = [likely(p, g) for p, g in zip(pi, gamma, strict=True)]
@@ -110,10 +111,10 @@ class StageGame:
 
 
 def regret(worth: Array, gamma: Array) -> Array:
-    """What each type could gain over the worst action that it plays at all, (K, M).
+    """Return each type's regret (K, M) for the worst action that it plays with positive probability.
 
-    An action that is played once in a billion times counts in full: it would pass a test of the mean, and
-    reveals who plays it as surely as if it were played always.
+    Rare actions count in full. They would pass a test of the mean regret, yet reveal the type as surely as
+    frequent ones.
     """
     behind = worth.max(axis=1, keepdims=True) - worth
     found: Array = np.where(gamma > 0.0, behind, 0.0).max(axis=1)

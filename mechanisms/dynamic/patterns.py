@@ -1,9 +1,8 @@
-"""Who mixes: all patterns of supports, in the order in which equilibria are selected (spec 09, section 6).
+"""Enumerate support patterns in the order in which equilibria are selected.
 
-A *slot* is a type of an agent, or of a group of agents that play alike. A pattern says for every slot which
-actions it may play. Those with fewer mixed variables come first; among these the sets of mixed slots in
-lexicographic order, and the pure slots by the order in which the game has their actions tried, the last slot
-fastest.
+A *slot* is one type of an agent, or of a group of symmetric agents. A pattern lists the actions that each
+slot may play. Patterns are ordered by their number of free probabilities, then lexicographically by their
+mixed slots, then by the game's order of actions, with the last slot varying fastest.
 """
 
 from __future__ import annotations
@@ -22,16 +21,17 @@ if TYPE_CHECKING:
 
     Index = NDArray[np.int64]
 
-Tried = tuple[tuple[int, ...], ...]  # slot -> its actions, in the order in which they are tried
+# for each type of each agent group, the order in which its actions are tried
+Tried = tuple[tuple[int, ...], ...]
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Patterns:
-    """All patterns of as many free variables, m, in order. Probabilities of all slots are one flat list.
+    """The P support patterns with m free probabilities, in order. Each has L probabilities in total.
 
     Attributes:
-        base: (P, L) the probabilities where all free variables are 0.
-        up, down: (P, m) which probability each variable adds to, and which it takes from.
+        base: (P, L) the probabilities when all free variables are 0.
+        up, down: (P, m) the index of the probability that each variable increases, and decreases.
     """
 
     base: Array
@@ -42,7 +42,9 @@ class Patterns:
         return len(self.base)
 
     def filled(self, which: Index, free: Array) -> Array:
-        """(L, M): probabilities for a pattern (M,) and its variables (m, M) each."""
+        """Return the probabilities (L, M) for the patterns ``which`` (M,) with the variables
+        ``free`` (m, M).
+        """
         flat = np.ascontiguousarray(self.base[which].T)
         every = np.arange(len(which))
         for v in range(len(free)):
@@ -53,7 +55,7 @@ class Patterns:
 
 @functools.lru_cache(maxsize=64)
 def patterns(tried: Tried) -> tuple[Patterns, ...]:
-    """By number of free variables, from none on."""
+    """Return all support patterns, grouped by ascending number of free probabilities."""
     starts = [0, *itertools.accumulate(map(len, tried))]
     supports = [
         [(a,) for a in order]

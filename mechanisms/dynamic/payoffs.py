@@ -1,4 +1,4 @@
-"""What came of a game for everybody, by somebody who knows all types. No agent can tell."""
+"""Compute the realised payoffs of a game. This needs all types, so no agent can do it."""
 
 from __future__ import annotations
 
@@ -18,13 +18,13 @@ Profile = tuple[int, ...]
 
 
 def setting(game: Game) -> tuple[TypedGame, tuple[str, ...]]:
-    """The game that is played, and by whom."""
+    """Return the game in array form, and its players."""
     players = playing(game.rules, sorted(game.private))
     return games.of(game.rules, players), players
 
 
 def types(typed: TypedGame, own: Mapping[str, Any], actions: Sequence[Profile]) -> list[Profile]:
-    """Everybody's type in every stage, and after the last one."""
+    """Return the type profile in every stage and after the last one."""
     here = tuple(int(own[i]["type"]) for i in typed.agents)
     found = [here]
     for stage, profile in enumerate(actions):
@@ -38,7 +38,7 @@ def types(typed: TypedGame, own: Mapping[str, Any], actions: Sequence[Profile]) 
 
 
 def payoffs(game: Game, amounts: Amounts) -> dict[str, float]:
-    """Agent -> its discounted rewards; of an endless game times 1 - delta, as of one round."""
+    """Return each agent's discounted reward. For an endless game it is normalised by 1 - delta."""
     typed, players = setting(game)
     actions = [tuple(map(int, profile)) for profile in zip(*(amounts[i] for i in players), strict=True)]
     weight = 1.0 - typed.delta if game.rules["endless"] else 1.0
@@ -50,7 +50,7 @@ def payoffs(game: Game, amounts: Amounts) -> dict[str, float]:
 
 
 def best_stage(game: Game) -> dict[str, list[float]] | None:
-    """What maximises the sum of all rewards, stage by stage; None where types move."""
+    """Return the actions that maximise the total reward in each stage; None if types change."""
     typed, players = setting(game)
     if not typed.static:
         return None

@@ -1,8 +1,8 @@
-"""Everything that play can come to, and the best that an agent can do there against the others' equilibrium.
+"""Enumerate the reachable beliefs, and compute an agent's best response to the equilibrium.
 
-Public beliefs follow from public actions and prescriptions, whoever deviates. So an agent faces a decision
-problem whose state are the public beliefs and its own type: its best strategy of all, however clever, is
-found by going back through the beliefs that can be reached.
+Public beliefs depend only on the actions and the prescriptions, even if an agent deviates. An agent therefore
+faces a Markov decision problem whose state is the public beliefs and its own type. Backward induction over
+the reachable beliefs finds the best of all its strategies.
 """
 
 from __future__ import annotations
@@ -22,19 +22,20 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.dynamic.arrays import Array
     from vicinal.mechanisms.dynamic.book import Beliefs, PolicyBook
 
-# Beliefs that are looked at in all; play that can come to more is not judged.
+# The most beliefs to enumerate. Larger games are not searched for deviations.
 MOST = 4000
-# Beliefs that differ by less are one: rounding.
+# Beliefs that agree to this many decimals are merged.
 SAME = 12
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class BeliefNode:
-    """Beliefs that can be reached.
+    """One reachable belief state.
 
     Attributes:
-        pi: agent by agent. gamma: the prescriptions there, agent by agent (K, A).
-        then: action profile -> where the next stage begins.
+        pi: the belief about each agent.
+        gamma: each agent's prescription (K, A) at these beliefs.
+        then: action profile -> the index of the resulting node in the next stage.
     """
 
     pi: Beliefs
@@ -44,7 +45,7 @@ class BeliefNode:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class ReachableBeliefs:
-    """All of them, stage by stage from the prior on; after the last stage beliefs without prescriptions.
+    """The beliefs reachable from the prior, by stage. Those after the last stage have no prescriptions.
 
     Attributes:
         regret: the largest residual of a prescription.
@@ -58,13 +59,13 @@ class ReachableBeliefs:
 
     @property
     def beliefs(self) -> list[Beliefs]:
-        """Those at which somebody's future is read off a table."""
+        """The reachable beliefs at which values are read from a table."""
         every = [node.pi for stage in self.stages for node in stage]
         return [*every, *self.last] if self.book.terms.endless else every
 
     @property
     def off(self) -> float:
-        """How far one of them is from the grid at most; what is on it has exact values."""
+        """The largest distance of a reachable belief from the grid. Values are exact only on the grid."""
         worst = 0.0
         for j, axis in enumerate(self.book.grid.axes):
             own = np.unique(np.array([pi[j] for pi in self.beliefs]), axis=0)
@@ -73,12 +74,11 @@ class ReachableBeliefs:
         return worst
 
     def worth(self, i: int, choose: Callable[[Array, Array, int, int], float]) -> Array:
-        """What an agent expects from the start on, by type, (K,).
+        """Return an agent's expected total payoff (K,) for each initial type.
 
         Args:
-            i: the agent's place.
-            choose: (value of every action, prescriptions of all its types (K, A), type, stage) -> what the
-                agent gets there.
+            i: the agent's index.
+            choose: its strategy, as a function (action values, prescriptions (K, A), type, stage) -> value.
         """
         game, first = self.book.game, sum(self.book.game.types[:i])
         ahead = self.after[:, first : first + game.types[i]]
@@ -93,11 +93,10 @@ class ReachableBeliefs:
         return result
 
     def allowed(self) -> float:
-        """What a strategy can gain at most, by regrets and errors of values at all these beliefs.
+        """Bound the gain of any deviation by the regrets and Bellman errors at the reachable beliefs.
 
-        Where a type regrets r, and the table is off by e from what the prescriptions are worth, the best
-        strategy is above the table by no more than r + e, and the rule below it by no more than e, beside
-        delta times the same of the next stage.
+        With regret r and Bellman error e, the best strategy is at most r + e above the table's value, and the
+        prescribed strategy at most e below it. The next stage's bound is added, discounted by delta.
         """
         found, ahead = 0.0, self.after
         for stage in reversed(range(len(self.stages))):
@@ -115,7 +114,7 @@ class ReachableBeliefs:
         return found
 
     def _actions(self, node: BeliefNode, i: int, ahead: Array) -> Array:
-        """(K, A): what every action of every type is worth."""
+        """Return the value (K, A) of each type and action of agent i at a node."""
         game, weight = self.book.game, self.book.outlook(None).weight
         q = np.zeros((game.types[i], game.actions[i]))
         others = [j for j in range(len(game.agents)) if j != i]
@@ -138,10 +137,10 @@ class ReachableBeliefs:
 
 
 def reach(book: PolicyBook) -> ReachableBeliefs | None:
-    """Follow every action profile from the prior on.
+    """Enumerate the beliefs that any sequence of actions can reach from the prior.
 
-    If that leads to more than MOST beliefs: None; of an endless game the stages before, since its table says
-    what follows.
+    If there are more than ``MOST``, return None. An endless game is truncated instead, because its table
+    gives the continuation values.
     """
     game, terms = book.game, book.terms
     level: list[Beliefs] = [game.prior]
@@ -176,7 +175,7 @@ def reach(book: PolicyBook) -> ReachableBeliefs | None:
 
 
 def _read(book: PolicyBook, stage: int, beliefs: list[Beliefs]) -> Array:
-    """What the tables say that a stage and all later ones are worth there, (M, K of all)."""
+    """Interpolate the values (M, types of all agents) from ``stage`` on at the given beliefs."""
     table = book.ahead(stage - 1)
     if table is None:
         return np.zeros((len(beliefs), sum(book.game.types)))
@@ -185,17 +184,17 @@ def _read(book: PolicyBook, stage: int, beliefs: list[Beliefs]) -> Array:
 
 
 def played(q: Array, gamma: Array, x: int, stage: int) -> float:
-    """By the rule."""
+    """Return the expected value of following the prescription."""
     return float(q @ gamma[x])
 
 
 def best(q: Array, gamma: Array, x: int, stage: int) -> float:
-    """The best of all strategies."""
+    """Return the value of the best action."""
     return float(q.max())
 
 
 def gain(everything: ReachableBeliefs) -> float:
-    """The most that any type of any agent gains by the best strategy over the rule, from the start on."""
+    """Return the largest expected gain that any type of any agent can get by deviating."""
     gains = [
         everything.worth(i, best) - everything.worth(i, played)
         for i in range(len(everything.book.game.agents))

@@ -1,4 +1,4 @@
-"""Backward recursion over a grid of beliefs: one stage from the next (spec 09, sections 3, 4 and 7)."""
+"""Backward recursion on a grid of beliefs: compute each stage from the values of the next."""
 
 from __future__ import annotations
 
@@ -21,11 +21,11 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class PolicyTable:
-    """One stage, at every point of the grid.
+    """The values and prescriptions of one stage at every grid point.
 
     Attributes:
-        values: (points, types of all agents one after the other): V.
-        theta: (points, probabilities of all agents, types and actions one after the other).
+        values: (points, types of all agents) the value function V.
+        theta: (points, L) the action probabilities, flattened over agents, types and actions.
     """
 
     values: Array
@@ -33,7 +33,7 @@ class PolicyTable:
 
 
 def split(game: TypedGame, theta: Array) -> list[Array]:
-    """Agent by agent the prescriptions (K, A, M) of (M, L)."""
+    """Unflatten ``theta`` (M, L) into one prescription (K, A, M) per agent."""
     found, start = [], 0
     for k, a in zip(game.types, game.actions, strict=True):
         found.append(np.ascontiguousarray(theta[:, start : start + k * a].T).reshape(k, a, -1))
@@ -42,12 +42,12 @@ def split(game: TypedGame, theta: Array) -> list[Array]:
 
 
 def joined(parts: Sequence[Array]) -> Array:
-    """The inverse of ``split``, and the same of values (K, M)."""
+    """Flatten the agents' prescriptions (K, A, M) or values (K, M) into M rows; the inverse of ``split``."""
     return np.ascontiguousarray(np.concatenate([p.reshape(-1, p.shape[-1]) for p in parts]).T)
 
 
 def evaluate(outlook: StageGame, pi: Sequence[Array], theta: Array) -> tuple[Array, Array]:
-    """What these prescriptions are worth, (M, types of all), and the largest regret of any type, (M,)."""
+    """Return the values (M, types of all agents) of the prescriptions, and the largest regret (M,)."""
     game = outlook.game
     gamma = split(game, theta)
     worth = outlook.worth(pi, gamma, range(len(pi)))
@@ -57,13 +57,13 @@ def evaluate(outlook: StageGame, pi: Sequence[Array], theta: Array) -> tuple[Arr
 
 
 class Sweep:
-    """Solves stage after stage.
+    """A solver for successive stages of the backward recursion.
 
-    Agents that can be exchanged are solved for in one order of their beliefs only, and play alike where they
-    are believed to be alike.
+    A symmetric game is solved only for sorted beliefs, and agents with equal beliefs get the same strategy.
 
     Args:
-        game: the rules. grid: of beliefs. tolerance: of an equilibrium, in units of a round's reward.
+        game, grid: the game and its grid of beliefs.
+        tolerance: the largest regret allowed, relative to the reward of one stage.
     """
 
     def __init__(self, game: TypedGame, grid: BeliefGrid, tolerance: float) -> None:
@@ -72,7 +72,7 @@ class Sweep:
         where = np.array(np.unravel_index(np.arange(grid.size), grid.shape))
         self.order = np.argsort(where, axis=0, kind="stable") if game.alike else None
         ordered = np.sort(where, axis=0) if game.alike else where
-        # The point at which the same agents have these beliefs in ascending order.
+        # For each grid point, the index of the point with the same beliefs in ascending order.
         self.source = sum(ordered[j] * grid.strides[j] for j in range(len(where)))
         classes: dict[tuple[int, ...], list[int]] = {}
         for point in np.unique(self.source).tolist():
@@ -81,7 +81,7 @@ class Sweep:
         self.last: dict[tuple[int, ...], StageEquilibria] = {}
 
     def back(self, outlook: StageGame) -> tuple[PolicyTable, Array]:
-        """The stage before, and the residual at every point."""
+        """Solve one stage, and return its table and the regret at every grid point."""
         game, size = self.game, self.grid.size
         theta = np.zeros((size, sum(k * a for k, a in zip(game.types, game.actions, strict=True))))
         residual = np.zeros(size)
@@ -103,7 +103,7 @@ class Sweep:
 
 
 def groups_of(keys: Sequence[object], *, alike: bool) -> tuple[int, ...]:
-    """Agent -> its group: of neighbours in order with the same key."""
+    """Return each agent's group. In a symmetric game, consecutive agents with equal keys share one."""
     if not alike:
         return tuple(range(len(keys)))
     starts = [k > 0 and bool(keys[k] != keys[k - 1]) for k in range(len(keys))]

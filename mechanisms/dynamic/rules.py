@@ -1,6 +1,6 @@
-"""A game of private types as arrays: who can be what and do what, what it pays, and how types move.
+"""A game with private types in array form: types, actions, rewards and transitions.
 
-It is made of the public rules and the ids of those who play. Axes of arrays follow the ids, ascending.
+It is built from the public rules and the players' ids. Array axes follow the ids in ascending order.
 """
 
 from __future__ import annotations
@@ -24,18 +24,19 @@ CONTRIBUTION = "contribution"
 
 @dataclass(frozen=True, slots=True, eq=False)
 class TypedGame:
-    """One game.
+    """A dynamic game with private types. Each tuple has one entry per agent.
 
     Attributes:
-        agents: ids, ascending.
-        types, actions: how many each agent has.
-        rewards: agent by agent, of shape (types of all, actions of all).
-        kernels: agent by agent Q(x' | x, a), of shape (actions of all, types, types); None: types last.
-        prior: agent by agent, the pmf of its first type.
-        delta: the discount, in [0, 1).
-        tried: agent by agent and type by type, the order in which its actions are tried (spec 09, section 6).
-        alone: whether an agent's reward hangs on its own type only.
-        alike: whether agents can be exchanged, so that equal beliefs call for equal strategies.
+        agents: the ids, ascending.
+        types, actions: the numbers of types and actions.
+        rewards: arrays indexed by all agents' types and then all agents' actions.
+        kernels: Q(x' | x, a), indexed by all actions, the type and the next type; None if the type is
+            constant.
+        prior: the distributions of the initial types.
+        delta: the discount factor, in [0, 1).
+        tried: for each type, the order in which the solver tries its actions.
+        alone: whether every agent's reward is independent of the others' types.
+        alike: whether the game is symmetric, so that equal beliefs give equal strategies.
     """
 
     agents: tuple[AgentId, ...]
@@ -62,21 +63,21 @@ class TypedGame:
 
     @property
     def static(self) -> bool:
-        """Whether nobody's type ever moves."""
+        """Whether all types are constant over time."""
         return all(kernel is None for kernel in self.kernels)
 
     def profiles(self) -> list[tuple[int, ...]]:
-        """All action profiles."""
+        """Return all action profiles."""
         return list(itertools.product(*map(range, self.actions)))
 
     @property
     def scale(self) -> float:
-        """The largest reward, whatever its sign."""
+        """The largest absolute reward."""
         return max(float(np.abs(reward).max()) for reward in self.rewards)
 
 
 def of(rules: Mapping[str, Any], agents: Sequence[AgentId]) -> TypedGame:
-    """The game that these agents play by the public rules."""
+    """Build the game for these agents from the public rules."""
     return _of(json.dumps(rules["game"], sort_keys=True), tuple(sorted(agents)))
 
 
@@ -88,9 +89,10 @@ def _of(text: str, agents: tuple[AgentId, ...]) -> TypedGame:
 
 
 def _contribution(game: Mapping[str, Any], agents: tuple[AgentId, ...]) -> TypedGame:
-    """Chapter 6, (6.22): who contributes pays its cost and has the good; the others have it if somebody does.
+    """Build the contribution game (Sinha's thesis, equation 6.22).
 
-    Action 1 contributes. The type of the highest cost comes first.
+    All players get the good if at least one contributes, and each contributor pays its cost. Action 1 is to
+    contribute. Types are ordered by decreasing cost.
     """
     n, costs = len(agents), game["costs"]
     types, rewards = len(costs), []
@@ -101,7 +103,7 @@ def _contribution(game: Mapping[str, Any], agents: tuple[AgentId, ...]) -> Typed
             given = at[n:]
             reward[at] = 1.0 - costs[at[i]] if given[i] else float(any(given))
         rewards.append(reward)
-    # Whoever has the lowest cost is expected to contribute, all others are not.
+    # Try contributing first for the type with the lowest cost, and waiting first for the others.
     tried = ((0, 1),) * (types - 1) + ((1, 0),)
     priors = game.get("priors", {})
     return TypedGame(
@@ -117,7 +119,7 @@ def _contribution(game: Mapping[str, Any], agents: tuple[AgentId, ...]) -> Typed
 
 
 def _tables(game: Mapping[str, Any], agents: tuple[AgentId, ...]) -> TypedGame:
-    """Everything spelt out, agent by agent."""
+    """Build a game from each player's explicit tables."""
     own = [game["agents"][i] for i in agents]
     return TypedGame(
         agents,
@@ -132,7 +134,7 @@ def _tables(game: Mapping[str, Any], agents: tuple[AgentId, ...]) -> TypedGame:
 
 
 def _alike(game: TypedGame) -> bool:
-    """Whether the game stays the same when two neighbouring agents change places."""
+    """Return whether the game is symmetric: swapping any two consecutive agents leaves it unchanged."""
     n = len(game.agents)
     if (
         n < 2

@@ -1,4 +1,4 @@
-"""The sections of a scenario in which agents with private types play over time."""
+"""The scenario sections of dynamic games."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from vicinal.topologies.values import AgentId, Number, crossed, number
 if TYPE_CHECKING:
     from vicinal.topologies.model import Scenario
 
-# What a sum of probabilities may be off 1.
+# The largest error allowed in a sum of probabilities.
 WHOLE = 1e-12
 
 
@@ -39,7 +39,7 @@ PMF = "a list of numbers >= 0 whose sum is 1, one for every type"
 
 
 class HorizonSection(Section):
-    """What every game over time has."""
+    """The keys shared by all dynamic games: the discount factor and the horizon."""
 
     delta: float = Field(default=0.9, ge=0, lt=1, description="a number in [0, 1): the discount factor")
     stages: int = Field(
@@ -52,8 +52,9 @@ class HorizonSection(Section):
 
 
 class ContributionEnvironment(HorizonSection):
-    """Whoever contributes pays its cost; all have the good, which is worth 1, if somebody does. Costs are
-    private."""
+    """A public good of value 1, provided if any player contributes. Each contributor pays its
+    private cost.
+    """
 
     kind: Literal["contribution"] = Field(description="the name of an environment")
     costs: Annotated[tuple[Number, ...], Field(strict=False, min_length=2, max_length=4)] = Field(
@@ -80,7 +81,7 @@ class ContributionEnvironment(HorizonSection):
 
 
 class Player(Section):
-    """One agent of a game that is spelt out."""
+    """One player of a game that is given as tables."""
 
     types: Names = Field(description="a list of names, at least one: the possible types")
     actions: Names = Field(description="a list of names, at least one: the possible actions")
@@ -100,7 +101,7 @@ class Player(Section):
 
 
 class TypedEnvironment(HorizonSection):
-    """A game of two players or more with everything spelt out."""
+    """A game of two or more players, given as tables."""
 
     kind: Literal["typed-game"] = Field(description="the name of an environment")
     players: Annotated[dict[AgentId, Player], Field(min_length=2)] = Field(
@@ -109,12 +110,12 @@ class TypedEnvironment(HorizonSection):
 
     @classmethod
     def located(cls, rest: tuple[str | int, ...]) -> tuple[tuple[str | int, ...], type[BaseModel]]:
-        """Within a player's table."""
+        """Return an error's location and its model, which is ``Player`` inside a player's table."""
         return rest, Player if len(rest) > 2 and rest[0] == "players" else cls
 
 
 class DynamicMechanism(Section):
-    """A structured perfect Bayesian equilibrium: prescriptions for every public belief."""
+    """The solver settings for a structured perfect Bayesian equilibrium."""
 
     name: Literal["dynamic-game"] = Field(description="the name of a mechanism")
     grid: int = Field(

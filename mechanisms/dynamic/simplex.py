@@ -1,8 +1,8 @@
-"""Grids of beliefs, and what is linear between their points.
+"""Grids of beliefs, with piecewise linear interpolation.
 
-A belief about an agent of K types is a point of a simplex. Its grid are the pmfs of multiples of 1/n; the end
-points, which say that a type is known, are among them. Between grid points functions are linear on the
-simplices of Freudenthal's triangulation, and multilinear over several agents: of two types, bilinear.
+A belief over K types is a point of a simplex. The grid holds the distributions whose probabilities are
+multiples of 1/n, including the vertices, where the type is known. Interpolation is linear on Freudenthal's
+triangulation for each agent, and multilinear across agents.
 """
 
 from __future__ import annotations
@@ -26,12 +26,12 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Simplex:
-    """The grid of one agent's beliefs.
+    """The grid of beliefs about one agent.
 
     Attributes:
-        steps: n; of two types there may be points in between.
-        points: (G, K), rows sum to 1; of two types the first one's probability ascends.
-        place: where a lattice point is among them, by its code.
+        steps: the number of intervals, n. With two types the grid may have extra points.
+        points: (G, K) the distributions. With two types they are sorted by the first probability.
+        place: a map from a lattice point's integer code to its index in ``points``.
     """
 
     steps: int
@@ -39,7 +39,7 @@ class Simplex:
     place: Index
 
     def between(self, belief: Array) -> tuple[list[Index], list[Array]]:
-        """The K grid points around every belief, and their weights.
+        """Return the K grid points around each belief, and their interpolation weights.
 
         Args:
             belief: (K, M).
@@ -52,7 +52,7 @@ class Simplex:
             low = np.minimum(np.searchsorted(known, belief[0], side="right") - 1, len(known) - 2)
             part = (belief[0] - known[low]) / (known[low + 1] - known[low])
             return [low, low + 1], [1.0 - part, part]
-        # Partial sums turn the simplex into one of ascending coordinates, where the triangulation is plain.
+        # Partial sums map the simplex to ascending coordinates, where the triangulation is simple.
         high = [self.steps * belief[0]]
         for k in range(1, types - 1):
             high.append(high[-1] + self.steps * belief[k])
@@ -63,7 +63,7 @@ class Simplex:
         code = np.zeros(many, np.int64)
         for k in range(types - 1):
             code += low[k].astype(np.int64) * int(radix[k])
-        # Of equal rests the later coordinate goes first, which keeps the sums ascending.
+        # If fractional parts tie, increment the later coordinate first, so that the sums stay ascending.
         order = types - 2 - np.argsort(-rest[::-1], axis=0, kind="stable")
         falling = np.take_along_axis(rest, order, axis=0)
         places, weights, above = [self.place[code]], [1.0 - falling[0]], code
@@ -76,13 +76,15 @@ class Simplex:
 
 @functools.lru_cache(maxsize=64)
 def simplex(types: int, steps: int, more: tuple[float, ...] = ()) -> Simplex:
-    """The grid of pmfs over so many types, in multiples of 1/steps; of two types with more probabilities of
-    the first one."""
+    """Return the grid of distributions over ``types`` types, in multiples of 1/steps.
+
+    With two types, ``more`` lists extra probabilities of the first type.
+    """
     if types == 2:
         first = sorted({*(k / steps for k in range(steps + 1)), *more})
         return Simplex(steps, np.array([(p, 1.0 - p) for p in first]), np.zeros(0, np.int64))
     radix = (steps + 1) ** np.arange(types - 1)
-    place = np.zeros((steps + 1) ** (types - 1), np.int64)  # what is no lattice point is never weighed
+    place = np.zeros((steps + 1) ** (types - 1), np.int64)  # codes outside the lattice always get weight 0
     points: list[list[float]] = []
     for sums in itertools.combinations_with_replacement(range(steps + 1), types - 1):
         place[int((np.array(sums, int) * radix).sum())] = len(points)
@@ -93,11 +95,11 @@ def simplex(types: int, steps: int, more: tuple[float, ...] = ()) -> Simplex:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class BeliefGrid:
-    """All combinations of the agents' grids.
+    """The Cartesian product of the agents' belief grids.
 
     Attributes:
-        axes: one an agent.
-        strides: what a step on an agent's axis is in the list of all points.
+        axes: one grid per agent.
+        strides: the stride of each axis in the flat list of points.
     """
 
     axes: tuple[Simplex, ...]
@@ -105,33 +107,31 @@ class BeliefGrid:
 
     @property
     def shape(self) -> tuple[int, ...]:
-        """Points an agent."""
+        """The number of grid points for each agent."""
         return tuple(len(axis.points) for axis in self.axes)
 
     @property
     def size(self) -> int:
-        """Points in all."""
+        """The total number of grid points."""
         return int(np.prod(self.shape))
 
     def bytes(self, actions: Sequence[int]) -> int:
-        """What a table on it takes: values and prescriptions of agents with so many actions."""
+        """Return the size in bytes of a policy table on this grid, given each agent's number of actions."""
         types = [axis.points.shape[1] for axis in self.axes]
         probabilities = sum(k * a for k, a in zip(types, actions, strict=True))
         return 8 * self.size * int(sum(types) + probabilities)
 
     def beliefs(self) -> list[Array]:
-        """Agent by agent (K, size): the belief about it at every point."""
+        """Return the belief (K, size) about each agent at every grid point."""
         at = np.unravel_index(np.arange(self.size), self.shape)
         return [np.ascontiguousarray(axis.points[k].T) for axis, k in zip(self.axes, at, strict=True)]
 
     def read(self, table: Array, around: Sequence[tuple[list[Index], list[Array]]]) -> Array:
-        """What a table holds at beliefs between the points.
+        """Interpolate a table at M beliefs, and return an array (M, C).
 
         Args:
-            table: (size, C).
-            around: agent by agent what ``Simplex.between`` says.
-        Returns:
-            (M, C)
+            table: (size, C) the values at the grid points.
+            around: the result of ``Simplex.between`` for each agent.
         """
         found: Array | None = None
         for corner in itertools.product(*(range(len(places)) for places, _ in around)):
@@ -145,8 +145,7 @@ class BeliefGrid:
 
 @functools.lru_cache(maxsize=32)
 def grid(types: tuple[int, ...], steps: int, more: tuple[tuple[float, ...], ...] = ()) -> BeliefGrid:
-    """The grid over the beliefs about agents of so many types; ``more`` as ``simplex`` has it, agent by
-    agent."""
+    """Return the joint belief grid, given each agent's number of types and extra points (``more``)."""
     axes = tuple(simplex(k, steps, more[j] if more else ()) for j, k in enumerate(types))
     sizes = [len(axis.points) for axis in axes]
     strides = tuple(int(np.prod(sizes[j + 1 :])) for j in range(len(sizes)))

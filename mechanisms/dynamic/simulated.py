@@ -1,4 +1,4 @@
-"""Games over time in simulation: two players on any graph, the others pass on."""
+"""Random dynamic games for ``vicinal simulate``: two players on any graph, with the others as relays."""
 
 from __future__ import annotations
 
@@ -52,5 +52,5 @@ def _draw(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Priva
     return rules, own
 
 
-# Whoever leaves may be a player, and one alone has no game.
+# No agent may leave: it could be one of the two players, which would end the game.
 WORKLOADS: Mapping[str, Workload] = {"rounds": Workload(_draw, directed=True, may_lose=lambda rules: False)}

@@ -1,4 +1,4 @@
-"""From a game to its book: backward recursion, sweep by sweep, on a grid that is refined where play goes."""
+"""Compute a game's policy tables by backward recursion, refining the grid at reachable beliefs."""
 
 from __future__ import annotations
 
@@ -22,21 +22,22 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.dynamic.rules import TypedGame
     from vicinal.node.protocol.part import AgentId
 
-# The largest change of a value, in units of the largest reward, at which the endless recursion is at rest.
+# An endless recursion has converged when no value changes by more than this fraction of the largest reward.
 STILL = 1e-8
-# An endless recursion whose patterns stand still approaches its limit by delta a sweep, and is carried there
-# at once; not before so many sweeps, and not while values change by more than that.
+# Once the supports stop changing, an endless recursion converges at the rate delta and can be extrapolated.
+# Extrapolate only after PATIENCE sweeps, and only if the relative change is at most SLOW.
 PATIENCE, SLOW = 20, 0.1
-# Probabilities closer to 0 or 1 are those of a pure pattern.
+# A probability within this distance of 0 or 1 counts as pure.
 PURE = 1e-6
 
 
 @dataclass(frozen=True, slots=True)
 class SweepSummary:
-    """How a sweep went.
+    """The progress of one sweep.
 
     Attributes:
-        change: the largest change of a value. residual: the largest regret at any belief.
+        change: the largest change of a value.
+        residual: the largest regret at any belief.
     """
 
     change: float
@@ -44,7 +45,7 @@ class SweepSummary:
 
 
 class Solver:
-    """Solves a game once in a process (``solver``), as far as somebody has asked for.
+    """A lazy solver that runs sweeps on demand. ``solver`` shares one per game within a process.
 
     Attributes:
         swept: the sweeps so far.
@@ -57,7 +58,7 @@ class Solver:
         self._book: PolicyBook | None = None
 
     def sweep(self, k: int) -> SweepSummary | None:
-        """The k-th one, from 0; None if there are not as many."""
+        """Return the summary of sweep k (from 0), or None if the solver finishes earlier."""
         while self._book is None and len(self.swept) <= k:
             try:
                 self.swept.append(next(self._work))
@@ -66,14 +67,14 @@ class Solver:
         return self.swept[k] if k < len(self.swept) else None
 
     def book(self) -> PolicyBook:
-        """All tables."""
+        """Finish solving, and return all policy tables."""
         while self._book is None:
             self.sweep(len(self.swept))
         return self._book
 
 
 def solver(rules: Mapping[str, Any], agents: Sequence[AgentId]) -> Solver:
-    """That of the game that these agents play by these public rules."""
+    """Return the cached solver for the game with these rules and players."""
     told = {"game": rules["game"], "terms": asdict(SolverSettings.of(rules))}
     return _solver(json.dumps(told, sort_keys=True), tuple(sorted(agents)))
 
@@ -85,9 +86,11 @@ def _solver(text: str, agents: tuple[AgentId, ...]) -> Solver:
 
 
 def _solving(game: TypedGame, terms: SolverSettings) -> Generator[SweepSummary, None, PolicyBook]:
-    """Solve; then see which beliefs play can come to, make them points of the grid, and solve again until
-    they stay. Values are then exact wherever play goes, whoever deviates, and read between points nowhere. If
-    that leads to a point without an equilibrium the last book without one stays."""
+    """Solve the game, add the reachable beliefs to the grid, and repeat until all of them are on it.
+
+    Values then need no interpolation, even after a deviation. If a refined grid has a point without an
+    equilibrium, the previous solution is returned.
+    """
     more, last = _started(game), None
     most = terms.tolerance * terms.scale(game)
     for turn in range(terms.refine + 1):
@@ -139,7 +142,7 @@ def _endless(
         step = table.values if ahead is None else table.values - ahead
         ahead, before = table.values, pattern
         if settled and since >= patience and change <= SLOW * terms.scale(game):
-            # Where that did not help the last time there are other ways than the slow one.
+            # Wait twice as long if the previous extrapolation did not halve the change.
             patience = 2 * patience if change > 0.5 * carried else patience
             ahead, carried, since = ahead + step * (game.delta / (1.0 - game.delta)), change, 0
     return [table]
@@ -150,12 +153,12 @@ def _change(values: Array, before: Array | None) -> float:
 
 
 def _started(game: TypedGame) -> More:
-    """The prior is a belief that play comes to."""
+    """Return the initial extra grid points: the priors, which are always reached."""
     return _shared(game, [{p[0]} if len(p) == 2 else set() for p in game.prior])
 
 
 def _reached(book: PolicyBook) -> More | None:
-    """What is to be on the grid; None if it is, or if play can come to too much."""
+    """Return the reachable beliefs as extra grid points; None if refinement is unnecessary or infeasible."""
     everything = reach.reach(book)
     if everything is None or everything.off <= ON or any(k > 2 for k in book.game.types):
         return None
@@ -165,7 +168,7 @@ def _reached(book: PolicyBook) -> More | None:
 
 
 def _shared(game: TypedGame, own: list[set[float]]) -> More:
-    """Agents that can be exchanged have one grid."""
+    """Sort the extra grid points. In a symmetric game, all agents share their union."""
     if game.alike:
         own = [set().union(*own)] * len(own)
     return tuple(tuple(sorted(points)) for points in own)

@@ -1,4 +1,4 @@
-"""Ways not to play the equilibrium. Agents import this."""
+"""Deviation strategies for dynamic games. Agent processes import this module."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 class ActionStrategy(Strategy):
-    """The base: with probability ``size`` in every stage do something else; 0 to 1, honest at 0."""
+    """Base class for strategies that deviate with probability ``size`` in each stage (honest at 0)."""
 
     honest = 0.0
     sizes = (0.0, 0.25, 0.5, 0.75, 1.0)
@@ -27,27 +27,27 @@ class ActionStrategy(Strategy):
         super().__init__(size, seed)
 
     def act(self, gamma: Array, kind: int, stage: int) -> Array:
-        """The probabilities of the own actions.
+        """Return the agent's action probabilities.
 
         Args:
-            gamma: (K, A) what the equilibrium prescribes to every type of this agent.
-            kind: the type that it has. stage: from 0.
+            gamma: (K, A) the equilibrium prescription for each of the agent's types.
+            kind: its true type.
+            stage: counted from 0.
         """
         mixed: Array = (1.0 - self.size) * gamma[kind] + self.size * self.instead(gamma, kind, stage)
         return mixed
 
     def instead(self, gamma: Array, kind: int, stage: int) -> Array:
-        """What it does when it does not play by the rule."""
+        """Return the action probabilities to use when deviating."""
         own: Array = gamma[kind]
         return own
 
 
 class Pretend(ActionStrategy):
-    """Act as the next type would, the last one as the first, with probability ``size`` in every stage; honest
-    at 0."""
+    """Imitate the next type, in cyclic order, with probability ``size`` in every stage; honest at 0."""
 
     def instead(self, gamma: Array, kind: int, stage: int) -> Array:
-        """The prescription of another type."""
+        """Return the prescription of the next type."""
         other: Array = gamma[(kind + 1) % len(gamma)]
         return other
 
@@ -56,7 +56,7 @@ class First(ActionStrategy):
     """Take the first action (do not contribute) with probability ``size`` in every stage; honest at 0."""
 
     def instead(self, gamma: Array, kind: int, stage: int) -> Array:
-        """The first action."""
+        """Choose the first action."""
         return _only(gamma, 0)
 
 
@@ -64,16 +64,17 @@ class Last(ActionStrategy):
     """Take the last action (contribute) with probability ``size`` in every stage; honest at 0."""
 
     def instead(self, gamma: Array, kind: int, stage: int) -> Array:
-        """The last action."""
+        """Choose the last action."""
         return _only(gamma, gamma.shape[1] - 1)
 
 
 class Delay(ActionStrategy):
-    """Take the first action in the first stage only, with probability ``size``, and play by the rule then: a
-    false signal; honest at 0."""
+    """Send a false signal: take the first action with probability ``size`` in the first stage only; honest at
+    0.
+    """
 
     def instead(self, gamma: Array, kind: int, stage: int) -> Array:
-        """The first action, once."""
+        """Choose the first action in the first stage, and follow the prescription afterwards."""
         own: Array = gamma[kind]
         return own if stage else _only(gamma, 0)
 
@@ -93,5 +94,5 @@ def _only(gamma: Array, action: int) -> Array:
 
 
 def acting(part: AgentConfig, resume: Any, strategy: Strategy) -> Generator[Say, Heard, DynamicGameResult]:
-    """What a liar plays. A strategy without ``act`` has nothing to say here, and is honest."""
+    """Run the protocol for a deviating agent. A strategy without an ``act`` method plays honestly."""
     return play(part, resume, getattr(strategy, "act", None))

@@ -1,4 +1,4 @@
-"""One agent solves, all verify: tables go from neighbour to neighbour as soon as they are there."""
+"""Flood the policy tables from the one agent that solves the game to the others, which verify them."""
 
 from __future__ import annotations
 
@@ -18,25 +18,25 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.dynamic.solver import Solver
     from vicinal.node.protocol.part import AgentId
 
-# No round has a larger number.
+# An upper bound on round numbers.
 NEVER = 2**62
-# Grid points beside the even ones that somebody may tell of, for each agent.
+# The most extra grid points per agent that a message may contain.
 MOST = 2000
 
 
 def tell(
     me: AgentId, teller: AgentId, solver: Solver, diameter: int
 ) -> Generator[Say, Heard, tuple[PolicyBook, int]]:
-    """Solve one sweep a round, or listen; know the whole book in the end.
+    """Solve the game if this agent is ``teller``; otherwise receive and relay the tables.
 
-    In every round the teller makes a sweep, or says a table once all are there; all others say what they have
-    first heard in the round before. So a table is everywhere D rounds later, and the one that is marked as
-    the last says in which round that is.
+    The solving agent runs one sweep per round and then broadcasts one table per round. The others forward
+    each new table in the next round, so it reaches all agents within ``diameter`` rounds. The last table is
+    flagged and determines the final round.
 
-    Guarantee, on every strongly connected graph: all leave in the same round, with the same book.
+    On any strongly connected graph, all agents finish in the same round with the same tables.
 
     Returns:
-        The book, and the number of sweeps.
+        The policy tables and the number of sweeps.
     """
     game, terms = solver.game, solver.terms
     many = 1 if terms.endless else terms.stages
@@ -55,7 +55,7 @@ def tell(
                 end = round_ + diameter if fresh[1] else end
             else:
                 record, sweeps = {"change": swept.change, "residual": swept.residual}, sweeps + 1
-        if round_ == end:  # nobody else is there
+        if round_ == end:  # the agent is alone
             break
         accepts = _accepts(solver)
         heard = yield Say(fresh, kind="solving", accepts=accepts, record=record)
@@ -101,5 +101,5 @@ def _accepts(solver: Solver) -> Any:
 
 
 def _points(more: tuple[Any, ...], types: tuple[int, ...]) -> bool:
-    """Whether those are grid points of everybody's."""
+    """Return whether ``more`` holds valid extra grid points for every agent."""
     return row(*(many(real(0.0, 1.0), 0, MOST if k == 2 else 0) for k in types))(more)

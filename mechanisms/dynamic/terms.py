@@ -1,4 +1,4 @@
-"""Who plays, and whether what was solved is an equilibrium: agents and their judge ask the same."""
+"""Select the players and assess a solution, in the same way for the agents and the runner."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ if TYPE_CHECKING:
 
 
 class NoEquilibrium(ValueError):
-    """At some beliefs none was found, or the recursion does not come to rest."""
+    """No equilibrium was found at some beliefs, or the recursion did not converge."""
 
 
 def playing(rules: Mapping[str, Any], agents: Sequence[AgentId]) -> tuple[AgentId, ...]:
-    """Who of these plays, ids ascending; the others pass on what is said.
+    """Return the players among these agents, by ascending id. The other agents only relay.
 
     Raises:
-        TooFew: if that is no game.
+        TooFew: if a required player is missing, or fewer than two remain.
     """
     game = rules["game"]
     named = game.get("agents", game.get("players"))
@@ -35,7 +35,7 @@ def playing(rules: Mapping[str, Any], agents: Sequence[AgentId]) -> tuple[AgentI
 
 
 def doubtful(book: PolicyBook, found: PolicyVerification) -> str | None:
-    """Why this book is no equilibrium, in words; None if it is one."""
+    """Explain why the tables are not an equilibrium; return None if they are one."""
     keeps = book.terms.unexpected == KEEP
     most = book.terms.tolerance * book.terms.scale(book.game)
     where = ", ".join(

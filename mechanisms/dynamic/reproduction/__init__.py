@@ -1,1 +1,1 @@
-"""Section 5 of the thesis' chapter 6, solved and played again."""
+"""Reproduce section 6.5 of Sinha's thesis."""

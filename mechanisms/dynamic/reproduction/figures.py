@@ -1,4 +1,4 @@
-"""Figures 20, 21 and 23 of the thesis: when an agent of low cost contributes."""
+"""Plot Figures 20, 21 and 23 of the thesis: the probability that a low-cost agent contributes."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ if TYPE_CHECKING:
 
     from vicinal.mechanisms.dynamic.reproduction.play import SolvedGame
 
-# Figure of the thesis -> its discount.
+# Figure number in the thesis -> discount factor.
 FIGURES = {20: 0.0, 21: 0.5, 23: 0.95}
 
 
 def draw_all(games: Mapping[float, SolvedGame], where: Path) -> list[Path]:
-    """One sheet with the three beside each other.
+    """Plot the three figures side by side in one file.
 
     Raises:
         PlotUnavailable: if matplotlib is not installed.

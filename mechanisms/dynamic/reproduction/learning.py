@@ -1,4 +1,4 @@
-"""What agents learn of each other in an endless game: exactly, from the Markov chain of public beliefs."""
+"""Compute exactly how well types are learnt in an endless game, from the Markov chain of public beliefs."""
 
 from __future__ import annotations
 
@@ -14,16 +14,18 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.dynamic.arrays import Array
     from vicinal.mechanisms.dynamic.book import Beliefs, PolicyBook
 
-# Beliefs that play may come to from one start; none of chapter 6 comes to more.
+# The limit on beliefs reachable from one prior. The games of chapter 6 stay below it.
 MOST = 2000
-SAME = 10  # digits
+SAME = 10  # beliefs that agree to this many decimals are merged
 
 
 def learned(book: PolicyBook, prior: Beliefs, types: tuple[int, ...], rounds: int, within: float) -> Array:
-    """How likely all believe what is true of each agent, up to ``within``, after so many rounds.
+    """Return the probability that the belief about each agent is ``within`` of the truth after ``rounds``.
 
     Args:
-        book: of an endless game whose types last. prior: where beliefs start. types: what agents are.
+        book: the tables of an endless game with constant types.
+        prior: the initial beliefs.
+        types: the true types.
     """
     game = replace(book.game, prior=prior)
     order: list[Beliefs] = [prior]

@@ -1,4 +1,4 @@
-"""The public-goods game of chapter 6, solved, verified and played by agents; what they come to is kept."""
+"""Let agents solve, verify and play the public-good game of chapter 6, and save the results."""
 
 from __future__ import annotations
 
@@ -21,30 +21,34 @@ from vicinal.runner.record.parquet import RecordError
 if TYPE_CHECKING:
     from pathlib import Path
 
-# Discount and what an unexpected action says; the thesis has 0, 0.5 and 0.95, and the first rule.
+# (discount factor, update after an unexpected action). The first three are the cases in the thesis.
 GAMES = ((0.0, INTUITIVE), (0.5, INTUITIVE), (0.95, INTUITIVE), (0.5, KEEP))
 POINTS = 11
 STAGES = 20
-# Where beliefs start for what is said of learning, how many rounds it may take, and how close is learnt.
+# The priors for the claim about learning. A type counts as learnt if the error is at most WITHIN after
+# ROUNDS.
 STARTS = tuple(k / 10 for k in range(1, 10))
 ROUNDS, WITHIN = 100, 0.05
-# Two players and somebody between them.
+# Two players with a relay between them.
 LINKS = {"a": ("b",), "b": ("a", "c"), "c": ("b",)}
 PLAYERS = ("a", "c")
 
 
 @dataclass(frozen=True, slots=True)
 class SolvedGame:
-    """One game.
+    """The solution of one game.
 
     Attributes:
-        delta, unexpected: which. sweeps, seconds: what the recursion took.
-        residual, bellman: T1 and T2, as every agent finds them; at: the beliefs of the largest residual.
-        high, low: (POINTS, POINTS) the probability that the first player contributes whose cost is high or
-        low,
-            over the beliefs that it and the other one are of high cost. value_high, value_low: its values.
-        learned: least likely of all types and starts: how likely all know both agents after ``ROUNDS``; None
-            where nobody is to say. starts: the part of the starts from which that is near 1 for all types.
+        delta, unexpected: the discount factor and the update after an unexpected action.
+        sweeps, seconds: the cost of the recursion.
+        residual, bellman: the largest regret and Bellman error.
+        at: the beliefs with the largest regret.
+        high, low: (POINTS, POINTS) the probability that the first player contributes with a high or low cost,
+            indexed by the beliefs that its own and the other player's cost is high.
+        value_high, value_low: the first player's values, indexed in the same way.
+        learned: the probability that a type is learnt within ``ROUNDS``, minimised over players, types and
+            priors; None if it was not computed.
+        starts: the fraction of priors for which that probability is at least 0.95 for all types.
     """
 
     delta: float
@@ -120,15 +124,15 @@ def solve(delta: float, unexpected: str) -> SolvedGame:
 
 
 def save(games: list[SolvedGame], path: Path) -> None:
-    """Keep them."""
+    """Save the solved games as JSON."""
     path.write_text(json.dumps([asdict(game) for game in games], allow_nan=False), "utf-8")
 
 
 def load(path: Path) -> list[SolvedGame]:
-    """What ``save`` has left.
+    """Load the games written by ``save``.
 
     Raises:
-        RecordError: if it is something else.
+        RecordError: if the file is unreadable or malformed.
     """
     try:
         return [SolvedGame(**row) for row in json.loads(path.read_text("utf-8"))]

@@ -1,4 +1,4 @@
-"""Figures 20 to 24 of the thesis, and what its text says of them, held against what agents solve."""
+"""Compare Figures 20 to 24 of the thesis, and its claims about them, with the computed equilibria."""
 
 from __future__ import annotations
 
@@ -36,10 +36,10 @@ ONCE = "once one agent is known to have the low cost, both types of the other wa
 
 
 class Chapter6:
-    """Section 5 of chapter 6."""
+    """The reproduction of section 6.5 of Sinha's thesis."""
 
     def play(self, wish: ReproduceOptions) -> None:
-        """Solve and play every game; the one without a solution takes longest."""
+        """Solve and play every game. ``quick`` skips the game without a solution, which is the slowest."""
         if wish.over or wish.seeds:
             raise UserError("chapter6 has neither seeds nor a broker; remove --seeds and --over")
         games = []
@@ -52,7 +52,7 @@ class Chapter6:
         save(games, wish.out / TABLES)
 
     def report(self, where: Path, warn: Callable[[str], None]) -> tuple[list[Claim], list[Path]]:
-        """From the tables that were kept."""
+        """Evaluate the claims and plot the figures from the saved tables."""
         games = load(where / TABLES)
         found = {game.delta: game for game in games if game.unexpected != KEEP}
         claims = [*_figures(found), *_numbers(found), *_existence(games)]
@@ -64,8 +64,10 @@ class Chapter6:
 
 
 def waits_up_to(game: SolvedGame) -> float:
-    """The largest belief that the other one has a high cost at which an agent of low cost waits that is
-    itself believed, by 0.9, to have a high one."""
+    """Return the largest pi_2 at which a low-cost agent waits, given pi_1 = 0.9.
+
+    Here pi_1 and pi_2 are the beliefs that the agent's own cost and the other player's cost are high.
+    """
     row = np.array(game.low)[POINTS - 2]
     return float(np.flatnonzero(row == 0.0).max(initial=0)) / (POINTS - 1)
 
@@ -156,7 +158,7 @@ def _existence(games: list[SolvedGame]) -> Iterator[Claim]:
 
 
 def _closed_form() -> np.ndarray[tuple[int, ...], np.dtype[np.float64]]:
-    """Of the game that is played once; the first equilibrium in order where there are several."""
+    """Return the low-cost type's contribution probability in the first equilibrium of the one-shot game."""
     at = np.arange(POINTS) / (POINTS - 1)
     mine, theirs = np.meshgrid(at, at, indexing="ij")
     mixed = 0.8 / np.where(mine < 0.2, 1.0 - mine, 1.0)
