@@ -1,7 +1,7 @@
-"""What to run: the scenario file format, graph generators, and the bundled scenarios.
+"""The scenario file format, graph generators, and the bundled scenarios.
 
-The names below load their modules on first use: reading a scenario needs pydantic and networkx, listing
-the bundled ones or printing the help of the command line does not.
+The exported names are imported on first use. Loading a scenario needs pydantic and networkx, but listing the
+scenarios or printing the help does not.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from vicinal.topologies.scenario import LoadedScenario as LoadedScenario
     from vicinal.topologies.scenario import load_scenario as load_scenario
 
-if __name__ == "topologies":  # the name that it had before there was `vicinal`
+if __name__ == "topologies":  # imported under its former name, without the `vicinal.` prefix
     from vicinal._compat.unprefixed import stand_in
 
     stand_in(__name__)

@@ -17,12 +17,12 @@ if TYPE_CHECKING:
 
     from vicinal.interface.environment import Environment
 
-# Keys of an environment that say where the preferences come from.
+# The environment keys that specify a source of preferences.
 _SOURCES = frozenset({"file", "draw", "counts", "seed"})
 
 
 def lacks_utilities(data: Mapping[str, Any], kind: Environment) -> bool:
-    """Return whether the scenario neither gives the agents' preferences nor says how to draw them."""
+    """Return whether the scenario neither gives the agents' preferences nor specifies how to sample them."""
     if kind.agent_table is None:
         return False
     section, *keys = kind.agent_table.split(".")

@@ -1,4 +1,4 @@
-"""What a program or a spreadsheet says of every agent: a frame, a CSV file or a dict, with a row an agent."""
+"""Read a table with one row per agent from a data frame, a CSV file or a dict."""
 
 from __future__ import annotations
 
@@ -20,18 +20,18 @@ from vicinal.topologies.text import NotText, decode
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-AGENT = "agent"  # the column that names it
+AGENT = "agent"  # the column that identifies the agent
 _NUMBER = re.compile(r"[-+]?[\d.,]*\d[\d.,]*([eE][-+]?\d+)?\Z")
 
 
 @dataclass(frozen=True, slots=True)
 class AgentRow:
-    """One agent's.
+    """One agent's row of a table.
 
     Attributes:
-        place: where it stands, for messages: ``row 3`` counts from 0 as frames do, ``line 4`` as files do.
-        agent: as the table calls it.
-        said: what is said of it: of a frame or a file column -> value, without those that are missing.
+        place: the location for error messages: ``row 3`` (from 0) in a frame, ``line 4`` in a file.
+        agent: the agent's name in the table.
+        said: the agent's data. For a frame or file it is column -> value, without empty cells.
     """
 
     place: str
@@ -40,14 +40,15 @@ class AgentRow:
 
 
 def read(table: Any, key: str) -> list[AgentRow]:
-    """The rows of a table.
+    """Return the rows of a table.
 
     Args:
-        table: agent -> what is said of it; the path of a CSV file; or a frame of pandas, polars or whatever
-            else speaks Arrow. The column ``agent`` names the agent; of pandas the index does without it.
-        key: what the table is called, for messages.
+        table: a dict from agent to data, the path of a CSV file, or a pandas, polars or Arrow-compatible
+            frame. The column ``agent`` identifies the agents; a pandas frame may use its index instead.
+        key: the table's name in error messages.
+
     Raises:
-        Invalid: if it is none of these, or does not name the agents.
+        Invalid: if the table has an unsupported type or does not identify the agents.
     """
     if isinstance(table, Mapping):
         return [AgentRow("", agent, _keep_labels(said)) for agent, said in table.items()]
@@ -95,7 +96,7 @@ def _keep_labels(value: Any) -> Any:
 
 
 def _missing(value: Any) -> bool:
-    """Whether a frame says that there is nothing: None, NaN, and what pandas has beside these."""
+    """Return whether a cell is missing: None, NaN, or pandas' NA or NaT."""
     return (
         value is None
         or type(value).__name__ in ("NAType", "NaTType")
@@ -104,7 +105,7 @@ def _missing(value: Any) -> bool:
 
 
 def _named(rows: Iterable[tuple[str, dict[str, Any]]], key: str) -> list[AgentRow]:
-    """With the agent out of its column."""
+    """Build the rows, taking each agent's name from the column ``agent``."""
     found = []
     for place, said in rows:
         named = next((name for name in said if name.casefold() == AGENT), None)
@@ -122,7 +123,7 @@ def _named(rows: Iterable[tuple[str, dict[str, Any]]], key: str) -> list[AgentRo
 
 
 def _of_file(path: Path, key: str) -> list[tuple[str, dict[str, Any]]]:
-    """The lines of a CSV file as spreadsheets save it, below its header."""
+    """Read the rows below the header of a CSV file, in any common spreadsheet dialect."""
     try:
         (_, header), *lines = rows_of(decode(path.read_bytes()), blanks=False)[0]
     except OSError as error:
@@ -131,7 +132,7 @@ def _of_file(path: Path, key: str) -> list[tuple[str, dict[str, Any]]]:
         ) from None
     except (NotText, Unreadable) as error:
         raise Invalid(Problem(key, f"{path}: {error}", "a CSV file, saved as UTF-8")) from None
-    except ValueError:  # not even a header
+    except ValueError:  # the file has no rows, not even a header
         raise Invalid(Problem(key, f"{path}: is empty", "a header and one row per agent")) from None
     if twice := [name for name, count in Counter(header).items() if name and count > 1]:
         raise Invalid(
@@ -157,18 +158,20 @@ def _of_file(path: Path, key: str) -> list[tuple[str, dict[str, Any]]]:
 
 
 def _value(cell: str, point: str) -> Any:
-    """A number if the cell is one, whole if it is written so; otherwise the text."""
+    """Parse a cell as an int or a float if it is numeric; otherwise return its text."""
     if not _NUMBER.match(cell):
         return cell
     return int(cell) if cell.lstrip("+-").isdigit() else amount(cell, point)
 
 
 def nested(said: Mapping[str, Any]) -> dict[str, Any]:
-    """Columns with dots in their names as tables and lists: ``theta.0``, ``theta.1`` are the numbers of
-    theta, one a good, as in the record of a run.
+    """Convert dotted column names to nested dicts and lists.
+
+    For example, ``theta.0`` and ``theta.1`` become the list ``theta``, one entry per good, as in a run's
+    record.
 
     Raises:
-        ValueError: if one is a value and a table, naming it.
+        ValueError: with a name that is both a column and a prefix of other columns.
     """
     found: dict[str, Any] = {}
     for name, value in said.items():
@@ -185,7 +188,7 @@ def nested(said: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _listed(value: Any) -> Any:
-    """A table whose keys are 0, 1, ... as the list that it is."""
+    """Convert dicts with the keys "0", "1", ... to lists, recursively."""
     if not isinstance(value, dict):
         return value
     if value and all(str(k) in value for k in range(len(value))):

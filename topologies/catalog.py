@@ -1,4 +1,4 @@
-"""The scenarios that come with the package, and how a name or path on the command line is found."""
+"""List the bundled scenarios, and find a scenario by name or path."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ _FOLDER = Path(__file__).parent
 
 
 def bundled() -> list[tuple[str, str, Path]]:
-    """The bundled scenarios as (name, title, path), by name."""
+    """Return (name, title, path) for each bundled scenario, sorted by name."""
     return [
         (path.stem, str(tomllib.loads(path.read_text("utf-8")).get("title", "")), path)
         for path in sorted(_FOLDER.glob("*.toml"))
@@ -20,12 +20,13 @@ def bundled() -> list[tuple[str, str, Path]]:
 
 
 def find(source: str | Path) -> Path:
-    """Turn what a user typed into the path of a file.
+    """Return the path of a scenario file.
 
     Args:
-        source: path of a scenario file, or the name of a bundled scenario. A file wins over a name.
+        source: a path, or the name of a bundled scenario. An existing file takes precedence.
+
     Raises:
-        ScenarioError: if there is neither; the text suggests the bundled name that comes closest.
+        ScenarioError: if neither exists. The message suggests the closest bundled name.
     """
     path = Path(source)
     try:
@@ -34,7 +35,7 @@ def find(source: str | Path) -> Path:
         named = _FOLDER / f"{source}.toml"
         if path.name == str(source) and named.is_file():
             return named
-    except OSError as error:  # a name too long, a folder that may not be entered
+    except OSError as error:  # for example, the name is too long or the folder is inaccessible
         raise ScenarioError(
             f"{source}: {error.strerror}; expected a TOML file or a bundled scenario"
         ) from None

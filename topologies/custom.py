@@ -1,5 +1,4 @@
-"""Utilities and learning dynamics of the user's own: the class is imported, made and tried out before a
-run."""
+"""Import, instantiate and test custom utilities and learning dynamics before a run."""
 
 from __future__ import annotations
 
@@ -19,12 +18,12 @@ if TYPE_CHECKING:
 
 
 def inside(curvature: float, eta: float) -> bool:
-    """Whether the curvature and its inverse both lie strictly inside (1/eta, eta), rounding included."""
+    """Return whether the curvature and its computed inverse both lie strictly inside (1/eta, eta)."""
     return 1 / eta < curvature < eta and 1 / eta < 1 / curvature < eta
 
 
 def rule(eta: float) -> str:
-    """What is expected of a curvature, in words."""
+    """Describe the valid range of curvatures, for error messages."""
     if eta == float("inf"):
         return "a positive curvature: utilities must be concave"
     return f"a curvature strictly between 1/eta = {1 / eta!r} and eta = {eta!r} (environment.eta)"
@@ -33,16 +32,17 @@ def rule(eta: float) -> str:
 def utilities(
     section: CustomFamily, arguments: Mapping[str, Mapping[str, Any]], goods: int, eta: float, folder: Path
 ) -> dict[str, dict[str, Any]]:
-    """Agent -> ``{"family": "custom", "class": ..., "goods": K, "parameters": {...}}``.
+    """Return agent -> ``{"family": "custom", "class": ..., "goods": K, "parameters": {...}}``.
 
     Args:
-        section: names the class.
-        arguments: agent -> the class's arguments.
-        goods: K.
+        section: the section that names the class.
+        arguments: each agent's arguments for the class.
+        goods: the number of goods, K.
         eta: curvatures must lie strictly inside (1/eta, eta).
-        folder: the scenario's; modules are imported from there, too.
+        folder: the scenario's folder, which is added to the import path.
+
     Raises:
-        Invalid: if the class cannot be imported or made, or fails when it is tried out at x = 0.
+        Invalid: if the class cannot be imported or instantiated, or fails a test evaluation at x = 0.
     """
     extend_path([str(folder.resolve())])
     try:
@@ -59,7 +59,7 @@ def utilities(
         except (ValueError, UtilityError) as error:
             problems.append(_problem(key, f"agent {agent}: {error}"))
         except Exception as error:
-            # Of the user's code: an agent would end with it, and whoever wrote it wants to know its kind.
+            # The user's code raised an exception that would also crash the agent. Report it with its type.
             text = f"agent {agent}: {section.class_} raised {type(error).__name__}: {error}"
             problems.append(Problem(key, text, "a utility that can be evaluated everywhere"))
         else:
@@ -70,7 +70,7 @@ def utilities(
                 text = f"agent {agent}: {section.class_} declares curvatures from {lowest!r} to {highest!r}"
                 problems.append(Problem(key, text, rule(eta)))
         specs[agent] = {"family": "custom", "class": section.class_, "goods": goods, "parameters": dict(own)}
-    if problems and section.agents is None:  # one section is to blame for all
+    if problems and section.agents is None:  # all agents share one section, so report the error once
         more = f" (and {len(problems) - 1} more agents likewise)" if len(problems) > 1 else ""
         problems = [Problem(problems[0].key, f"{problems[0].got}{more}", problems[0].expected)]
     if problems:
@@ -79,10 +79,10 @@ def utilities(
 
 
 def find_in(folder: Path, key: str, name: str) -> None:
-    """Import from a scenario's folder, too, what it names ``module:Class``.
+    """Import ``module:Class``, searching the scenario's folder too.
 
     Raises:
-        Invalid: if there is no such thing, or Python has another module of that name.
+        Invalid: if it does not exist, or another module of the same name shadows it.
     """
     extend_path([str(folder.resolve())])
     try:
@@ -93,13 +93,14 @@ def find_in(folder: Path, key: str, name: str) -> None:
 
 
 def check_dynamics(name: str, folder: Path) -> None:
-    """Whether ``module:Class`` is a learning dynamic that can be imported and made.
+    """Check that a learning dynamic can be imported and instantiated.
 
     Args:
-        name: as in ``learning.dynamics``.
-        folder: the scenario's; modules are imported from there, too.
+        name: ``module:Class``, from ``learning.dynamics``.
+        folder: the scenario's folder, which is added to the import path.
+
     Raises:
-        Invalid: if it is not.
+        Invalid: if it cannot.
     """
     extend_path([str(folder.resolve())])
     try:
@@ -110,13 +111,13 @@ def check_dynamics(name: str, folder: Path) -> None:
 
 
 def _check_origin(key: str, name: str, folder: Path) -> None:
-    """Whether the module is the scenario's own, or the same to the letter, if it has one of that name.
+    """Check that a module in the scenario's folder is not shadowed by a different one of the same name.
 
-    One of the same name from an installed package comes before it, one from another scenario's folder came;
-    a run's directory has a copy.
+    Installed packages and the folders of earlier scenarios take precedence. An identical file is accepted,
+    because run directories hold copies.
 
     Raises:
-        Invalid: naming both.
+        Invalid: naming both files.
     """
     top = name.partition(":")[0].partition(".")[0]
     own = next((p for p in (folder / f"{top}.py", folder / top / "__init__.py") if p.is_file()), None)
@@ -130,7 +131,7 @@ def _check_origin(key: str, name: str, folder: Path) -> None:
 
 
 def _problem(key: str, text: str) -> Problem:
-    """An error's text, whose last part is what was expected."""
+    """Convert an error message of the form "...; expected ..." to a ``Problem``."""
     got, _, expected = text.rpartition("; expected ")
     page = "utilities" if key.startswith("utilities") else "learning"
     return Problem(key, got or text, expected if got else f"a class as docs/{page}.md describes it")

@@ -1,5 +1,4 @@
-"""A graph as text for the terminal: trees as trees, small graphs on a canvas of braille dots, large ones
-as a summary."""
+"""Render a graph in the terminal: as a tree, as a picture in braille dots, or as a summary if it is large."""
 
 from __future__ import annotations
 
@@ -16,22 +15,23 @@ if TYPE_CHECKING:
 
     from vicinal.topologies.layout import Places
 
-MOST_DRAWN = 60  # agents; beyond it no terminal shows who is whose neighbour
-MOST_EXACT = 500  # agents; beyond it the diameter of a graph with cycles is only bounded
-DENSE = 6.0  # mean number of neighbours from which lines in the plane cover each other
-MOST_DENSE = 12  # agents; a dense graph of more is shown as a table of who is whose neighbour
-LONGEST = 16  # characters of an id on a canvas
+MOST_DRAWN = 60  # graphs with more agents are unreadable in a terminal and are summarised
+MOST_EXACT = 500  # with more agents, the diameter of a graph with cycles is only bounded
+DENSE = 6.0  # the mean degree above which drawn edges hide each other
+MOST_DENSE = 12  # dense graphs with more agents are shown as an adjacency matrix
+LONGEST = 16  # the longest agent id shown in full in a picture
 
 
 def draw(graph: nx.DiGraph, directed: bool, width: int = 80) -> str:
-    """Draw a graph and list everybody's neighbours.
+    """Draw a graph and list each agent's neighbours.
 
     Args:
-        graph: edge i -> j means "i listens to j"; both directions if undirected; (strongly) connected.
-        directed: whether single directions matter.
-        width: columns of the terminal; fewer than 60 are taken as 60.
+        graph: a strongly connected graph. An edge i -> j means that i receives from j.
+        directed: whether to show directions. An undirected graph must have both directions of each edge.
+        width: the terminal's width; values below 60 are raised to 60.
+
     Returns:
-        Lines joined by line breaks, none wider than ``width`` unless an id is, without a final line break.
+        The text, without a final line break. Only a very long id can make a line exceed ``width``.
     """
     width = max(width, 60)
     plain = graph if directed else graph.to_undirected()
@@ -54,7 +54,7 @@ def _headline(plain: nx.Graph, directed: bool, tree: bool) -> str:
 def _diameter(plain: nx.Graph, tree: bool) -> str:
     if len(plain) <= MOST_EXACT and not tree:
         return str(nx.diameter(plain))
-    # Two sweeps: to the farthest agent, and from there to the farthest. Exact on trees.
+    # Double sweep: measure the eccentricity of the farthest agent. This lower bound is exact on trees.
     far = list(nx.single_source_shortest_path_length(plain, next(iter(plain))))[-1]
     bound = max(nx.single_source_shortest_path_length(plain, far).values())
     return str(bound) if tree else f">= {bound}"
@@ -73,7 +73,7 @@ def _histogram(graph: nx.DiGraph, directed: bool, width: int) -> list[str]:
 
 
 def _tree(tree: nx.Graph, width: int) -> list[str]:
-    """Box characters, rooted at the centre; a chain without branches stays on its line."""
+    """Draw a tree with box characters, rooted at its centre. An unbranched chain stays on one line."""
     root = min(nx.center(tree))
     lines: list[str] = []
 
@@ -170,7 +170,7 @@ _ARROWS = "→↘↓↙←↖↑↗"  # by eighths of a turn, y downwards
 
 
 class Canvas:
-    """``columns`` x ``rows`` character cells, the origin at the top left."""
+    """A canvas of ``columns`` x ``rows`` character cells, with the origin at the top left."""
 
     def __init__(self, columns: int, rows: int) -> None:
         self.columns, self.rows = columns, rows
@@ -178,14 +178,14 @@ class Canvas:
         self._text: dict[Spot, str] = {}
 
     def spread(self, places: Places, label: int) -> list[Spot]:
-        """Cells for positions in the plane: scaled to fill the canvas, one free label's width around each.
+        """Map positions in the plane to cells, filling the canvas and leaving room for each label.
 
         Args:
             places: shape (n, 2).
             label: length of the longest label, which is centred on its cell.
         """
         low, size = places.min(0), np.maximum(np.ptp(places, axis=0), 1e-9)
-        # A flat layout keeps its proportions in height rather than being blown up to fill the canvas.
+        # Limit the vertical stretch, so that a flat layout stays flat.
         wide, high = self.columns - label - 2, self.rows - 1
         unit = (places - low) / size
         unit[:, 1] = 0.5 + (unit[:, 1] - 0.5) * min(1.0, 2.0 * size[1] / size[0])
@@ -205,7 +205,7 @@ class Canvas:
         return next((spot for spot in near if clear(spot)), wish)
 
     def line(self, start: Spot, end: Spot) -> None:
-        """Dots from the middle of one cell to the middle of another."""
+        """Draw a dotted line between the centres of two cells."""
         x0, y0, x1, y1 = 2 * start[0] + 0.5, 4 * start[1] + 1.5, 2 * end[0] + 0.5, 4 * end[1] + 1.5
         steps = int(max(abs(x1 - x0), abs(y1 - y0))) + 1
         for x, y in zip(
@@ -214,13 +214,13 @@ class Canvas:
             self._dots[y // 4, x // 2] |= _DOTS[y % 4][x % 2]
 
     def label(self, spot: Spot, text: str) -> None:
-        """Text centred on a cell, with a blank on both sides so that lines end before it."""
+        """Write text centred on a cell, with a space on each side to separate it from lines."""
         start = spot[0] - (len(text) + 1) // 2
         for offset, letter in enumerate(f" {text} "):
             self._text[start + offset, spot[1]] = letter
 
     def arrow(self, start: Spot, end: Spot) -> None:
-        """An arrowhead on the line from ``start`` to ``end``, just before the label at its end."""
+        """Draw an arrowhead on the line from ``start`` to ``end``, just before the label at its end."""
         steps = 4 * max(abs(end[0] - start[0]), abs(end[1] - start[1]), 1)
         for part in np.linspace(1, 0, steps):
             spot = (
@@ -234,7 +234,7 @@ class Canvas:
                 return
 
     def lines(self) -> list[str]:
-        """What was drawn, without trailing blanks."""
+        """Return the canvas as lines of text, without trailing spaces."""
         return [
             "".join(
                 self._text.get((column, row)) or (chr(0x2800 + dots) if dots else " ")

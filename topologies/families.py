@@ -1,7 +1,7 @@
-"""The section ``[utilities]``, one model a family of utilities: drawn, or given agent by agent.
+"""The models of the ``[utilities]`` section, one per utility family.
 
-What can be said about a value by itself is checked here, what needs the number of goods or the common bound
-eta in ``vicinal.topologies.valuations``.
+These models validate single values. Checks that need the number of goods or the curvature bound eta are in
+``vicinal.topologies.valuations``.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ def _matrix(value: Any) -> tuple[tuple[float, ...], ...]:
 
 
 def _plain(value: Any) -> Any:
-    """A parameter of a user's class: a number, a text, a truth value, or lists of these."""
+    """Validate an argument of a custom class: a finite number, a string, a boolean, or a list of these."""
     if isinstance(value, list | tuple):
         return [_plain(item) for item in value]
     if not isinstance(value, bool | int | float | str) or (
@@ -89,9 +89,9 @@ class LogCosh(Section):
 
 
 class UtilityFamily(Section):
-    """What all families share: everybody's utility is drawn, or given agent by agent.
+    """Base class for utility sections. Parameters are either sampled or given per agent.
 
-    ``family`` and ``agents`` are narrowed by each of them; what is drawn are its other keys.
+    Each subclass defines ``family`` and ``agents``, and lists the keys that can be sampled in ``drawn``.
     """
 
     seed: Seed = None
@@ -111,7 +111,7 @@ def _agents(parameters: str) -> str:
 
 
 class QuadraticFamily(UtilityFamily):
-    """Separable quadratics, those of the thesis' simulations."""
+    """Separable quadratic utilities, as in the simulations of Sinha's thesis."""
 
     drawn = ("theta", "sigma")
     family: Literal["quadratic"] = Field(default="quadratic", description='"quadratic"')
@@ -121,7 +121,7 @@ class QuadraticFamily(UtilityFamily):
 
 
 class QuadraticFormFamily(UtilityFamily):
-    """Quadratics whose goods depend on each other. ``curvature``: the eigenvalues of -H, K for each agent."""
+    """Quadratic utilities that couple the goods. ``curvature`` gives each agent's K eigenvalues of -H."""
 
     drawn = ("curvature", "sigma")
     family: Literal["quadratic-form"] = Field(description='"quadratic-form"')
@@ -133,7 +133,7 @@ class QuadraticFormFamily(UtilityFamily):
 
 
 class LogCoshFamily(UtilityFamily):
-    """Utilities that are steep around a target and flatter away from it."""
+    """Utilities with a high curvature near a target amount and a lower one away from it."""
 
     drawn = ("low", "high", "sigma", "centre", "width")
     family: Literal["log-cosh"] = Field(description='"log-cosh"')
@@ -148,7 +148,7 @@ class LogCoshFamily(UtilityFamily):
 
 
 class CustomFamily(UtilityFamily):
-    """Utilities of the user's own: an importable class and its arguments."""
+    """Custom utilities, given by an importable class and its arguments."""
 
     drawn = ("parameters",)
     family: Literal["custom"] = Field(description='"custom"')
@@ -167,7 +167,7 @@ class CustomFamily(UtilityFamily):
 
 
 class MixedFamily(UtilityFamily):
-    """Everybody has a utility of one of the other families."""
+    """Utilities whose family is chosen separately for each agent."""
 
     family: Literal["mixed"] = Field(description='"mixed"')
     agents: dict[AgentId, dict[str, Any]] = Field(
@@ -176,7 +176,7 @@ class MixedFamily(UtilityFamily):
 
 
 def which_family(value: Any) -> Any:
-    """The family that a table names: pydantic's tag for it."""
+    """Return a table's utility family, which pydantic uses as the union tag."""
     found = value.get("family", "quadratic") if isinstance(value, dict) else "quadratic"
     return getattr(value, "family", found)
 
@@ -188,7 +188,7 @@ FAMILIES: dict[str, type[UtilityFamily]] = {
     "custom": CustomFamily,
     "mixed": MixedFamily,
 }
-# The table of one agent; a user's class has arguments of its own.
+# Family -> the model of one agent's table. A custom class defines its own arguments.
 GIVEN: dict[str, type[Section]] = {
     "quadratic": Quadratic,
     "quadratic-form": QuadraticForm,
@@ -208,16 +208,16 @@ AnyUtilities = Annotated[
 
 
 class Utilities(BaseModel):
-    """The section alone, for one that is put together on the way; mistakes are located as in a scenario."""
+    """A wrapper that validates a generated ``[utilities]`` section with the error locations of a scenario."""
 
     utilities: AnyUtilities
 
 
 def sections_of(agents: Mapping[str, Mapping[str, Any]]) -> list[dict[str, Any]]:
-    """``[utilities]`` as one section for each family, and each class, that the agents' tables name.
+    """Group the agents' tables into one ``[utilities]`` section per family and custom class.
 
     Args:
-        agents: agent -> its table, with ``family`` and, of a class of the user's, ``class``.
+        agents: agent -> its table, including ``family`` and, for a custom utility, ``class``.
     """
     found: dict[tuple[Any, Any], dict[str, Any]] = {}
     for agent, table in agents.items():

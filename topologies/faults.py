@@ -1,8 +1,8 @@
-"""The ``[faults]`` section: what is to go wrong in a run, by probability, by schedule, or by a seeded storm.
+"""The ``[faults]`` section: link fault rates, scheduled events, and seeded random events (a *storm*).
 
-docs/faults.md says what each fault means in the virtual network and over a real broker. Times are seconds
-since the agents were let go, virtual or of the wall; a link ``[i, j]`` is what i says to j. ``schedule``
-turns schedule and storm into one list of concrete events, the same for whoever makes them happen.
+docs/faults.md describes each fault on the virtual network and over a real broker. Times are virtual or
+wall-clock seconds from the start of the run. A link ``[i, j]`` carries messages from i to j. ``schedule``
+expands the section to one list of events, which all fault injectors use.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ _LINKS = "a list of pairs [i, j] of neighbours, at least one; each is the link f
 
 
 class Crash(Section):
-    """Agents are killed, and come back with what their stores hold; or never."""
+    """A crash: agents are killed, and restart from their stores unless ``down`` is "forever"."""
 
     kind: Literal["crash"] = Field(description=_KINDS)
     at: At
@@ -68,12 +68,12 @@ class Crash(Section):
 
     @property
     def seconds(self) -> float:
-        """For how long they are dead."""
+        """The downtime in seconds, which is infinite for a permanent crash."""
         return math.inf if self.down == "forever" else self.down
 
 
 class Amnesia(Section):
-    """Agents are killed, and come back without their stores."""
+    """A crash with state loss: agents are killed, and restart with empty stores."""
 
     kind: Literal["amnesia"] = Field(description=_KINDS)
     at: At
@@ -82,7 +82,7 @@ class Amnesia(Section):
 
 
 class Pause(Section):
-    """Agents stand still; what reaches them meanwhile waits."""
+    """A pause: agents are suspended, and their incoming messages are queued."""
 
     kind: Literal["pause"] = Field(description=_KINDS)
     at: At
@@ -91,7 +91,7 @@ class Pause(Section):
 
 
 class Cut(Section):
-    """Nothing passes some links, in the one direction named."""
+    """A link failure: the listed links drop all messages in the given direction."""
 
     kind: Literal["cut"] = Field(description=_KINDS)
     at: At
@@ -100,7 +100,7 @@ class Cut(Section):
 
 
 class Partition(Section):
-    """Nothing passes between groups; agents in no group form one more."""
+    """A partition: no messages pass between groups. Unlisted agents form one more group."""
 
     kind: Literal["partition"] = Field(description=_KINDS)
     at: At
@@ -111,7 +111,7 @@ class Partition(Section):
 
 
 class BrokerKill(Section):
-    """The broker dies and comes back: all connections break; ``forget``: what it retained is lost."""
+    """A broker restart, which breaks all connections. With ``forget``, retained messages are lost."""
 
     kind: Literal["broker-kill"] = Field(description=_KINDS)
     at: At
@@ -120,7 +120,7 @@ class BrokerKill(Section):
 
 
 class Leave(Section):
-    """Agents leave for good, and say so."""
+    """A departure: agents announce that they are leaving permanently."""
 
     kind: Literal["leave"] = Field(description=_KINDS)
     at: At
@@ -128,7 +128,7 @@ class Leave(Section):
 
 
 class Join(Section):
-    """Agents start only now."""
+    """A late start: agents join the run at the given time."""
 
     kind: Literal["join"] = Field(description=_KINDS)
     at: At
@@ -149,7 +149,7 @@ EVENTS: dict[str, type[Section]] = {
 
 
 class LinkFaults(Section):
-    """Other probabilities for some links; what is left out is as for all links."""
+    """Fault rates for specific links. Omitted keys use the rates for all links."""
 
     links: Links = Field(description=_LINKS)
     loss: Probability | None = Field(default=None, description="a probability in [0, 1]")
@@ -159,7 +159,7 @@ class LinkFaults(Section):
 
 
 class Storm(Section):
-    """So many events of each kind, at times, of agents and for durations drawn from the seed."""
+    """A random fault schedule: a count for each kind of event, with seeded times, targets and durations."""
 
     between: Range = Field(description="[lo, hi], two finite numbers of seconds with 0 <= lo <= hi")
     crash: Count = 0
@@ -181,7 +181,7 @@ class Storm(Section):
 
 
 class Faults(Section):
-    """Everything that is to go wrong. The probabilities hold from the start until ``until``."""
+    """All faults of a run. The link fault rates apply from the start until ``until``."""
 
     seed: Seed = None
     loss: Probability = 0.0
@@ -204,7 +204,7 @@ class Faults(Section):
 
     @property
     def lasting(self) -> bool:
-        """Whether something may happen to messages by probability."""
+        """Whether any random link faults are configured."""
         return bool(self.loss or self.duplicate or self.reorder or self.delay or self.link)
 
     @model_validator(mode="after")
@@ -223,14 +223,15 @@ class Faults(Section):
 
 
 def check(faults: Faults, agents: Sequence[str], edges: Iterable[Edge]) -> None:
-    """Refuse faults of agents or links that the graph does not have.
+    """Refuse faults that name agents or links outside the graph.
 
     Args:
-        faults: as read.
-        agents: all ids.
-        edges: of the graph; a link goes both ways along each, for the synchroniser needs both.
+        faults: the parsed section.
+        agents: all agent ids.
+        edges: the graph's edges. Each has a link in both directions, because the synchroniser needs both.
+
     Raises:
-        Invalid: with one problem for each mistake.
+        Invalid: listing every error.
     """
     known = set(agents)
     linked = {pair for i, j in edges for pair in ((i, j), (j, i))}
@@ -286,15 +287,14 @@ def _bad_links(
 
 
 def schedule(faults: Faults, agents: Sequence[str], edges: Iterable[Edge], seed: int = 0) -> list[AnyEvent]:
-    """All events of a run, those of the storm drawn, by ascending time.
+    """Return the scheduled and the random fault events of a run, sorted by time.
+
+    The result is deterministic and independent of the order of agents and edges.
 
     Args:
-        faults: as checked.
-        agents: all ids.
-        edges: of the graph.
-        seed: the scenario's, for faults without one of their own.
-    Returns:
-        The same list for the same arguments, whatever their order.
+        faults: the validated section.
+        agents, edges: the graph.
+        seed: the scenario's seed, used if the section has none.
     """
     events = list(faults.event)
     if faults.storm is not None:
@@ -305,14 +305,14 @@ def schedule(faults: Faults, agents: Sequence[str], edges: Iterable[Edge], seed:
 
 
 def standstill(events: Iterable[AnyEvent]) -> float:
-    """For how many seconds these events together may keep everybody from going on."""
+    """Return an upper bound on the seconds for which these events can stall a run."""
     lasting = (ends(event) - event.at for event in events)
     waiting = (event.at for event in events if isinstance(event, Join))
     return sum(seconds for seconds in lasting if seconds < math.inf) + max(waiting, default=0.0)
 
 
 def ends(event: AnyEvent) -> float:
-    """When an event is over; infinity for agents that are dead for good."""
+    """Return the time at which an event ends, which is infinite for a permanent crash."""
     lasts = event.seconds if isinstance(event, Crash) else getattr(event, "down", 0.0)
     return float(event.at + lasts + getattr(event, "lasts", 0.0))
 

@@ -1,7 +1,7 @@
-"""Graph generators: their parameters as a scenario gives them, and the graph each one draws.
+"""Graph generators and their scenario parameters.
 
-A generator numbers its agents 0..N-1; ``agent_ids`` names them so that string order is numeric order.
-``seed`` is None where the file gave none; the scenario's own seed is then used.
+A generator numbers its agents 0..N-1, and ``agent_ids`` names them so that string order is numeric order. A
+generator without a ``seed`` uses the scenario's.
 """
 
 from __future__ import annotations
@@ -18,14 +18,15 @@ from vicinal.interface.section import Section
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-# How many seeds in a row a random generator may try. At the connectivity threshold about one graph in
-# three is connected, so a failure here means parameters far below it, not bad luck.
+# The number of consecutive seeds tried for a connected graph. At the connectivity threshold about one graph
+# in three is connected, so a failure means that the parameters are far below it.
 TRIES = 200
-# Expected agents without any edge above which no draw is tried: all have one with probability ~ exp(-20).
+# Give up at once if more isolated agents than this are expected: a connected graph has probability ~
+# exp(-20).
 HOPELESS = 20.0
 
 Agents = Annotated[int, Field(ge=2, le=262144, description="a number of agents, 2 to 262144")]
-# For generators whose work grows with the square of the number of agents.
+# A lower size limit for generators whose cost is quadratic in the number of agents.
 FewAgents = Annotated[int, Field(ge=2, le=4096, description="a number of agents, 2 to 4096")]
 Side = Annotated[int, Field(ge=1, le=256, description="a whole number from 1 to 256")]
 Seed = Annotated[int | None, Field(ge=0, description="a whole number >= 0; by default the scenario's seed")]
@@ -33,12 +34,12 @@ Probability = Annotated[float, Field(gt=0, le=1, description="a probability in (
 
 
 class GraphGenerator(Section):
-    """What all generators share. ``draw`` gives a graph on 0..N-1, directed if ``is_directed``."""
+    """Base class for generators. ``draw`` returns a graph on 0..N-1, directed if ``is_directed``."""
 
     is_directed: ClassVar[bool] = False
 
     def draw(self, seed: int) -> nx.Graph:
-        """The graph for this seed; equal parameters and seed give an equal graph.
+        """Generate the graph. The same parameters and seed always give the same graph.
 
         Raises:
             Invalid: if no connected graph was found, or the parameters contradict each other.
@@ -122,7 +123,7 @@ class SmallWorld(GraphGenerator):
 
 
 class ScaleFree(GraphGenerator):
-    """Barabasi-Albert: every new agent links to ``links`` earlier ones, popular ones more likely."""
+    """Barabasi-Albert graph: each new agent links to ``links`` earlier ones by preferential attachment."""
 
     generator: Literal["scale-free"]
     agents: Agents
@@ -156,7 +157,7 @@ class RandomRegular(GraphGenerator):
 
 
 class Ring(DeterministicGenerator):
-    """Cycle."""
+    """A cycle through all agents."""
 
     generator: Literal["ring"]
     agents: Agents
@@ -166,7 +167,7 @@ class Ring(DeterministicGenerator):
 
 
 class Path(DeterministicGenerator):
-    """Line of agents: the largest diameter there is."""
+    """A path through all agents, which has the largest possible diameter."""
 
     generator: Literal["path"]
     agents: Agents
@@ -176,7 +177,7 @@ class Path(DeterministicGenerator):
 
 
 class Star(DeterministicGenerator):
-    """One agent in the middle, all others its neighbours."""
+    """A star: one central agent is linked to all others."""
 
     generator: Literal["star"]
     agents: Agents
@@ -186,7 +187,7 @@ class Star(DeterministicGenerator):
 
 
 class Complete(DeterministicGenerator):
-    """Everybody is everybody's neighbour."""
+    """A complete graph: every pair of agents is linked."""
 
     generator: Literal["complete"]
     agents: FewAgents
@@ -209,7 +210,7 @@ class Grid(DeterministicGenerator):
 
 
 class DirectedRing(GraphGenerator):
-    """Cycle in which agent k listens to agent k+1 only, and ``chords`` further one-way edges at random."""
+    """A directed cycle in which agent k receives from agent k+1, plus ``chords`` random one-way edges."""
 
     is_directed: ClassVar[bool] = True
     generator: Literal["directed-ring"]
@@ -222,7 +223,7 @@ class DirectedRing(GraphGenerator):
         if self.chords > most:
             raise _wrong("chords", self.chords, f"at most {most} with agents = {n}")
         graph = nx.cycle_graph(n, create_using=nx.DiGraph)
-        # A chord from i goes to i+2 .. i+n-1: neither to itself nor along the cycle.
+        # A chord from i goes to one of i+2 .. i+n-1, which excludes self-loops and the cycle's own edges.
         for chord in sorted(np.random.default_rng(seed).choice(most, self.chords, replace=False).tolist()):
             i, step = divmod(chord, n - 2)
             graph.add_edge(i, (i + 2 + step) % n)
@@ -236,7 +237,7 @@ AnyGenerator = (
 
 
 def agent_ids(n: int) -> list[str]:
-    """Names of n generated agents: ``a00``, ``a01``, ...; ascending as strings and as numbers."""
+    """Return the ids ``a00``, ``a01``, ..., padded so that string order equals numeric order."""
     width = max(2, len(str(n - 1)))
     return [f"a{k:0{width}d}" for k in range(n)]
 

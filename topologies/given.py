@@ -1,4 +1,4 @@
-"""A table with a row an agent, written where the environment of a scenario has its place."""
+"""Insert a table with one row per agent into the scenario section that its environment expects."""
 
 from __future__ import annotations
 
@@ -25,11 +25,11 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class ParsedAgents:
-    """What was understood of a table of agents.
+    """A summary of a parsed table of agents.
 
     Attributes:
-        agents: the ids of those in it.
-        places: dotted key -> row and column.
+        agents: the ids of the agents in the table.
+        places: dotted scenario key -> the row and column that it came from.
         notes: notices for the user.
     """
 
@@ -45,7 +45,7 @@ def put(
     nodes: Mapping[str, Hashable] | None,
     goods: Sequence[str] | None = None,
 ) -> ParsedAgents:
-    """Write what a table says of the agents into the sections.
+    """Write the agents' data from the table ``utilities`` into the scenario ``data``.
 
     Named values are matched by name; ``goods`` are the names of the capacities, if they have any.
 
@@ -112,7 +112,9 @@ def _entries(rows: Mapping[str, AgentRow]) -> dict[str, Any]:
 
 
 def _is_section(utilities: Any, nodes: Mapping[str, Hashable] | None) -> bool:
-    """Whether a dict is the section ``[utilities]``, and not agent -> what is said of it."""
+    """Return whether a dict is a ``[utilities]`` section, as opposed to a mapping from agents to
+    their data.
+    """
     if not isinstance(utilities, Mapping) or not utilities:
         return False
     known = {name for model in FAMILIES.values() for name in keys_of(model)}
@@ -121,13 +123,13 @@ def _is_section(utilities: Any, nodes: Mapping[str, Hashable] | None) -> bool:
 
 
 def _one_or_mixed(told: dict[str, Any]) -> dict[str, Any]:
-    """The section for these agents. Who names no family has the one whose keys are said of it."""
+    """Build the ``[utilities]`` section. An agent's family is inferred from its keys if it is not given."""
     tables = {
         agent: {"family": _family(said), **said} if isinstance(said, dict) else said
         for agent, said in told.items()
     }
     if not all(isinstance(table, dict) for table in tables.values()):
-        return {"agents": tables}  # which says what was expected
+        return {"agents": tables}  # validation will report the malformed entries
     sections = sections_of(tables)
     return sections[0] if len(sections) == 1 else {"family": "mixed", "agents": tables}
 
@@ -138,7 +140,7 @@ def _family(said: Mapping[str, Any]) -> str:
 
 
 def _by_agent(rows: Sequence[AgentRow], nodes: Mapping[str, Hashable] | None) -> dict[str, AgentRow]:
-    """Agent's id -> its row.
+    """Index the rows by agent id.
 
     Raises:
         Invalid: for an agent that is not in the graph, or that has two rows.
@@ -167,7 +169,7 @@ def _by_agent(rows: Sequence[AgentRow], nodes: Mapping[str, Hashable] | None) ->
 
 
 def holds_tables(model: type[BaseModel], keys: Sequence[str]) -> bool:
-    """Whether what a section says of every agent is a table with keys, and not a number or a list."""
+    """Return whether each agent's entry under these keys is a table, as opposed to a number or a list."""
     return bool(_table_models(model, keys))
 
 
@@ -180,7 +182,7 @@ def _table_models(model: type[BaseModel], keys: Sequence[str]) -> list[type[Base
 
 
 def _values(annotation: Any) -> Iterator[Any]:
-    """The types of the values of all dicts in an annotation."""
+    """Yield the value types of all dicts in an annotation."""
     if get_origin(annotation) is dict:
         yield get_args(annotation)[1]
         return

@@ -1,4 +1,4 @@
-"""From the topology of a scenario to a checked graph: edge i -> j means "i listens to j"."""
+"""Build and validate a scenario's graph. An edge i -> j means that i receives messages from j."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 Edges = list[tuple[str, str]]
-# What else there is for a file, whose owner may not be able to change it.
+# Extra advice for disconnected graph files, which the user may be unable to edit.
 _HINTS = {"topology.file": '; topology.component = "largest" selects its largest component'}
 _BOTH_WAYS = {"topology.file": ", and topology.directed = false lets edges go both ways"}
 
@@ -29,20 +29,21 @@ _BOTH_WAYS = {"topology.file": ", and topology.directed = false lets edges go bo
 def build_graph(
     topology: GraphGenerator | Explicit | GraphFile, seed: int, folder: Path
 ) -> tuple[nx.DiGraph, bool]:
-    """Draw, read or take over the graph of a scenario and check it.
+    """Generate, read or copy a scenario's graph, and validate it.
 
     Args:
         topology: the validated section.
-        seed: the scenario's seed, for a generator that has none of its own.
-        folder: what the path of a graph file is relative to.
+        seed: the scenario's seed, used if the generator has none.
+        folder: the base for the relative path of a graph file.
+
     Returns:
-        The graph with agents and edges in ascending order, both directions of an edge if undirected; and
-        whether it is directed. Its attributes are ``labels``: agent -> what it is called where its id is made
-        from that or says less, and ``notes``: what was merged, dropped or understood in a graph file.
+        The graph and whether it is directed. Agents and edges are sorted, and undirected edges appear in
+        both directions. The graph attribute ``labels`` maps agents to display names that differ from their
+        ids, and ``notes`` holds notices from reading a file.
+
     Raises:
-        Invalid: naming the key, what was seen and what is expected, if the graph cannot be made, has fewer
-            than 2 agents, an id used twice or malformed, an edge to nowhere, a self-loop, an edge given
-            twice, or is not (strongly) connected.
+        Invalid: if the graph cannot be built, has fewer than 2 agents, a repeated or malformed id, an edge to
+            an unknown agent, a self-loop or a repeated edge, or is not (strongly) connected.
     """
     if isinstance(topology, Explicit):
         nodes, edges, directed = list(topology.nodes), list(topology.edges), topology.directed
@@ -146,7 +147,7 @@ def _check_connected(graph: nx.DiGraph, directed: bool, key: str) -> None:
 
 
 def _read(topology: GraphFile, folder: Path) -> tuple[nx.DiGraph, bool]:
-    """The graph of a file, with ``labels`` and ``notes`` among its attributes: see ``build_graph``."""
+    """Read a graph file, and set the attributes ``labels`` and ``notes`` described in ``build_graph``."""
     sheet = read("topology", topology.file, folder, topology.format, topology.encoding)
     pairs, directed, notes = joined(sheet, topology.directed)
     called = names_of(sheet, topology.names)
@@ -157,7 +158,7 @@ def _read(topology: GraphFile, folder: Path) -> tuple[nx.DiGraph, bool]:
     graph.add_nodes_from(sorted(agents.values()))
     graph.add_edges_from(sorted(edges if directed else [*edges, *((b, a) for a, b in edges)]))
     if topology.component == "largest" and graph:
-        # Of those of equal size the one whose agent comes first.
+        # Among components of equal size, choose the one with the smallest agent id.
         piece = min(nx.strongly_connected_components(graph), key=lambda nodes: (-len(nodes), min(nodes)))
         if left := len(graph) - len(piece):
             notes.append(f"{counted(left, 'node')} outside the largest component left out")

@@ -1,4 +1,4 @@
-"""Where to put the nodes of a small graph: positions in the plane, shape (n, 2), about the origin."""
+"""Layouts for small graphs. Positions have shape (n, 2) and are centred on the origin."""
 
 from __future__ import annotations
 
@@ -11,21 +11,22 @@ if TYPE_CHECKING:
 
     Places = NDArray[np.float64]
 
-SWEEPS = 300  # of the majorisation; 60 nodes have come to rest long before
+SWEEPS = 300  # majorisation steps; a layout of 60 nodes converges much sooner
 
 
 def circle(n: int) -> Places:
-    """Evenly on the unit circle, clockwise from the top."""
+    """Place n nodes evenly on the unit circle, clockwise from the top."""
     angle = 2 * np.pi * np.arange(n) / n
     return np.column_stack([np.sin(angle), -np.cos(angle)])
 
 
 def stress(distances: Places) -> Places:
-    """Positions whose distances resemble the hop distances: least squares with weights 1/d^2, by majorisation
-    (SMACOF) from the classical scaling. The long side lies along the x axis.
+    """Return positions whose distances approximate the hop distances, with the long side along the x axis.
+
+    Stress majorisation (SMACOF) with weights 1/d^2 starts from classical scaling.
 
     Args:
-        distances: shape (n, n), hops, symmetric, finite, zero on the diagonal only.
+        distances: (n, n) hop counts; symmetric, finite, and zero only on the diagonal.
     """
     n = len(distances)
     centring = np.eye(n) - 1 / n

@@ -1,4 +1,4 @@
-"""Whether agents may leave, join late or be gone for good in a scenario: what that needs, in one place."""
+"""Validate scenarios in which agents leave, join late or crash permanently."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 def leavers(events: Sequence[AnyEvent]) -> dict[str, str]:
-    """Agents that are not there at the end because a fault said so -> ``left`` or ``died``."""
+    """Map each agent that the events remove permanently to ``left`` or ``died``."""
     found: dict[str, str] = {}
     for event in events:
         if isinstance(event, Leave):
@@ -28,22 +28,23 @@ def leavers(events: Sequence[AnyEvent]) -> dict[str, str]:
 
 
 def joiners(events: Sequence[AnyEvent]) -> dict[str, float]:
-    """Agents that start late -> when, in seconds."""
+    """Map each agent that joins late to its start time in seconds."""
     return {agent: event.at for event in events if isinstance(event, Join) for agent in event.agents}
 
 
 def check(
     spec: Scenario, agents: Sequence[str], directed: bool, leaving: Collection[str] = ("leave", "silence")
 ) -> None:
-    """Refuse what cannot come to an end, or to a right one.
+    """Refuse membership changes that would stall the run or make its result wrong.
 
     Args:
-        spec: as validated.
-        agents: all ids.
-        directed: whether edges have one direction.
-        leaving: after what the others can go on, of this mechanism (``Mechanism.leaving``).
+        spec: the validated scenario.
+        agents: all agent ids.
+        directed: whether the graph is directed.
+        leaving: the kinds of departure that the mechanism tolerates (``Mechanism.leaving``).
+
     Raises:
-        Invalid: with one problem for each mistake.
+        Invalid: listing every error.
     """
     problems = list(_problems(spec, agents, directed, leaving))
     if problems:
@@ -57,7 +58,7 @@ def _problems(
     leaving = leavers(events)
     goes_on = spec.recovery.on_down == "continue"
     if (goes_on or leaving) and directed:
-        # Without one agent a strongly connected graph need not be so any more, and nobody would know.
+        # Removing an agent can break strong connectivity, and the other agents could not detect that.
         yield Problem(
             "topology.directed",
             "got true",
@@ -68,7 +69,7 @@ def _problems(
         expected = f"no leave or permanent crash, because mechanism.name = {shown(spec.mechanism.name)}"
         yield Problem("faults.event", f"{next(iter(leaving))} is removed permanently", expected)
     if goes_on and "silence" not in can:
-        # It may be cut off, or dead: nobody can tell whether it still uses or does what was agreed.
+        # A silent agent may be disconnected rather than dead, and may still be using its allocation.
         instead = "; agents may leave permanently" if "leave" in can else ""
         yield Problem(
             "recovery.on_down",

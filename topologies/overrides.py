@@ -1,4 +1,4 @@
-"""Values set on the command line, ``dotted.key=value``, or by a program."""
+"""Apply scenario overrides from the command line (``dotted.key=value``) or from Python."""
 
 from __future__ import annotations
 
@@ -16,17 +16,19 @@ Overrides = str | Sequence[str] | Mapping[str, Any]
 
 
 def apply(data: dict[str, Any], overrides: Overrides) -> Origin:
-    """Set each override in ``data``, in place; later ones win, missing tables are made.
+    """Apply the overrides to ``data`` in place and in order, creating missing tables.
 
-    A value replaces what was there: ``topology={generator="ring", agents=12}`` replaces the whole table.
+    Values are replaced, not merged: ``topology={generator="ring", agents=12}`` replaces the whole table.
 
     Args:
-        data: a scenario as read.
-        overrides: ``dotted.key=value``, one or several, or a mapping of dotted keys to values.
+        data: the parsed scenario.
+        overrides: one or more ``dotted.key=value`` strings, or a mapping from dotted keys to values.
+
     Returns:
-        Which keys came from which override, for messages about them.
+        The option that set each key, for error messages.
+
     Raises:
-        ScenarioError: if an override has no ``=``, no key, or leads through something that is no table.
+        ScenarioError: if an override lacks ``=`` or a key, or its path crosses a value that is not a table.
     """
     origin: Origin = {}
     for dotted, value, said in _each(overrides):
@@ -44,7 +46,7 @@ def apply(data: dict[str, Any], overrides: Overrides) -> Origin:
 
 
 def _each(overrides: Overrides) -> Iterator[tuple[str, Any, str]]:
-    """Dotted key, value, and the override in words."""
+    """Yield each override's dotted key, its value, and a description for error messages."""
     if isinstance(overrides, Mapping):
         for key, value in overrides.items():
             if not isinstance(key, str):
@@ -59,7 +61,7 @@ def _each(overrides: Overrides) -> Iterator[tuple[str, Any, str]]:
 
 
 def plain(value: Any) -> Any:
-    """A value of a program as a scenario file would give it: numbers, texts, lists and tables of Python's."""
+    """Convert a value to the built-in numbers, strings, lists and dicts that a scenario file would give."""
     if isinstance(value, Mapping):
         return {str(key): plain(item) for key, item in value.items()}
     if hasattr(value, "tolist"):  # NumPy's numbers and arrays, a pandas Series
@@ -70,7 +72,7 @@ def plain(value: Any) -> Any:
 
 
 def parse_value(text: str) -> Any:
-    """Read a TOML value; text that is none stands for itself, so that quotes are not needed."""
+    """Parse a TOML value. Invalid TOML is returned as a string, so strings need no quotes."""
     try:
         parsed = tomllib.loads(f"value = {text}")
     except (tomllib.TOMLDecodeError, RecursionError):

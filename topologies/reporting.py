@@ -1,4 +1,4 @@
-"""From pydantic's errors to messages in the words of the file format."""
+"""Translate pydantic's validation errors into messages about the keys of a scenario file."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ GENERATORS: dict[str, type[BaseModel]] = {
 }
 
 EMPTY: Mapping[str, Any] = {}
-# Sections whose keys depend on one of them -> that one.
+# Section -> the key whose value selects the section's model.
 PICKED = {"environment": "kind", "mechanism": "name"}
 
 SECTIONS: dict[str, type[BaseModel]] = {
@@ -41,8 +41,9 @@ SECTIONS: dict[str, type[BaseModel]] = {
 
 
 def problems_of(error: ValidationError, data: Mapping[str, Any] = EMPTY) -> list[Problem]:
-    """One problem for each mistake that ``Scenario.model_validate`` found, misspelt keys first: what is
-    missing is often missing because of them."""
+    """Convert validation errors to problems. Unknown keys come first, since a typo often explains a missing
+    key.
+    """
     items = sorted(error.errors(), key=lambda item: item["type"] != "extra_forbidden")
     read = with_mechanism(data)
     return [_problem(dict(item), read) for item in items]
@@ -78,7 +79,7 @@ def _problem(item: dict[str, Any], data: Mapping[str, Any]) -> Problem:
     elif keys == ("broker", "url"):
         got = "got a string that is not a broker URL"  # not repeated: it may hold a password
     if isinstance(value, str) and "did you mean" not in expected:
-        # Descriptions quote the words that a key may be.
+        # A field's description quotes its allowed values; use them as spelling suggestions.
         expected += did_you_mean(value, _QUOTED.findall(expected))
     return Problem(key_path(keys), got, expected)
 
@@ -88,15 +89,16 @@ def _one_of(names: Sequence[str], seen: str) -> str:
 
 
 def locate(loc: Keys, data: Mapping[str, Any] = EMPTY) -> tuple[Keys, type[BaseModel] | None]:
-    """Turn pydantic's location into keys of the file, without the tags of its unions.
+    """Convert pydantic's error location to the keys in the file, removing union tags.
 
     Args:
-        loc: pydantic's.
-        data: the scenario as read: some sections say themselves what they are.
+        loc: the location from pydantic.
+        data: the parsed scenario, needed to select the models of some sections.
+
     Returns:
-        The keys, and the model of the table that holds the key in question; None if there is no such table.
+        The keys, and the model of the table that contains the offending key, or None if there is none.
     """
-    if loc and loc[-1] == "[key]":  # pydantic's mark for a wrong key of a table
+    if loc and loc[-1] == "[key]":  # pydantic's marker for an invalid dict key
         loc = loc[:-1]
     match loc:
         case ("topology", "generated", tag, *rest):
@@ -125,7 +127,7 @@ def locate(loc: Keys, data: Mapping[str, Any] = EMPTY) -> tuple[Keys, type[BaseM
 
 
 def _in_utilities(family: str, rest: Keys) -> tuple[Keys, type[BaseModel]]:
-    """The same within the section of one family."""
+    """Convert an error location inside the ``[utilities]`` section, as ``locate`` does."""
     match rest:
         case ():
             return ("utilities",), Scenario
@@ -143,13 +145,16 @@ def _in_utilities(family: str, rest: Keys) -> tuple[Keys, type[BaseModel]]:
 
 
 def keys_of(model: type[BaseModel]) -> dict[str, FieldInfo]:
-    """The keys of a table as they stand in the file, with their fields."""
+    """Return a model's fields, indexed by their names in the scenario file."""
     return {info.alias or name: info for name, info in model.model_fields.items()}
 
 
 def dotted_keys() -> list[str]:
-    """Every key of the file format as ``--set`` takes it, ascending: of a table whose keys depend on one of
-    them all that there are, of a table with names of the user's (agents, links) the table."""
+    """Return all dotted keys that ``--set`` accepts, sorted.
+
+    Sections with several models contribute the keys of all of them. Tables with user-defined names, such as
+    agents or links, are not expanded.
+    """
     tables: dict[str, list[type[BaseModel]]] = {name: [model] for name, model in SECTIONS.items()}
     tables["utilities"] = list(FAMILIES.values())
     tables |= {name: list(plugins.sections(name)) for name in PICKED}
@@ -161,6 +166,6 @@ def dotted_keys() -> list[str]:
 
 
 def _field(keys: Keys, model: type[BaseModel] | None) -> FieldInfo | None:
-    """The field of ``model`` that the keys lead into or through."""
+    """Return the field of ``model`` named by the innermost matching key, or None."""
     fields = {} if model is None else keys_of(model)
     return next((fields[str(key)] for key in reversed(keys) if key in fields), None)

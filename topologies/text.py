@@ -1,10 +1,10 @@
-"""Text as people, Windows and spreadsheets save it: byte-order marks, UTF-16, line ends."""
+"""Decode text files, handling byte-order marks, UTF-16 and all kinds of line endings."""
 
 from __future__ import annotations
 
 import codecs
 
-# Those of UTF-32 first: the little-endian one begins like that of UTF-16.
+# Test UTF-32 before UTF-16, because their little-endian marks begin with the same bytes.
 _MARKS = (
     (codecs.BOM_UTF8, "utf-8"),
     (codecs.BOM_UTF32_LE, "utf-32-le"),
@@ -15,19 +15,20 @@ _MARKS = (
 
 
 class NotText(ValueError):
-    """Bytes that are no text in the encoding that they have to be in; names the line and the byte."""
+    """A file is not valid in its encoding. The message names the line and the byte."""
 
 
 def decode(data: bytes, encoding: str | None = None) -> str:
-    """The text of a file, its lines ended by ``\\n``, without a byte-order mark.
+    """Decode a file, remove any byte-order mark, and convert line endings to ``\\n``.
 
     Args:
         data: the whole file.
-        encoding: what it is in, by Python's name; without it a byte-order mark says so, or it is UTF-8. Which
-            of the old code pages a file is in cannot be seen, so nothing is guessed.
+        encoding: a Python encoding name. The default follows the byte-order mark, or is UTF-8. Legacy code
+            pages cannot be told apart and are never guessed.
+
     Raises:
-        NotText: naming the first byte that does not fit.
-        LookupError: if there is no such encoding.
+        NotText: naming the first invalid byte.
+        LookupError: if the encoding is unknown.
     """
     mark, usual = next((pair for pair in _MARKS if data.startswith(pair[0])), (b"", _unmarked(data)))
     used = usual if encoding is None else encoding
@@ -41,7 +42,7 @@ def decode(data: bytes, encoding: str | None = None) -> str:
 
 
 def _unmarked(data: bytes) -> str:
-    """UTF-8; or UTF-16, of which every second byte is 0 where the text is mostly Latin: no text has a 0."""
+    """Detect UTF-16 without a byte-order mark from its alternating zero bytes; otherwise assume UTF-8."""
     head = data[:1000]
     odd, even = head[1::2].count(0), head[::2].count(0)
     if odd > len(head) // 4 and not even:

@@ -1,4 +1,4 @@
-"""Everybody's utility: drawn in a fixed order from one seed, or taken over, then checked."""
+"""Build and validate each agent's utility, from given parameters or by seeded sampling."""
 
 from __future__ import annotations
 
@@ -40,8 +40,8 @@ class UtilityEnvironment(Protocol):
     """The section of an environment whose agents have utilities.
 
     Attributes:
-        goods: K, the numbers that a utility is of. each: one of them, and the key that says how many there
-            are.
+        goods: the number K of goods or features.
+        each: a phrase for error messages, naming one of them and the key that sets their number.
         eta: curvatures lie between 1/eta and eta; None for no bound.
     """
 
@@ -63,29 +63,29 @@ def draw_utilities(
     seed: int,
     folder: Path = Path(),
 ) -> Specs:
-    """One plain utility per agent, as ``vicinal.node.utilities.build`` reads it.
+    """Return each agent's utility as plain data for ``vicinal.node.utilities.build``.
 
-    The draws come from ``numpy.random.default_rng(seed)``, key by key in the order below, each for all agents
-    (ascending) and, within an agent, all K goods or features. What is not drawn uses no random numbers.
+    Samples come from ``numpy.random.default_rng(seed)``, ordered by key as listed below, then by agent, then
+    by good or feature. Fixed parameters consume no random numbers.
 
-        quadratic: theta, sigma; by default those of the thesis' section 5.2, theta uniform in
-            [-eta/2, -1/(2 eta)), sigma uniform in [10, 20).
-        quadratic-form: curvature, the K eigenvalues of -H, by default uniform in [1/eta, eta); then K x K
-            standard normal numbers, whose rows, made orthonormal one after the other, are its eigenvectors;
-            then sigma as above.
-        log-cosh: low, high, sigma, centre, width; by default uniform in [1/eta, 1), in [1, eta), as above,
-            0 and 1.
-        custom: what of the parameters is drawn, in the order of the file.
+        quadratic: theta, sigma. The defaults follow section 5.2 of the thesis: theta uniform in [-eta/2,
+            -1/(2 eta)) and sigma uniform in [10, 20).
+        quadratic-form: curvature (the K eigenvalues of -H, by default uniform in [1/eta, eta)); K x K
+            standard normals, whose rows give the eigenvectors by Gram-Schmidt; sigma as above.
+        log-cosh: low, high, sigma, centre, width. By default low is uniform in [1/eta, 1), high is uniform in
+            [1, eta), sigma is as above, centre is 0 and width is 1.
+        custom: the random parameters, in file order.
 
     Args:
         section: the validated section.
-        environment: gives the number K of goods or features and the common bound eta.
-        agents: ids, ascending.
-        seed: the scenario's seed, for a section that has none of its own.
-        folder: the scenario's, where a module of the user's may be.
+        environment: gives the number K of goods or features and the curvature bound eta.
+        agents: the ids, ascending.
+        seed: the scenario's seed, used if the section has none.
+        folder: the scenario's folder, which may contain a custom module.
+
     Raises:
-        Invalid: naming agents without utility or unknown ones, lists that are not one number per good, and
-            curvatures outside (1/eta, eta); for a user's class also whatever it does not do as it must.
+        Invalid: for missing or unknown agents, lists of the wrong length, curvatures outside (1/eta, eta), or
+            a custom class that violates the interface.
     """
     if section.agents is not None and (
         problems := not_everybody("utilities.agents", section.agents, agents, "a table")
@@ -108,10 +108,12 @@ def draw_utilities(
 
 
 class _Draw:
-    """The numbers of all agents, from the file or from the generator.
+    """A source of utility parameters for all agents, from the file or from the random generator.
 
     Attributes:
-        goods: K. eta: sets the default ranges. bound: on curvatures, possibly infinite. shape: (N, K).
+        goods, shape: K and (N, K), for N agents and K goods.
+        eta: determines the default ranges.
+        bound: the bound on curvatures, possibly infinite.
     """
 
     def __init__(
@@ -127,7 +129,9 @@ class _Draw:
         self._section, self._rng = section, rng
 
     def numbers(self, key: str, default: Rule) -> np.ndarray[Any, np.dtype[np.float64]]:
-        """Key ``key`` of all agents, shape (N, K): given agent by agent, or drawn, or the same for all."""
+        """Return one parameter for all agents, shape (N, K). It may be given per agent, sampled or
+        constant.
+        """
         given = self._section.agents
         if given is not None:
             rows = [
@@ -136,18 +140,18 @@ class _Draw:
             ]
             return np.array(rows)
         own = getattr(self._section, key)
-        if own is None:  # not `or`: 0.0 is a value
+        if own is None:  # test for None, because 0.0 is a valid value
             own = default
         if isinstance(own, Uniform):
             return self._rng.uniform(*own.uniform, self.shape)
         return np.broadcast_to(np.array(self._one_per_good(own, f"utilities.{key}")), self.shape)
 
     def normals(self) -> np.ndarray[Any, np.dtype[np.float64]]:
-        """Standard normal numbers, shape (N, K, K)."""
+        """Sample standard normal numbers, shape (N, K, K)."""
         return self._rng.standard_normal((*self.shape, self.goods))
 
     def arguments(self, rules: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
-        """Agent -> arguments: K numbers for what is drawn, the rest as it stands."""
+        """Return each agent's arguments, sampling K numbers for each random one and copying the rest."""
         values: dict[str, list[Any]] = {
             name: self._rng.uniform(*value.uniform, self.shape).tolist()
             if isinstance(value, Uniform)
@@ -167,10 +171,9 @@ class _Draw:
         return list(value)
 
     def blame(self, key: str, wrong: Mapping[str, str], expected: str) -> Invalid:
-        """The mistakes of agents, each with what was seen of its ``key``.
+        """Build the error for invalid values of ``key``. ``wrong`` describes each affected agent's value.
 
-        Agent by agent if that is how they are given; otherwise one key is to blame for all of them, and one
-        line is enough.
+        Values given per agent get one line each. A key shared by all agents gets a single line.
         """
         if self._section.agents is not None:
             return Invalid(
@@ -188,7 +191,7 @@ class _Draw:
         return invalid(f"utilities.{key}", f"gives agent {agent} {seen}{more}", expected)
 
     def specs(self, family: str, **columns: Any) -> Specs:
-        """Agent -> its utility, from arrays with one row an agent."""
+        """Return each agent's utility, from parameter arrays with one row per agent."""
         lists = {key: column.tolist() for key, column in columns.items()}
         return {
             agent: {"family": family, **{key: rows[i] for key, rows in lists.items()}}
@@ -199,11 +202,11 @@ class _Draw:
 def _mixed(
     section: MixedFamily, environment: UtilityEnvironment, agents: Sequence[str], folder: Path
 ) -> Specs:
-    """Each agent's as its own family has it.
+    """Build each agent's utility according to its own family.
 
     Raises:
-        Invalid: as ``draw_utilities``.
-        pydantic.ValidationError: located as in a scenario whose utilities are all of one family.
+        Invalid: in the same cases as ``draw_utilities``.
+        pydantic.ValidationError: with the locations that a single-family scenario would give.
     """
     known = [family for family in GIVEN if family != section.family]
     problems = []
@@ -302,12 +305,14 @@ def _log_coshes(section: LogCoshFamily, draw: _Draw) -> Specs:
 
 
 def rotated(curvature: Any, normals: Any) -> list[list[float]]:
-    """The Hessian with eigenvalues -curvature, shape (K,), and the rows of ``normals``, shape (K, K), made
-    orthonormal one after the other, as eigenvectors. Exactly symmetric; depends on no library.
+    """Return the Hessian with eigenvalues -curvature (K,) and eigenvectors from ``normals`` (K, K).
+
+    The rows of ``normals`` are orthonormalised by Gram-Schmidt. The result is exactly symmetric and does not
+    depend on a linear algebra library.
     """
     basis: list[list[float]] = []
     for row in normals.tolist():
-        for other in basis * 2:  # the second time takes away what rounding has left
+        for other in basis * 2:  # the second pass removes the rounding error of the first
             along = math.fsum(a * b for a, b in zip(row, other, strict=True))
             row = [a - along * b for a, b in zip(row, other, strict=True)]
         length = math.sqrt(math.fsum(a * a for a in row))
@@ -336,7 +341,7 @@ def _square(hessian: tuple[tuple[float, ...], ...], goods: int, agent: str) -> l
 
 
 def spelt(section: AnyFamily, utilities: Mapping[str, Mapping[str, Any]]) -> dict[str, Any]:
-    """The section that gives these utilities agent by agent."""
+    """Return a ``[utilities]`` section that lists every agent's parameters explicitly."""
     if isinstance(section, MixedFamily):
         tables = {agent: {**utility, **utility.get("parameters", {})} for agent, utility in utilities.items()}
         for table in tables.values():

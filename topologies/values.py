@@ -1,4 +1,4 @@
-"""Values of a scenario file: numbers, lists of them, ids, distributions; what sections are made of."""
+"""The value types of scenario sections: numbers, lists, agent ids and distributions."""
 
 from __future__ import annotations
 
@@ -31,12 +31,12 @@ def _edge(value: Any) -> tuple[str, str]:
 
 
 def number(value: Any) -> float:
-    """A finite number of the file, as a float.
+    """Convert a scenario value to a float.
 
     Raises:
-        PydanticCustomError: if it is none.
+        PydanticCustomError: if it is not a finite number.
     """
-    # bool is an int to Python; in a scenario file `true` where a number belongs is a mistake.
+    # bool is a subclass of int, but `true` is not a valid number in a scenario.
     if isinstance(value, bool) or not isinstance(value, int | float):
         raise PydanticCustomError("number", "not a number")
     try:
@@ -79,7 +79,7 @@ class Uniform(Section):
 
 
 def which_distribution(value: Any) -> str:
-    """Whether a parameter is drawn or fixed: pydantic's tag for it."""
+    """Return pydantic's union tag for a parameter: "uniform" if it is sampled, otherwise "fixed"."""
     return "uniform" if isinstance(value, dict | Uniform) else "fixed"
 
 
@@ -89,5 +89,5 @@ Parameter = Annotated[
 
 
 def crossed(key: str, value: Any, expected: str) -> PydanticCustomError:
-    """The error of a key whose value is wrong only because of another key of its table."""
+    """Build the error for a value that conflicts with another key of the same table."""
     return PydanticCustomError("crossed", "{expected}", {"key": key, "value": value, "expected": expected})

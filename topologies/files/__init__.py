@@ -1,1 +1,1 @@
-"""Graph files: what each format says, and one way from there to a graph. docs/graphs.md is the reference."""
+"""Readers for graph file formats. docs/graphs.md is the reference."""

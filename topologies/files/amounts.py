@@ -1,4 +1,4 @@
-"""Numbers as people and spreadsheets write them: 1234.5, 1,234.5 or, with a decimal comma, 1.234,5."""
+"""Parse numbers in spreadsheet formats: 1234.5, 1,234.5 or, with a decimal comma, 1.234,5."""
 
 from __future__ import annotations
 
@@ -14,10 +14,10 @@ _GROUPED = re.compile(r"[-+]?\d{1,3}(,\d{3})+\Z")
 
 
 def decimal_point(texts: Iterable[str]) -> str:
-    """Which of ``.`` and ``,`` is the decimal point in all of these numbers; the other one groups thousands.
+    """Detect whether these numbers use ``.`` or ``,`` as the decimal mark. The other one groups thousands.
 
     Raises:
-        ValueError: if they can be read either way, as 1,234; the text is the first of them.
+        ValueError: if they are ambiguous, like 1,234. The message is the first ambiguous number.
     """
     commas = [text for text in texts if "," in text]
     if not commas:
@@ -30,12 +30,13 @@ def decimal_point(texts: Iterable[str]) -> str:
 
 
 def amount(text: str, point: str) -> float:
-    """The number that a text is.
+    """Parse a number with the decimal mark ``point``.
 
     Raises:
-        ValueError: if it is none, or not finite.
+        ValueError: if the text is not a finite number.
     """
-    text = "".join(unicodedata.normalize("NFKC", text).split())  # 1 234,5 with blanks that may be narrow
+    # remove spaces, including narrow ones: 1 234,5
+    text = "".join(unicodedata.normalize("NFKC", text).split())
     plain = text.replace(",", "") if point == "." else text.replace(".", "").replace(",", ".")
     value = float(plain)
     if not math.isfinite(value):

@@ -1,4 +1,4 @@
-"""From the lines of a text to rows of cells: which character stands between them, quotes, comments."""
+"""Split text into rows of cells, detecting the separator and handling quotes and comments."""
 
 from __future__ import annotations
 
@@ -11,22 +11,23 @@ from vicinal.topologies.files.sheet import Unreadable
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-Rows = list[tuple[int, list[str]]]  # the number of a line, and its cells without blanks around them
+Rows = list[tuple[int, list[str]]]  # (line number, cells without surrounding spaces)
 
 NAMES = {"\t": "tabs", ";": "semicolons", "|": "bars", ",": "commas", " ": "blanks"}
 _WORD = re.compile(r'"((?:[^"]|"")*)"|(\S+)')
-_STATED = re.compile(r"sep=(.)\s*\Z")  # a first line that Excel writes and reads
+_STATED = re.compile(r"sep=(.)\s*\Z")  # Excel's optional first line, which declares the separator
 
 
 def rows_of(text: str, *, blanks: bool) -> tuple[Rows, str]:
-    """Rows that are not empty, and what separates their cells, a key of ``NAMES``.
+    """Return the non-empty rows and their separator, which is a key of ``NAMES``.
 
     Args:
-        text: the file.
-        blanks: whether blanks separate cells wherever the first two words of all lines hold no other
-            separator, as in the edge lists of networkx; what follows them may be anything there.
+        text: the file's content.
+        blanks: whether to split at spaces if the first two words of each line contain no other separator.
+            This suits networkx edge lists, in which arbitrary text may follow the two nodes.
+
     Raises:
-        Unreadable: naming a line that can be read in two ways, or a quotation mark that is not closed.
+        Unreadable: naming an ambiguous line or an unclosed quotation mark.
     """
     lines = [
         (k, line)
@@ -51,8 +52,8 @@ def rows_of(text: str, *, blanks: bool) -> tuple[Rows, str]:
 
 
 def _separator(lines: Sequence[str], *, blanks: bool) -> str:
-    """The character that most lines have, if names hold blanks or the words next to it cling to it."""
-    # networkx writes attributes behind an edge, {'weight': 1, 'colour': 2}: no separators of cells.
+    """Detect the separator: usually the candidate that occurs in most lines, or else a space."""
+    # Ignore networkx edge attributes such as {'weight': 1, 'colour': 2}, whose commas are not separators.
     heads = [line.partition("{")[0] if "{" in line else line for line in lines]
     if any("\t" in head and any(" " in cell.strip() for cell in head.split("\t")[:2]) for head in heads):
         return "\t"
@@ -60,19 +61,22 @@ def _separator(lines: Sequence[str], *, blanks: bool) -> str:
         return " "
     found = {mark: sum(mark in head for head in heads) for mark in "\t;|,"}
     best = max(found, key=lambda mark: found[mark])
-    # Between plain words a tab is a blank like others, and two of them make no empty cell.
+    # In a space-separated list, treat tabs as spaces, so that two tabs do not create an empty cell.
     return best if 2 * found[best] > len(heads) and (best != "\t" or not blanks) else " "
 
 
 def _words(line: str) -> list[str]:
-    """Words between blanks, with quotes around those that hold some; a comment after # is none of them."""
+    """Split a line at spaces, keeping quoted names together. In a line without quotes, # starts a comment."""
     if '"' not in line:
         return line.partition("#")[0].split()
     return [quoted.replace('""', '"') or plain for quoted, plain in _WORD.findall(line)]
 
 
 def _only_tabs(lines: Sequence[tuple[int, str]]) -> None:
-    """Refuse ``a b<tab>10`` in every line: two names and a number, or a name of two words and a name."""
+    """Refuse a file in which every line looks like ``a b<tab>10``.
+
+    Such a line could be two nodes and a weight, or the nodes "a b" and "10".
+    """
     for _, line in lines:
         first, _, rest = line.partition("\t")
         if len(first.split()) != 2 or '"' in first or not re.fullmatch(r"\s*[\d.]+\s*", rest):
@@ -97,7 +101,7 @@ def _separated(lines: Sequence[tuple[int, str]], separator: str) -> Rows:
     except csv.Error as error:
         k = lines[min(reader.line_num, len(lines)) - 1][0]
         raise Unreadable(f"line {k}: {error}") from None
-    # A table that does not begin in the first column of its sheet.
+    # Drop leading empty columns, which appear if the table did not start in the spreadsheet's first column.
     while rows and not any(cells[0] for _, cells in rows):
         rows = [(k, cells[1:]) for k, cells in rows]
     return rows

@@ -1,4 +1,4 @@
-"""Edges as rows: two nodes in each, by position or below a header."""
+"""Read edge lists, with or without a header."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
     from vicinal.topologies.files.cells import Rows
 
-# What the columns of both ends are called, as Gephi, networkx, igraph and people write it.
+# Common headers of the two endpoint columns, as used by Gephi, networkx, igraph and spreadsheets.
 _ENDS = (
     *(("source", "target"), ("src", "dst"), ("source", "destination"), ("from", "to"), ("start", "end")),
     *(
@@ -24,14 +24,14 @@ _ENDS = (
     ),
     *(("node1", "node2"), ("node 1", "node 2"), ("node_1", "node_2"), ("node a", "node b")),
 )
-_TELLING = {"source", "target", "src", "dst", "destination"}  # hardly what a node is called
+_TELLING = {"source", "target", "src", "dst", "destination"}  # headers that are unlikely node names
 _CARRIES = ("capacity", "bandwidth")
-_HIGHEST = 10  # rows among which a header is looked for: above it there may be a title
+_HIGHEST = 10  # the number of rows searched for a header, since a title may precede it
 NUMBER = re.compile(r"[-+]?(\d[\d.,]*|\.\d+)([eE][-+]?\d+)?\Z")
 
 
 class Columns(NamedTuple):
-    """Where an edge stands in its row; ``row`` is that of the header, -1 if there is none."""
+    """The column indices of an edge list. ``row`` is the index of the header row, or -1 if there is none."""
 
     row: int = -1
     a: int = 0
@@ -52,7 +52,7 @@ def columns_of(rows: Rows) -> Columns:
             if one in heads and other in heads:
                 a, b = heads.index(one), heads.index(other)
                 below = {cell.casefold() for _, others in rows[k + 1 :] for cell in others}
-                if not below & {one, other}:  # or they are nodes that are called so
+                if not below & {one, other}:  # if these words also occur in later rows, they are node names
                     return _named(k, heads, a, b)
     first = next((k for k, (_, cells) in enumerate(rows) if sum(map(bool, cells)) > 1), None)
     if first is None:
@@ -72,7 +72,7 @@ def _named(row: int, heads: Sequence[str], a: int, b: int) -> Columns:
 
 
 def _is_header(cells: Sequence[str], below: Sequence[Sequence[str]]) -> bool:
-    """Whether a row has text above what are numbers everywhere else, and nodes that no other row has."""
+    """Return whether a row has text above a numeric third column, and node names that no other row has."""
     if len(cells) < 3 or not below or not cells[2] or NUMBER.match(cells[2]) or cells[2].startswith("{"):
         return False
     numbers = all(len(others) > 2 and NUMBER.match(others[2]) for others in below)
@@ -80,17 +80,18 @@ def _is_header(cells: Sequence[str], below: Sequence[Sequence[str]]) -> bool:
 
 
 def read_edges(rows: Rows, columns: Columns) -> GraphData:
-    """Two nodes a row, and what the edge carries; without a header that stands in the third column, and a row
-    with one node is a node.
+    """Read two nodes and an optional capacity from each row.
+
+    Without a header, the capacity is the third column, and a row with one name declares a node.
 
     Raises:
-        Unreadable: if an edge below a header lacks an end, naming the line.
+        Unreadable: if a row below a header has only one endpoint, naming the line.
     """
     sheet, alone = GraphData(), dict[str, int]()
     text, fourth = 0, 0
     for k, cells in rows[columns.row + 1 :]:
         a, b = (cells[column] if column < len(cells) else "" for column in (columns.a, columns.b))
-        if not a and not b:  # units below a header, a sum
+        if not a and not b:  # skip rows without nodes, such as units or totals
             continue
         if not a or not b:
             if columns.row >= 0:

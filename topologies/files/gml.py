@@ -1,5 +1,8 @@
-"""GML. networkx's reader refuses labels and edges that are given twice and nodes without a label, and
-recurses at every bracket, so the files of large collections need one of our own."""
+"""Read GML files.
+
+The networkx reader fails on files from large collections: it rejects repeated labels, repeated edges and
+unlabelled nodes, and recurses at every bracket.
+"""
 
 from __future__ import annotations
 
@@ -9,16 +12,16 @@ from typing import Any
 
 from vicinal.topologies.files.sheet import FileEdge, GraphData, Unreadable
 
-DEEPEST = 100  # brackets within brackets; what tools write has five
+DEEPEST = 100  # the limit on nested brackets; real files have about five levels
 _TOKEN = re.compile(r'[\[\]]|"[^"]*"|#[^\n]*|[^\s\[\]"]+|"')
 Table = dict[str, list[Any]]
 
 
 def read(text: str) -> GraphData:
-    """The first graph of a GML file; nodes are usually called by their labels.
+    """Read the graph in a GML file. By default, nodes are named by their labels.
 
     Raises:
-        Unreadable: naming the line, or the node or edge that lacks something.
+        Unreadable: naming the malformed line, or the incomplete node or edge.
     """
     graphs = _parse(text).get("graph", [])
     if not graphs or not isinstance(graphs[0], dict):
@@ -42,7 +45,7 @@ def read(text: str) -> GraphData:
 
 
 def _parse(text: str) -> Table:
-    """Keys with all their values: texts, and tables where there are brackets."""
+    """Parse GML into key -> list of values. A value is a string or, for brackets, a nested table."""
     top: Table = {}
     stack, key = [top], None
     for match in _TOKEN.finditer(text):
@@ -74,7 +77,7 @@ def _parse(text: str) -> Table:
 
 def _scalar(token: str) -> str:
     if token[0] == '"':
-        return html.unescape(token[1:-1])  # the format's way to write what is not ASCII
+        return html.unescape(token[1:-1])  # GML writes non-ASCII characters as HTML entities
     try:
         return str(int(token))
     except ValueError:
@@ -86,7 +89,7 @@ def _line(text: str, match: re.Match[str]) -> int:
 
 
 def _one(table: Any, key: str) -> str | None:
-    """The last value of a key that is no table."""
+    """Return the last scalar value of a key, or None."""
     values = table.get(key, []) if isinstance(table, dict) else []
     return next((value for value in reversed(values) if isinstance(value, str)), None)
 

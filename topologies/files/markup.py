@@ -1,5 +1,7 @@
-"""GraphML, GEXF and SNDlib's XML. networkx reads neither nodes within nodes, as yEd writes groups, nor graphs
-whose edges go one way here and both ways there."""
+"""Read GraphML, GEXF and SNDlib XML files.
+
+The networkx readers support neither nested nodes (yEd groups) nor a mix of directed and undirected edges.
+"""
 
 from __future__ import annotations
 
@@ -12,15 +14,15 @@ from vicinal.topologies.files.sndlib import Capacities, demand_of
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-_PIECE = 1 << 16  # characters between two looks at what has been parsed, so that it need not all be kept
-DEEPEST = 100  # elements within elements
+_PIECE = 1 << 16  # characters parsed at a time, so that processed elements can be freed
+DEEPEST = 100  # the limit on nested elements
 
 
 def read(text: str) -> GraphData:
-    """The graph of an XML file, whatever name space its elements are in.
+    """Read the graph in an XML file, ignoring namespaces.
 
     Raises:
-        Unreadable: if it is no XML, or none of the three formats, or an edge lacks an end.
+        Unreadable: if the XML is malformed, the format is unknown, or an edge lacks an endpoint.
     """
     events = _events(text)
     try:
@@ -38,7 +40,7 @@ def read(text: str) -> GraphData:
 
 
 def _events(text: str) -> Iterator[tuple[str, Element, list[Element]]]:
-    """Whether an element starts or ends, the element, and those that it is in, from the outermost."""
+    """Yield ("start" or "end", element, its ancestors from the root) for each parser event."""
     parser: XMLPullParser[Element] = XMLPullParser(("start", "end"))
     path = list[Element]()
     for start in range(0, len(text), _PIECE):
@@ -67,8 +69,10 @@ def _needed(element: Element, key: str) -> str:
 
 
 def _graphml(events: Iterator[tuple[str, Element, list[Element]]]) -> GraphData:
-    """Nodes, those in groups, too; usually called by their ids. yEd says "directed" of every drawing; there
-    it is the arrow heads that count."""
+    """Read GraphML, including nodes inside groups. By default, nodes are named by their ids.
+
+    yEd marks every drawing as directed, so for its files the arrowheads decide.
+    """
     sheet, groups, keys = GraphData(directed=False), set[str](), dict[tuple[str, str], str]()
     arrows, graphs = list[bool](), 0
     for event, element, path in events:
@@ -109,7 +113,7 @@ def _graphml(events: Iterator[tuple[str, Element, list[Element]]]) -> GraphData:
 
 
 def _data(element: Element, keys: dict[tuple[str, str], str], wanted: str) -> str | None:
-    """An attribute that the file declares under a name, in whatever case."""
+    """Return the value of a declared GraphML attribute, matching its name case-insensitively."""
     kind = _name(element)
     for data in element:
         if _name(data) == "data":
@@ -120,13 +124,13 @@ def _data(element: Element, keys: dict[tuple[str, str], str], wanted: str) -> st
 
 
 def _label(node: Element, keys: dict[tuple[str, str], str]) -> str | None:
-    """What a node is called: by networkx and Gephi, by igraph, by yEd."""
+    """Return a node's label in the convention of networkx and Gephi, igraph, or yEd."""
     drawn = (part.text for part in node.iter() if _name(part) == "NodeLabel" and part.text)
     return _data(node, keys, "label") or _data(node, keys, "name") or next(drawn, None)
 
 
 def _gexf(events: Iterator[tuple[str, Element, list[Element]]]) -> GraphData:
-    """Nodes, those within others, too; usually called by their ids."""
+    """Read GEXF, including nested nodes. By default, nodes are named by their ids."""
     sheet, groups, counts = GraphData(directed=False), set[str](), dict[str, str]()
     titles: dict[str, str] = {}
     for event, element, path in events:
@@ -168,7 +172,7 @@ def _gexf(events: Iterator[tuple[str, Element, list[Element]]]) -> GraphData:
 
 
 def _sndlib(events: Iterator[tuple[str, Element, list[Element]]]) -> GraphData:
-    """Nodes, links and demands."""
+    """Read the nodes, links and demands of an SNDlib XML file."""
     sheet, carries = GraphData(), Capacities()
     for event, element, _ in events:
         if event == "start":

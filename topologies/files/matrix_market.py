@@ -1,4 +1,4 @@
-"""Matrix Market: an adjacency matrix, its entries one by one or column by column."""
+"""Read adjacency matrices in Matrix Market format, in coordinate or array layout."""
 
 from __future__ import annotations
 
@@ -11,11 +11,12 @@ if TYPE_CHECKING:
 
 
 def read(text: str) -> GraphData:
-    """Nodes are rows and columns, from 1; entries that are 0 are no edges. A matrix whose entries mirror one
-    another is that of an undirected graph.
+    """Read a matrix whose nonzero entries are edges between nodes numbered from 1.
+
+    A symmetric pattern gives an undirected graph.
 
     Raises:
-        Unreadable: if it is not square, or has fewer or more entries than it says, naming the line.
+        Unreadable: if the matrix is not square or has the wrong number of entries, naming the line.
     """
     lines = text.split("\n")
     match lines[0].casefold().split():

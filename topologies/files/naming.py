@@ -1,5 +1,6 @@
-"""From the nodes and edges of a file to those of a graph: what nodes are called, by their ids or by their
-labels, and agents' ids made from that; each edge once, no self-loop, in the right direction."""
+"""Derive agent ids from a file's node names, and normalise its edges: direction, duplicates and
+self-loops.
+"""
 
 from __future__ import annotations
 
@@ -21,35 +22,36 @@ Pairs = dict[tuple[str, str], list["FileEdge"]]
 
 _LONGEST = 64
 _OTHERS = re.compile(r"[^A-Za-z0-9-]+")
-# Letters that are no Latin letter with a mark on it.
+# Replacements for letters that Unicode does not decompose into a base letter and an accent.
 _LETTERS = str.maketrans(
     {"ß": "ss", "æ": "ae", "Æ": "AE", "œ": "oe", "Œ": "OE", "ø": "o", "Ø": "O", "ł": "l", "Ł": "L", "đ": "d"}
 )
 
 
 def names_of(sheet: GraphData, names: Names | None) -> dict[str, str]:
-    """Node -> what it is called, all of them different. A node without a label is called by its id; a label
-    that several have is followed by the id.
+    """Return a distinct name for each node.
+
+    An unlabelled node uses its id, and a repeated label gets the id appended.
 
     Args:
-        sheet: what the file says.
-        names: which of both; None: as is usual in its format.
+        sheet: the parsed file.
+        names: whether to use ids or labels; None selects the format's default.
     """
     if names == "ids" or (names is None and not sheet.by_label):
         return {node: node for node in sheet.nodes}
     called = {node: label or node for node, label in sheet.nodes.items()}
     times = Counter(called.values())
     called = {node: name if times[name] == 1 else f"{name} {node}" for node, name in called.items()}
-    if len(set(called.values())) < len(called):  # a label is another one with an id behind it
+    if len(set(called.values())) < len(called):  # appending an id collided with another label
         return {node: node for node in sheet.nodes}
     return called
 
 
 def agent_ids(names: Iterable[str]) -> dict[str, str]:
-    """Name -> an id that an agent can have: the name itself if it can, otherwise made from it.
+    """Map each name to a distinct, valid agent id.
 
-    Marks above letters go, everything else that an id cannot have becomes ``_``; what would then be the id of
-    two gets a number. Names that are ids already never change.
+    Valid names are unchanged. In other names, accents are removed and invalid characters become ``_``. A
+    collision gets a numeric suffix.
     """
     every = list(names)
     taken = {name for name in every if LEVEL.match(name)}
@@ -72,19 +74,20 @@ def agent_ids(names: Iterable[str]) -> dict[str, str]:
 
 
 def on_one_line(text: str) -> str:
-    """A name to be shown: without line breaks and whatever else a terminal would not print but obey."""
+    """Make a name safe to print by replacing line breaks and control characters with spaces."""
     return " ".join("".join(c if c.isprintable() else " " for c in text).split())
 
 
 def joined(sheet: GraphData, directed: bool | None) -> tuple[Pairs, bool, list[str]]:
-    """Which nodes are joined.
+    """Group a file's edges by pair of nodes, dropping self-loops.
 
     Args:
-        sheet: what the file says.
-        directed: what the scenario says; None: as the file has it.
+        sheet: the parsed file.
+        directed: the scenario's setting; None follows the file.
+
     Returns:
-        Pair of nodes -> the edges of the file that join it, in the order of the file; of an undirected graph
-        each pair in one order only. Whether the graph is directed. What was merged or dropped, in words.
+        The edges of each pair in file order, whether the graph is directed, and notices about merged or
+        dropped edges. An undirected graph lists each pair in one order only.
     """
     one_way = any(_one_way(sheet, link) for link in sheet.links) if directed is None else directed
     pairs: Pairs = {}
@@ -104,7 +107,7 @@ def joined(sheet: GraphData, directed: bool | None) -> tuple[Pairs, bool, list[s
             continue
         pairs.setdefault((a, b), []).append(link)
         parallel += len(pairs[a, b]) > 1
-        # Where the file does not say, the edges of a directed graph go the way that they are written.
+        # Add the reverse edge only if the file explicitly declares this edge undirected.
         if not _one_way(sheet, link) and (sheet.directed is not None or link.one_way is not None):
             pairs.setdefault((b, a), []).append(link)
     notes = []

@@ -1,4 +1,4 @@
-"""JSON: node-link data as networkx and d3 write it, and networkx's adjacency, Cytoscape and tree data."""
+"""Read JSON graphs: node-link data from networkx and d3, and adjacency, Cytoscape and tree data."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 
 def read(text: str) -> GraphData:
-    """The graph of a JSON file; nodes are usually called by their ids.
+    """Read the graph in a JSON file. By default, nodes are named by their ids.
 
     Raises:
         Unreadable: naming the key, node or edge.
@@ -39,8 +39,10 @@ def read(text: str) -> GraphData:
 
 
 def _node_link(data: Mapping[str, Any], directed: bool | None) -> GraphData:
-    """Nodes and links, which networkx calls edges. Without ids in the nodes, as in older files for d3, links
-    have the positions of their ends in the list of nodes."""
+    """Read node-link data, with the edges under ``links`` or ``edges``.
+
+    In older d3 files, nodes have no ids and links refer to them by index.
+    """
     nodes = data.get("nodes")
     links = next((data[key] for key in ("edges", "links") if key in data), None)
     if isinstance(nodes, dict):
@@ -72,7 +74,8 @@ def _end(link: Any, key: str, position: int) -> str:
     if not isinstance(link, dict) or key not in link:
         raise Unreadable(f"the edge {json.dumps(link)[:60]} has no {key}")
     end = link[key]
-    return _scalar(end["id"] if isinstance(end, dict) and "id" in end else end)  # as d3 leaves it in memory
+    # d3 replaces endpoint ids by node objects
+    return _scalar(end["id"] if isinstance(end, dict) and "id" in end else end)
 
 
 def _adjacency(data: Mapping[str, Any], directed: bool | None) -> GraphData:
@@ -110,7 +113,7 @@ def _cytoscape(elements: Any, directed: bool | None) -> GraphData:
 
 
 def _tree(data: Mapping[str, Any]) -> GraphData:
-    """Children within children: by their ids, or, as d3's hierarchies have none, numbered."""
+    """Read a hierarchy of ``children``. Nodes without ids, as in d3 hierarchies, are numbered."""
     sheet = GraphData(directed=False)
     waiting: list[tuple[str | None, Mapping[str, Any]]] = [(None, data)]
     while waiting:

@@ -1,5 +1,8 @@
-"""Pajek. networkx's reader takes all that follows the first section of edges for more of them, drops
-neighbours in lists, and makes one node of two vertices with the same label."""
+"""Read Pajek files.
+
+The networkx reader misreads sections after the first list of edges, drops neighbours in adjacency lists, and
+merges vertices that share a label.
+"""
 
 from __future__ import annotations
 
@@ -16,8 +19,7 @@ Lines = list[tuple[int, list[str]]]
 
 
 def read(text: str) -> GraphData:
-    """A network; vertices are usually called by their labels. With arcs it is directed, and its edges go both
-    ways.
+    """Read a Pajek network. Arcs are directed and edges are not. By default, labels name the vertices.
 
     Raises:
         Unreadable: naming the line.
@@ -55,7 +57,7 @@ def read(text: str) -> GraphData:
 
 
 def _sections(text: str) -> Iterator[tuple[str, list[str], int, Lines]]:
-    """Name, the rest of its line, the line's number, and the lines below it as words."""
+    """Yield each section's name, its header arguments, its line number, and its rows split into words."""
     name, head, start, rows = "", list[str](), 0, Lines()
     for k, line in enumerate(text.split("\n"), 1):
         if not line.strip() or line.lstrip().startswith("%"):
@@ -74,7 +76,7 @@ def _sections(text: str) -> Iterator[tuple[str, list[str], int, Lines]]:
 
 
 def _vertices(sheet: GraphData, head: list[str], line: int, rows: Lines) -> None:
-    """Vertices that have no line of their own are there, too, under their numbers."""
+    """Add the declared vertices. Those without a line of their own are named by their numbers."""
     try:
         count = int(head[0])
     except (IndexError, ValueError):
@@ -92,7 +94,7 @@ def _vertices(sheet: GraphData, head: list[str], line: int, rows: Lines) -> None
 
 
 def _matrix(sheet: GraphData, rows: Lines, line: int) -> Lines:
-    """The entries of an adjacency matrix that are not 0, as arcs."""
+    """Convert the nonzero entries of an adjacency matrix to arcs."""
     nodes = list(sheet.nodes)
     if len(rows) != len(nodes) or any(len(words) != len(nodes) for _, words in rows):
         raise Unreadable(f"line {line}: *Matrix is not {len(nodes)} x {len(nodes)}")

@@ -1,4 +1,4 @@
-"""One way from a graph file to what it says: size, encoding, format, and that its edges end at its nodes."""
+"""Read any graph file: check its size, decode it, detect its format, and validate its edges."""
 
 from __future__ import annotations
 
@@ -18,7 +18,8 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 _DECLARED = re.compile(rb"""<\?xml[^>]*encoding=["']([A-Za-z0-9._-]+)["']""")
-# Left behind in texts by fixed-width exports and web pages; two names that look alike are one node.
+# Invisible characters from fixed-width exports and web pages. They are removed so that names that look the
+# same are the same node.
 _INVISIBLE = dict.fromkeys((0x0000, 0x00AD, 0x200B, 0x2060, 0xFEFF))
 MOST_BYTES = 32 * 1024 * 1024
 Format = Literal[
@@ -51,7 +52,7 @@ SUFFIXES: dict[str, Callable[[str], GraphData]] = {
     ".tsv": table.read,
     ".txt": table.read,
 }
-# How files of some formats begin, whatever their suffix is.
+# Leading text that identifies a format regardless of the file's suffix.
 _BEGINNINGS: tuple[tuple[str, Callable[[str], GraphData]], ...] = (
     *((mark, markup.read) for mark in ("<?xml", "<!", "<graphml", "<gexf", "<network")),
     ("{", objects.read),
@@ -65,15 +66,16 @@ _BEGINNINGS: tuple[tuple[str, Callable[[str], GraphData]], ...] = (
 def read(
     key: str, name: str, folder: Path, kind: str | None = None, encoding: str | None = None
 ) -> GraphData:
-    """What a graph file says.
+    """Read and validate a graph file.
 
     Args:
-        key: the table of the scenario that names it, for messages: ``topology``.
-        name: its path, relative to ``folder``.
-        kind: its format, one of ``Format``; None: its beginning or its suffix says it.
+        key: the scenario table that names the file, such as ``topology``, for error messages.
+        name: the path, relative to ``folder``.
+        kind: one of ``Format``; None detects it from the file's beginning or suffix.
         encoding: see ``vicinal.topologies.text.decode``.
+
     Raises:
-        Invalid: naming the file and what is wrong with it.
+        Invalid: naming the file and the error.
     """
     path, where = folder / name, f"{key}.file"
     suffix = path.suffix.lower()
@@ -90,7 +92,7 @@ def read(
             raise invalid(where, got, f"{MOST_BYTES // 2**20} MiB at most")
         data = path.read_bytes()
         text = decode(data, encoding or _declared(data)).translate(_INVISIBLE)
-        text = unicodedata.normalize("NFC", text)  # Macs write ö as o and its dots
+        text = unicodedata.normalize("NFC", text)  # macOS may store ö as o plus a combining mark
         sheet = _reader(text, suffix, kind)(text)
         sheet.check()
     except NotText as error:
@@ -104,13 +106,14 @@ def read(
 
 
 def _declared(data: bytes) -> str | None:
-    """The encoding in which an XML file says that it is; None if it does not, or marks it by its first bytes.
+    """Return the encoding in an XML declaration; None if there is none, or the file has a byte-order mark.
 
     Raises:
         Unreadable: if Python does not know it.
     """
     match = _DECLARED.match(data)
-    if match is None or match[1].lower().startswith(b"utf-16"):  # which it cannot be if that could be read
+    # a declaration that is readable as ASCII cannot really be UTF-16
+    if match is None or match[1].lower().startswith(b"utf-16"):
         return None
     try:
         return codecs.lookup(match[1].decode("ascii")).name

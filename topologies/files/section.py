@@ -1,4 +1,4 @@
-"""The keys of a scenario file that name a graph file and say how it is to be read."""
+"""The scenario keys that name a graph file and specify how to read it."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from vicinal.topologies.files.reading import Format
 
 
 class FromFile(Section):
-    """A graph file, its path relative to the scenario file. docs/graphs.md has the formats."""
+    """A graph file, with a path relative to the scenario file. docs/graphs.md lists the formats."""
 
     file: str | None = Field(default=None, min_length=1, description="the path of a graph file")
     format: Format | None = Field(

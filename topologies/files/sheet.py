@@ -1,4 +1,4 @@
-"""What a graph file says, whatever its format, before any of it becomes an agent or a link."""
+"""The format-independent contents of a graph file, before conversion to agents and links."""
 
 from __future__ import annotations
 
@@ -9,22 +9,22 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
 
-MOST_NODES = 262_144  # as many as a generator draws
+MOST_NODES = 262_144  # the same limit as for generated graphs
 MOST_EDGES = 1_000_000
 
 
 class Unreadable(ValueError):
-    """What is wrong with a graph file, naming the place."""
+    """An error in a graph file. The message gives its location."""
 
 
 class FileEdge(NamedTuple):
-    """One edge as the file has it.
+    """One edge of a graph file.
 
     Attributes:
-        a, b: ids of nodes.
-        capacity: what the file says that it carries, as it is written there.
-        one_way: whether it goes from a to b only; None: as the whole graph does.
-        line: where it stands; 0 if the format is not read line by line.
+        a, b: the ids of its endpoints.
+        capacity: the unparsed capacity, if the file gives one.
+        one_way: whether it goes only from a to b; None follows the graph's default.
+        line: its line number, or 0 if the format is not read line by line.
     """
 
     a: str
@@ -35,12 +35,12 @@ class FileEdge(NamedTuple):
 
 
 class Demand(NamedTuple):
-    """Traffic that wants to go from a node to a node.
+    """A traffic demand between two nodes.
 
     Attributes:
-        source, target: ids of nodes.
-        value: how much.
-        unit: how much of a link a unit of it takes.
+        source, target: the node ids.
+        value: the amount of traffic.
+        unit: the link capacity that one unit of traffic uses.
     """
 
     source: str
@@ -51,17 +51,17 @@ class Demand(NamedTuple):
 
 @dataclass
 class GraphData:
-    """A graph file, read.
+    """The parsed contents of a graph file.
 
     Attributes:
-        nodes: id -> label, None if it has none; in the order of the file.
-        links: edges in the order of the file; ``check`` holds their ends against the nodes.
-        directed: whether edges go one way; None: the file does not say.
-        by_label: whether nodes are usually called by their labels in this format, not by their ids.
-        both_named: whether an edge is usually named at both of its ends, as in lists of neighbours.
-        demands: name -> traffic.
-        notes: what was left out or understood in a way that its owner should know of.
-        capacity_notes: likewise, for whom capacities matter.
+        nodes: id -> label or None, in file order.
+        links: the edges in file order. ``check`` validates their endpoints.
+        directed: whether edges are directed; None if the file does not specify it.
+        by_label: whether this format names nodes by their labels by default.
+        both_named: whether edges are normally listed at both endpoints, as in adjacency lists.
+        demands: name -> traffic demand.
+        notes: notices about data that was ignored or interpreted.
+        capacity_notes: further notices, relevant only if capacities are used.
     """
 
     nodes: dict[str, str | None] = field(default_factory=dict)
@@ -74,10 +74,10 @@ class GraphData:
     capacity_notes: list[str] = field(default_factory=list)
 
     def add(self, node: str, label: str | None = None) -> None:
-        """Take in a node.
+        """Add a node.
 
         Raises:
-            Unreadable: if there is one with this id.
+            Unreadable: if the id already exists.
         """
         if node in self.nodes:
             raise Unreadable(f"node id {node!r} twice")
@@ -85,10 +85,10 @@ class GraphData:
         self.nodes[node] = label.strip() or None if label is not None else None
 
     def check(self) -> None:
-        """Hold the edges against the nodes. Where a file lists no nodes, the ends of its edges are them.
+        """Validate the edges' endpoints. If the file lists no nodes, create them from the endpoints.
 
         Raises:
-            Unreadable: if an edge ends at something that is no node, or there are too many.
+            Unreadable: if an endpoint is unknown or the graph is too large.
         """
         if len(self.links) > MOST_EDGES:
             raise Unreadable(f"more than {MOST_EDGES} edges")
@@ -103,7 +103,7 @@ class GraphData:
                 raise Unreadable(f"the edge {a} -- {b} ends at {stranger!r}, which is not a node")
 
     def without_groups(self, groups: set[str]) -> None:
-        """Leave out groups that only hold other nodes together: those that no edge touches."""
+        """Remove group nodes that have no edges and serve only as containers."""
         touched = {end for link in self.links for end in (link.a, link.b)}
         if idle := [node for node in self.nodes if node in groups and node not in touched]:
             for node in idle:
@@ -112,21 +112,21 @@ class GraphData:
 
 
 def counted(n: int, what: str) -> str:
-    """``1 edge``, ``2 edges``."""
+    """Format a count with its noun: ``1 edge``, ``2 edges``."""
     return f"{n} {what}{'' if n == 1 else 's'}"
 
 
 def not_too_many(nodes: int) -> None:
-    """Refuse more nodes than can be agents.
+    """Check the number of nodes.
 
     Raises:
-        Unreadable: if there are.
+        Unreadable: if it exceeds ``MOST_NODES``.
     """
     if nodes > MOST_NODES:
         raise Unreadable(f"more than {MOST_NODES} nodes")
 
 
 def mirrored(links: Iterable[FileEdge]) -> bool:
-    """Whether every edge is there in both directions."""
+    """Return whether every edge appears in both directions."""
     pairs = {(link.a, link.b) for link in links}
     return all((b, a) in pairs for a, b in pairs)

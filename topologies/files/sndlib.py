@@ -1,4 +1,4 @@
-"""The native text of SNDlib (sndlib.zib.de): nodes, links with capacities, and demands."""
+"""Read SNDlib's native text format (sndlib.zib.de): nodes, links with capacities, and demands."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _WORD = re.compile(r"[()]|[^\s()]+")
 
 
 def read(text: str) -> GraphData:
-    """A network; the admissible paths and everything about costs are not read.
+    """Read an SNDlib network, ignoring admissible paths and costs.
 
     Raises:
         Unreadable: naming the line.
@@ -53,10 +53,10 @@ def read(text: str) -> GraphData:
 
 
 def demand_of(source: str, target: str, value: str, unit: str) -> Demand:
-    """A demand, its numbers read.
+    """Parse a demand.
 
     Raises:
-        Unreadable: if one of them is none or not above 0.
+        Unreadable: if its value or unit is not a positive, finite number.
     """
     try:
         demand = Demand(source, target, float(value), float(unit))
@@ -68,17 +68,19 @@ def demand_of(source: str, target: str, value: str, unit: str) -> Demand:
 
 
 class Capacities:
-    """What the links of a network carry: what is installed. In most of SNDlib's networks nothing is, since
-    what to buy is the question there; then it is the smallest module that can be bought."""
+    """A reader of link capacities: the installed capacity, or else the smallest purchasable module.
+
+    Most SNDlib networks are design problems and have no installed capacity.
+    """
 
     def __init__(self) -> None:
         self._bought = 0
 
     def of(self, installed: Iterable[str], modules: Iterable[str]) -> str | None:
-        """The capacity of one link, None if there is neither.
+        """Return one link's capacity, or None if it has neither installed capacity nor modules.
 
         Raises:
-            Unreadable: if one of them is no number.
+            Unreadable: if a capacity is not a number.
         """
         try:
             there = [capacity for capacity in installed if float(capacity) > 0]
@@ -90,7 +92,7 @@ class Capacities:
         return next(iter([*there, *offered]), None)
 
     def tell(self, sheet: GraphData) -> None:
-        """Say in the sheet how often a module was taken."""
+        """Add a notice with the number of links that use a module's capacity."""
         if self._bought:
             links = counted(self._bought, "link")
             sheet.capacity_notes.append(f"no capacity is installed on {links}; the smallest module is used")

@@ -1,4 +1,4 @@
-"""What rows of cells are: edges, neighbours or an adjacency matrix."""
+"""Interpret a table as an edge list, an adjacency list or an adjacency matrix."""
 
 from __future__ import annotations
 
@@ -15,16 +15,17 @@ Form = Literal["edges", "adjacency", "matrix"]
 
 
 def read(text: str, form: Form | None = None, *, blanks: bool = False) -> GraphData:
-    """The graph of a table.
+    """Read the graph in a text or CSV table.
 
     Args:
-        text: the file.
-        form: what the rows are; None: their cells say it.
+        text: the file's content.
+        form: the table's layout; None detects it.
         blanks: see ``vicinal.topologies.files.cells.rows_of``.
+
     Raises:
         Unreadable: naming the line.
     """
-    if text.count("\n") > MOST_EDGES + MOST_NODES:  # said at once, not after a minute
+    if text.count("\n") > MOST_EDGES + MOST_NODES:  # fail before spending a minute on parsing
         raise Unreadable(f"more than {MOST_EDGES} edges")
     rows, separator = rows_of(text, blanks=blanks)
     if not rows:
@@ -46,7 +47,7 @@ def read(text: str, form: Form | None = None, *, blanks: bool = False) -> GraphD
 
 
 def _list(rows: Rows) -> Form:
-    """What a list without a header is: of edges or of neighbours.
+    """Detect whether a table without a header is an edge list or an adjacency list.
 
     Raises:
         Unreadable: if numbers can be weights or neighbours.
@@ -67,7 +68,7 @@ def _list(rows: Rows) -> Form:
 
 
 def _adjacency(rows: Rows) -> GraphData:
-    """A node and its neighbours a row."""
+    """Read an adjacency list, in which each row holds a node and its neighbours."""
     sheet, nodes = GraphData(both_named=True), dict[str, None]()
     for k, cells in rows:
         names = [cell for cell in cells if cell]
@@ -78,20 +79,20 @@ def _adjacency(rows: Rows) -> GraphData:
     return sheet
 
 
-_MORE = 20  # rows that a matrix may have beside its columns: titles, sums, remarks
-_MARKS = {"", "-", "x", "X"}  # where somebody filled it in by hand
+_MORE = 20  # extra rows allowed in a matrix, for titles, totals and remarks
+_MARKS = {"", "-", "x", "X"}  # non-numeric cells allowed in a hand-written matrix
 
 
 def is_matrix(rows: Rows) -> bool:
-    """Whether rows of cells are a matrix and no list."""
+    """Return whether the rows form an adjacency matrix."""
     return _named(rows) is not None or _is_square(rows)
 
 
 def read_matrix(rows: Rows) -> GraphData:
-    """A row and a column for each node; nothing and 0 are no edge. Directed unless it is symmetric.
+    """Read an adjacency matrix. Empty cells and 0 mean no edge, and a symmetric matrix is undirected.
 
     Raises:
-        Unreadable: if its rows are not its columns, or a cell is no number, naming the line.
+        Unreadable: if rows and columns do not match, or a cell is not a number, naming the line.
     """
     head = _named(rows)
     if head is None:
@@ -124,12 +125,12 @@ def read_matrix(rows: Rows) -> GraphData:
 
 
 def _named(rows: Rows) -> int | None:
-    """Which row has the names of the columns; None if none does. Above it there may be a title."""
+    """Return the index of a matrix's header row, which may follow a title; None if there is no header."""
     first = next((k for k, (_, cells) in enumerate(rows) if sum(map(bool, cells)) > 1), len(rows))
     if first + 1 >= len(rows) or NUMBER.match(rows[first][1][0]):
         return None
     corner, *columns = [cell.casefold() for cell in rows[first][1]]
-    if len(rows) > 2 * len(columns) + _MORE:  # a long list
+    if len(rows) > 2 * len(columns) + _MORE:  # too many rows for a matrix
         return None
     named = {cell for cell in columns if cell}
     if not corner and len(named) > 1 and not any(map(NUMBER.match, named)):
@@ -142,8 +143,10 @@ def _named(rows: Rows) -> int | None:
 
 
 def _is_square(rows: Rows) -> bool:
-    """Whether it is a square of numbers with nothing on the diagonal that reads the same along both sides, or
-    holds 0 and 1 only. A list of edges does not look like that."""
+    """Return whether the rows form a numeric square with a zero diagonal that is symmetric or binary.
+
+    An edge list does not have this shape.
+    """
     n = len(rows)
     if n < 3 or any(len(cells) != n or not all(map(NUMBER.match, cells)) for _, cells in rows):
         return False
@@ -154,5 +157,5 @@ def _is_square(rows: Rows) -> bool:
 
 
 def _filled(cell: str) -> bool:
-    """Whether it is neither empty nor 0, however that is written."""
+    """Return whether a cell is neither empty nor any spelling of zero."""
     return bool(cell.strip("+-0.,eE"))
