@@ -1,4 +1,4 @@
-"""Games over time for tests: rules as a scenario would give them, and drawn ones."""
+"""Test helpers that build the rules of dynamic games, and random games."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from vicinal.mechanisms.dynamic.rules import TypedGame
 
 
 def rules(delta, *, endless=False, stages=3, prior=0.5, priors=None, players=("a", "b"), **more):
-    """Those of the public-goods game of chapter 6."""
+    """Return the rules of the public-good game in chapter 6 of the thesis."""
     game = {
         "kind": "contribution",
         "delta": delta,
@@ -33,12 +33,12 @@ def rules(delta, *, endless=False, stages=3, prior=0.5, priors=None, players=("a
 
 
 def terms(**more):
-    """As ``rules`` has them."""
+    """Return the solver settings that ``rules`` produces."""
     return SolverSettings.of(rules(0.0, **more))
 
 
 def drawn_game(seed, agents=2, *, moving=True):
-    """Two types and two actions each, rewards that hang on everything."""
+    """Return a random game with two types and actions per agent, whose rewards depend on all of them."""
     rng = np.random.default_rng(seed)
     ids = tuple("abcd"[:agents])
     kernels = []

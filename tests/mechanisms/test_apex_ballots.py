@@ -1,4 +1,4 @@
-"""Files of preferences: what they mean, and what is said of those that mean nothing."""
+"""Test the reading of preference files, and the errors for malformed ones."""
 
 import json
 

@@ -1,5 +1,4 @@
-"""Items and partners: equilibria that are known, the same outcome on every graph, certificates that no lie
-beats."""
+"""Test allocation and matching: known equilibria, independence of the graph, and valid certificates."""
 
 import networkx as nx
 import numpy as np
@@ -24,7 +23,7 @@ RULES = {
 
 
 def play(graph, scores, sides=None, alone=None, **rules):
-    """Results by agent, and the same decisions played again."""
+    """Run in lockstep, and return the agents' results and a replay."""
     names = [f"a{k:02d}" for k in range(len(graph))]
     near = {names[i]: tuple(sorted(names[j] for j in graph[i])) for i in graph}
     shared = {"sides": sides} if sides else {}
@@ -39,8 +38,9 @@ def play(graph, scores, sides=None, alone=None, **rules):
 
 
 def test_prices_and_lotteries_that_are_a_competitive_equilibrium_are_known_for_one():
-    """Two agents value (11, 9, 14, 0) and two (0, 0, 10, 0): of its two equilibria only the one supported by
-    VCG prices has mean bids that give these prices."""
+    """Two agents value the items at (11, 9, 14, 0) and two at (0, 0, 10, 0). Of the two equilibria, only one
+    has prices that arise as VCG prices of some bids.
+    """
     utilities = np.array([[11, 9, 14, 0]] * 2 + [[0, 0, 10, 0]] * 2, float)
     plain = np.array([[0.5, 0.5, 0, 0]] * 2 + [[0, 0, 0.5, 0.5]] * 2)
     mixed = np.array([[1 / 2, 7 / 20, 3 / 20, 0]] * 2 + [[0, 3 / 20, 7 / 20, 1 / 2]] * 2)

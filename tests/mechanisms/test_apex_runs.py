@@ -1,4 +1,4 @@
-"""Whole runs: scenarios, bad ones among them, faults, liars, and what is drawn again without playing."""
+"""Test complete APEX runs: invalid scenarios, faults, departures and the reproduction."""
 
 import json
 

@@ -1,5 +1,4 @@
-"""Places with a regulariser: lotteries against an independent solver, and equilibria that are known
-exactly."""
+"""Test regularised assignments against optimality conditions and closed-form equilibria."""
 
 import math
 
@@ -14,7 +13,7 @@ from vicinal.mechanisms.apex.transport import decompose, solve
 @pytest.mark.parametrize("kind", ["entropy", "log", "inv"])
 @pytest.mark.parametrize("beta", [2.0, 0.1])
 def test_a_lottery_is_the_optimum(kind, beta):
-    """The first-order conditions: net weights of all places are what rows and columns are worth together."""
+    """Check the first-order conditions: each marginal weight is a row price plus a column price."""
     rng = np.random.default_rng(0)
     weights = rng.uniform(0, 5, (3, 4, 4))
     chances, values = solve(weights, kind, beta)
@@ -48,8 +47,7 @@ def test_what_is_drawn_has_the_chances_of_the_lottery():
 
 
 def test_two_pairs_bid_what_the_closed_form_says():
-    """Bids of all c cost 2 beta log cosh(c / (4 beta)): one token for c = 4 beta arccosh(exp(1 / (2
-    beta)))."""
+    """If all agents bid c, each pays 2 beta log cosh(c / (4 beta)). At equilibrium this equals one token."""
     sides, beta = [["a00", "a01"], ["a02", "a03"]], 0.5
     scores = [[0.0, 1.0], [0.0, 1.0], [1.0, 0.0], [1.0, 0.0]]
     more = {"regulariser": "entropy", "beta": beta, "rule": "mult"}

@@ -1,5 +1,4 @@
-"""Votes: charges against an independent solver, the same outcome on every graph, certificates that no lie
-beats."""
+"""Test voting: charges against an independent solver, independence of the graph, and valid certificates."""
 
 import itertools
 from dataclasses import replace
@@ -47,7 +46,7 @@ def vote(parts, life=voting):
 
 
 def test_a_charge_is_what_the_others_lose():
-    """Against the definition, with the optimum of each problem by an independent solver."""
+    """Compare with the definition of the VCG charge, using an independent solver for each optimum."""
     from scipy.optimize import minimize
 
     rng, beta = np.random.default_rng(2), 3.0
@@ -113,7 +112,9 @@ def test_every_wave_sets_out_in_a_step_of_its_own_and_in_time(rounds, lag, depth
 
 
 def test_a_crowd_decides_in_every_round_of_messages():
-    """A thousand voters on a binary tree: 18 rounds of messages there and back."""
+    """With 1,000 voters on a binary tree, one aggregation takes 18 message rounds, so it must be
+    pipelined.
+    """
     terms, _ = terms_of({**RULES, "rounds": 1000, "lag": None}, 1000)
     assert Schedule(terms.rounds, terms.lag, 9, terms.patient).steps < 1500
     assert terms_of({**RULES, "lag": None}, 100)[0].lag == 1
@@ -164,7 +165,7 @@ def test_no_false_report_beats_the_certificate_and_the_best_ones_reach_it():
 
 
 def test_the_compromise_wins():
-    """Two want the first, two the third, and all like the second nearly as much."""
+    """Two voters prefer the first alternative and two the third, but all rate the second nearly as highly."""
     scores = [[1.0, 0.8, 0.0]] * 2 + [[0.0, 0.8, 1.0]] * 2
     results = vote(parts_of(nx.cycle_graph(4), scores, beta=1.0, rounds=400))
     assert results["a00"].allocation[1] > 0.99
@@ -179,7 +180,7 @@ def test_whoever_is_indifferent_pays_nothing_and_counts_for_nothing():
 
 
 def altering(part, steps):
-    """A voter that says aloud other sums than it has heard, and keeps the right ones to itself."""
+    """Run a voter that broadcasts altered sums but uses the correct ones itself."""
     inner = voting(part)
     say = next(inner)
     for step in itertools.count():
@@ -210,7 +211,7 @@ def test_whoever_alters_a_sum_on_its_way_down_is_named_by_everybody(graph):
 
 
 def two_faced(part, steps, trusting):
-    """A voter that shows some neighbours an altered sum, and others the right one."""
+    """Run a voter that sends an altered sum to one neighbour and the correct sum to the others."""
     inner = voting(part)
     say = next(inner)
     for step in itertools.count():
@@ -226,8 +227,9 @@ def two_faced(part, steps, trusting):
 
 
 def test_whoever_tells_neighbours_different_things_is_named_though_it_accuses_another():
-    """A ring of five: a01 sends a02 another sum than it lets a00 hear, and then says that a02 repeats it
-    wrongly."""
+    """On a ring of five, a01 sends different sums to a02 and a00, and then accuses a02 of altering
+    the sum.
+    """
     parts = parts_of(nx.cycle_graph(5), SCORES)
     lives = {i: voting(p) if i != "a01" else two_faced(p, range(60, 80), "a02") for i, p in parts.items()}
     says, results = {i: next(life) for i, life in lives.items()}, {}

@@ -1,4 +1,4 @@
-"""What is solved is an equilibrium: against the closed form, published figures, and a second account."""
+"""Compare computed equilibria with closed forms, published figures and an independent implementation."""
 
 from __future__ import annotations
 
@@ -23,7 +23,10 @@ AT = np.arange(11) / 10
 
 
 def table(delta, **more):
-    """p1H, p1L, V1(H), V1(L), each of shape (11, 11) over the two beliefs."""
+    """Solve the endless game, and return the tables, their verification and four (11, 11) arrays.
+
+    The arrays hold player 1's contribution probabilities and then its values, each for high and low cost.
+    """
     book = solver(rules(delta, endless=True, **more), ["a", "b"]).book()
     found = book.verify()
     theta, values = book.tables[0].theta.reshape(11, 11, 8), book.tables[0].values.reshape(11, 11, 4)
@@ -35,7 +38,7 @@ def test_one_shot_game_has_its_closed_form_at_every_belief():
     assert found.residual <= 1e-12
     assert not high.any()
     for (i, mine), (j, theirs) in itertools.product(enumerate(AT), enumerate(AT)):
-        # Types of low cost contribute, unless the other one is likely to, and is expected to.
+        # A low-cost agent contributes unless the other agent is likely, and expected, to contribute.
         if i == j and mine < 0.2:
             assert low[i, j] == pytest.approx(0.8 / (1.0 - mine), abs=1e-12)
         elif theirs < 0.2 and mine > theirs:
@@ -50,7 +53,7 @@ def test_diagonal_at_one_half_is_that_of_the_measured_table():
     assert found.residual <= 1e-6
     assert not high.any()
     assert np.diag(low).round(4).tolist() == [0.8, 0.7407, 0.8333, 0.9524, *[1.0] * 7]
-    # The region in which an agent of low cost waits grows with delta: "wrong signal".
+    # The region in which a low-cost agent waits, and so imitates a high cost, grows with delta.
     assert (low[4:10, :4] == 0.0).all()
     assert (low[4:10, 4:] == 1.0).all()
 
@@ -63,9 +66,9 @@ def test_patient_agents_have_an_equilibrium_at_every_belief():
     printed = [0.14, 0.15, 0.18, 0.21, 0.33, 0.39, 0.54, 0.76, 1.0]
     assert np.diag(low)[1:10].round(2).tolist() == printed
     below = np.tril_indices(10, -1)
-    assert not low[below].any()  # whoever is believed to be expensive waits
+    assert not low[below].any()  # the agent believed more likely to have a high cost waits
     assert (cheap.min(), cheap.max()) == pytest.approx((0.8, 1.0), abs=1e-6)
-    # Exact for every delta: (belief about me, about the other) -> values of low and of high cost.
+    # Exact for every delta: grid indices of the two beliefs -> values of the low-cost and high-cost types.
     exact = {(10, 10): (0.8, 0.0), (10, 0): (1.0, 1.0), (0, 10): (0.8, 0.0), (0, 0): (0.8, 0.8)}
     for at, (mine, theirs) in exact.items():
         assert (cheap[at], expensive[at]) == pytest.approx((mine, theirs), abs=1e-6)
@@ -130,7 +133,7 @@ def test_nobody_gains_by_any_strategy_where_an_equilibrium_was_found(seed):
     book = solver(rule, ["a", "b"]).book()
     everything = reach.reach(book)
     assert reach.gain(everything) <= 1e-6
-    # The same by brute force: every plan of agent a, type by type, against b who keeps to the rule.
+    # Confirm by brute force: evaluate every plan of each type of agent a against b's equilibrium strategy.
     game, first = book.game, everything.stages[0][0]
     for kind in (0, 1):
         best = -np.inf
@@ -184,7 +187,7 @@ def test_three_agents_have_an_equilibrium_and_nobody_gains_by_leaving_it():
 
 
 def test_three_actions_are_mixed_where_none_is_best():
-    """Rock, paper, scissors, once; and with a stone that wins twice as much."""
+    """Solve rock-paper-scissors, and a variant in which a win with rock pays double."""
     for stone, expected in ((1.0, [1 / 3] * 3), (2.0, [0.25, 0.5, 0.25])):
         wins = np.array([[0.0, -1.0, stone], [1.0, 0.0, -1.0], [-stone, 1.0, 0.0]])
         own = {"types": ["any"], "actions": ["rock", "paper", "scissors"], "prior": [1.0]}

@@ -1,4 +1,4 @@
-"""Games over time: default settings, units of rewards, and results that the judge must reject."""
+"""Test dynamic games with default settings, scaled rewards, and altered results that must be rejected."""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
-"""Games over time as they are played: by messages, by liars, by agents that disagree; and what is refused."""
-# ruff: noqa: E501 (tables with one mistake a line)
+"""Test the dynamic-game protocol: honest runs, deviations, disagreements and invalid scenarios."""
+# ruff: noqa: E501 (tables with one test case per line)
 
 from __future__ import annotations
 
@@ -29,11 +29,11 @@ from vicinal.runner.commands.cli import main
 from vicinal.runner.errors import RunFailed, UserError
 from vicinal.topologies import ScenarioError, load_scenario
 
-PATH = {"a": ("w",), "w": ("a", "b"), "b": ("w",)}  # w passes on
+PATH = {"a": ("w",), "w": ("a", "b"), "b": ("w",)}  # w only relays
 
 
 def parts(contract, types=(1, 1), seed=0):
-    """Two players with somebody between them."""
+    """Return the configurations of two players and a relay between them."""
     kinds = dict(zip("ab", types, strict=True))
     return {
         i: AgentConfig(
@@ -103,7 +103,7 @@ def test_a_table_that_is_no_equilibrium_of_the_game_is_not_believed():
     told = parts(rules(0.5, stages=2))
     other = rules(0.5, stages=2)
     other["game"] = {**other["game"], "costs": [1.2, 0.9]}
-    told["a"] = replace(told["a"], contract=other)  # the one that solves
+    told["a"] = replace(told["a"], contract=other)  # agent a is the solver
     with pytest.raises(NoEquilibrium, match=r"values are still 0\.\d+ off what the prescriptions are worth"):
         played({i: told[i] for i in ("w", "b", "a")})
 
@@ -135,7 +135,7 @@ def test_a_liar_is_believed_by_its_actions():
     assert honest.actions[0] == (1, 1)
     lying = played(told, lambda part: acting(part, None, First(1.0)) if part.agent == "a" else play(part))
     assert lying.results["a"].actions[0] == (0, 1)
-    assert lying.results["a"].beliefs[1][0] == (1.0, 0.0)  # all take it for expensive
+    assert lying.results["a"].beliefs[1][0] == (1.0, 0.0)  # all agents infer a high cost
 
 
 def test_no_strategy_gains_while_the_others_keep_to_the_equilibrium(tmp_path):
@@ -158,7 +158,7 @@ def test_bundled_scenarios_keep_their_promises(name, tmp_path):
 
 
 def test_an_endless_game_gets_no_tick_for_a_gain_between_grid_points(tmp_path):
-    """Patient agents that believe 0.5 of each other come to beliefs that are no points of the grid."""
+    """With delta = 0.95 and a prior of 0.5, the game reaches beliefs between the grid points."""
     even = ["environment.prior=[0.5, 0.5]", "environment.priors={}"]
     found = run(
         "contribution-endless-ring-6", overrides=even, lockstep=True, plot=False, out=tmp_path / "run"

@@ -1,4 +1,4 @@
-"""Taxes that make the truth best on average: printed figures, another solver, what all agents check."""
+"""Test Bayesian taxes against published figures and another solver, and test their verification by agents."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ def room(setting, beliefs=TEN, agents=100):
     ("eps", "printed"), [(0.0, "13.6628"), (0.025, "4.4119"), (0.1, "0.8713"), (0.19, "0.0483")]
 )
 def test_what_incentives_leave_free_is_as_printed(eps, printed):
-    assert f"{2 * room(GRID.at(eps)):.4f}" == printed  # A, of which each type has a half
+    assert f"{2 * room(GRID.at(eps)):.4f}" == printed  # the total slack A; each type gets half
 
 
 def test_incentives_vanish_with_the_reaction_to_types():
@@ -108,7 +108,7 @@ def games(draw):
 @LAWS
 @given(games(), st.sampled_from(("balanced", "least", "ex-post", "interim")))
 def test_no_selection_of_taxes_rewards_a_lie(game, selection):
-    """The literal inequalities, whatever form the taxes have."""
+    """Check the incentive constraints directly, for every kind of tax."""
     setting, beliefs, agents = game
     if room(setting, beliefs, agents) < 0.0:
         return
@@ -129,7 +129,7 @@ def test_no_selection_of_taxes_rewards_a_lie(game, selection):
     try:
         honest = [paid(k, k) for k in (0, 1)]
     except expected.NotTruthful:
-        return  # the high type is owed more than the taxes of this form can give
+        return  # the high type's rent would require negative taxes
     assert honest[0] >= paid(0, 1) - 1e-9
     assert honest[1] >= paid(1, 0) - 1e-9
     every = [(n, p, taxes(n)) for n, p in everybody(beliefs, agents).items()]
@@ -158,7 +158,7 @@ CORN = {
 
 @pytest.mark.parametrize(("agents", "types"), CORN)
 def test_balance_costs_no_room_where_types_are_independent(agents, types):
-    """The closed form, the program over all profiles of types, and the published room are the same."""
+    """The closed form and the full linear program both give the published incentive slack."""
     beliefs = Beliefs((1.0,), ((1.0 / len(types),) * len(types),))
     for eps, published in zip((0.0, 0.05, 0.1, 0.15), CORN[agents, types], strict=True):
         setting = SharingProblem("corn", types, eps)
@@ -168,7 +168,7 @@ def test_balance_costs_no_room_where_types_are_independent(agents, types):
 
 
 def joint(agents, prior):
-    """Corn at eps = 0.05, types (1, 3), a prior over the profiles that all have in common."""
+    """Return the ``corn`` game with eps = 0.05, types (1, 3), and this common prior over type profiles."""
     game = profiles(SharingProblem("corn", (1.0, 3.0), 0.05), Beliefs((1.0,), ((0.5, 0.5),)), agents)
     common = dict(zip(game.profiles, prior, strict=True))
     return Profiles(game.types, game.worth, [common] * agents)
@@ -192,7 +192,7 @@ def test_drawn_priors_of_two_are_not_identified_and_of_three_are():
 
 
 def test_a_table_of_taxes_is_as_good_as_taxes_by_name():
-    """Agents are alike: what depends on how many report each type leaves the truth as much room."""
+    """For symmetric agents, taxes by type counts give as much incentive slack as taxes by identity."""
     setting, beliefs = SharingProblem("corn", (1.0, 3.0), 0.05), Beliefs((0.6, 0.4), ((0.8, 0.2), (0.3, 0.7)))
     table = tables.solve(setting, beliefs, 4)
     assert tables.fault(setting, beliefs, 4, table) is None
@@ -216,7 +216,7 @@ def test_whoever_solves_wrongly_is_named_by_all(monkeypatch):
 
 
 def test_a_lie_does_not_pay_on_average_over_all_that_the_others_may_be(tmp_path):
-    """Every profile of types, played by messages, weighted with how likely it is to the liar."""
+    """Run the protocol for every type profile, and weight the deviator's gains by their probabilities."""
     path = tmp_path / "four.toml"
     path.write_text(
         '[topology]\ngenerator = "ring"\nagents = 4\n[environment]\nkind = "types"\nvaluation = "corn"\n'
@@ -224,7 +224,7 @@ def test_a_lie_does_not_pay_on_average_over_all_that_the_others_may_be(tmp_path)
     )
 
     def payoff(types, said):
-        """Of a00, which is of the first of these types and says the other."""
+        """Return the payoff of a00 when its type is ``types[0]`` and it reports ``said``."""
         given_ = ", ".join(f"a0{k} = {theta}" for k, theta in enumerate((said, *types[1:])))
         scenario = load_scenario(path, [f"environment.values={{{given_}}}"])
         parts = scenario.parts("r")
@@ -283,7 +283,7 @@ UNIQUE = {
 
 @pytest.mark.parametrize(("agents", "types"), UNIQUE)
 def test_truth_alone_costs_room(agents, types):
-    """The published room of taxes under which lies drop out one agent after the other."""
+    """Taxes with a unique equilibrium have the published incentive slack."""
     beliefs = Beliefs((1.0,), ((1.0 / len(types),) * len(types),))
     for eps, published in zip((0.0, 0.05, 0.1, 0.15), UNIQUE[agents, types], strict=True):
         setting = SharingProblem("corn", types, eps)
@@ -298,10 +298,10 @@ def test_truth_alone_costs_room(agents, types):
 
 
 def test_the_truth_is_the_only_equilibrium_of_three():
-    """All pure strategies of all agents, one by one."""
+    """Enumerate all pure strategy profiles."""
     setting, beliefs, agents = SharingProblem("corn", (1.0, 2.0), 0.05), Beliefs((1.0,), ((0.5, 0.5),)), 3
     table = alone.solve(setting, beliefs, agents)
-    strategies = list(itertools.product((0, 1), repeat=2))  # by own type
+    strategies = list(itertools.product((0, 1), repeat=2))  # one report per true type
 
     def payoff(agent, own, said, played):
         others_ = [i for i in range(agents) if i != agent]

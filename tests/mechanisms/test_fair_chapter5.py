@@ -1,4 +1,4 @@
-"""``vicinal reproduce chapter5``: what is printed, what is known to differ, and that the record decides."""
+"""Test ``vicinal reproduce chapter5``: matching claims, known discrepancies and use of the saved results."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from vicinal.runner.commands import cli
 
 @pytest.fixture(scope="module")
 def played(tmp_path_factory):
-    """The ends of the curves, and what the text speaks of."""
+    """Run the reproduction only at the ends of the curves and the points that the thesis quotes."""
     out = tmp_path_factory.mktemp("chapter5") / "out"
     with pytest.MonkeyPatch.context() as patched:
         patched.setattr(points, "spaced", lambda largest, steps: [0.0, largest])

@@ -1,4 +1,4 @@
-"""Scenarios out of real grids: who is next to whom, which types there are, whether they can be played."""
+"""Test scenarios built from power grids: neighbours, types, and a complete run."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from vicinal.mechanisms.fair.allocation import SharingProblem, allocate
 from vicinal.mechanisms.fair.feeder import Feeder, _agent_ids, cost_for, halves, neighbours, scenario
 from vicinal.runner import run
 
-# A transformer at bus 0, which nobody lives at, and two branches: 0-1-2-3 and 0-4-5.
+# A transformer at bus 0, which has no load, and two branches: 0-1-2-3 and 0-4-5.
 LINES = [(0, 1), (1, 2), (2, 3), (0, 4), (4, 5)]
 BUSES = {"a": 1, "b": 3, "c": 3, "d": 4, "e": 5}
 

@@ -1,4 +1,4 @@
-"""The extra message: where its bound is, what lies cost with it, and what quantised messages make of it."""
+"""Test the auxiliary message (nudge): its bound, its effect on misreports, and its quantisation."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def test_capacity_held_back_changes_what_taxes_have_to_be():
         (0.30, 0.02, 4, ["all say low", "the truth"]),
         (0.25, 0.03, 4, ["the truth"]),
         (0.25, 0.04, 4, ["all say high", "the truth"]),
-        # Without nudges: where the bad equilibria of the direct mechanism begin.
+        # Without nudges: the tax thresholds at which the direct mechanism gains untruthful equilibria.
         (0.2777, 1e-9, 1, ["the truth"]),
         (0.2778, 1e-9, 1, ["all say low", "the truth"]),
         (0.1945, 1e-9, 1, ["the truth"]),

@@ -1,4 +1,4 @@
-"""Fair shares as they are run: scenarios, what they are refused for, lies, broken seals, storms."""
+"""Test complete fair-sharing runs: invalid scenarios, misreports, broken commitments and random faults."""
 
 from __future__ import annotations
 
@@ -93,7 +93,7 @@ def test_a_resolved_scenario_is_the_same(tmp_path):
 
 
 def test_nobody_gains_by_a_lie_whatever_the_others_are(tmp_path):
-    """All profiles of types, all lies, played by messages: truth is strictly best."""
+    """Truthful reporting is strictly optimal for every agent in every type profile."""
     for types in itertools.product((0.5, 1.0), repeat=5):
         given = ", ".join(f"a0{k} = {theta}" for k, theta in enumerate(types))
         scenario = loaded(
@@ -147,7 +147,7 @@ def test_storms_change_nothing(topology):
 
 
 def test_those_that_are_left_share_anew(tmp_path):
-    """A household leaves for good in the middle; the others begin again and share what there is."""
+    """After a household leaves, the others restart and share the full capacity."""
     scenario = loaded(tmp_path, "topology.agents=6")
     parts = scenario.parts("r")
     gone = random.Random(1).choice(scenario.agents)
@@ -169,7 +169,7 @@ def test_those_that_are_left_share_anew(tmp_path):
 
 @pytest.mark.processes
 def test_processes_come_to_the_same_as_lockstep(tmp_path):
-    """Shares, taxes and the table of taxes that one of them has solved for."""
+    """Shares and taxes agree between both modes when one agent computes the tax table."""
     over = run("fair-weather-9", hosts=2, out=tmp_path / "over", plot=False)
     alone = run("fair-weather-9", lockstep=True, out=tmp_path / "alone", plot=False)
     assert over.passed

@@ -1,4 +1,4 @@
-"""Fair shares and taxes that make the truth best, against an independent solver and the printed figures."""
+"""Compare fair shares and dominant-strategy taxes with an independent solver and published figures."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def drawn(draw, kinds=TWO_OR_THREE):
 
 
 def welfare(setting, counts, shares):
-    """W: what the fair allocation makes largest, written down a second time."""
+    """Compute the fair objective W independently of the code under test."""
     total = sum(n * x for n, x in zip(counts, shares, strict=True))
     worth = [value(setting.form, x, theta) for x, theta in zip(shares, setting.types, strict=True)]
     cost = setting.cost * total**2 if setting.form == "grid" else 0.0
@@ -66,13 +66,17 @@ def test_no_solver_finds_a_fairer_allocation(setting, data):
 @LAWS
 @given(setting=drawn(kinds=st.just(2)), agents=st.integers(1, 8), data=st.data())
 def test_what_truth_gains_is_what_the_planner_loses_by_a_lie(setting, agents, data):
-    """Section 3: K >= 0, and Delta = K(H, L) + K(L, H) + eps (f(A_HH) + f(A_LL) - f(A_HL) - f(A_LH))."""
+    """Check K >= 0 and the identity for the incentive slack in section 5.3 of the thesis.
+
+    Delta = K(H, L) + K(L, H) + eps (f(A_HH) + f(A_LL) - f(A_HL) - f(A_LH)), where K is the loss in the
+    objective from a misreport, A holds the valuations, and f(z) = z^2.
+    """
     others = data.draw(st.integers(0, agents - 1))
     as_low, as_high = (agents - others, others), (agents - others - 1, others + 1)
     low, high = allocate(setting, as_low), allocate(setting, as_high)
 
     def k(true, mine, other, said):
-        """By how much W at the true types falls if one of ``true`` says the other type."""
+        """Return the loss in the true objective when one agent of type ``true`` misreports."""
         counts = [agents - 1 - others, others]
         sizes = {LOW: mine, HIGH: other} if true == LOW else {LOW: other, HIGH: mine}
 

@@ -8,7 +8,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from pathlib import Path
 
-# Four agents on a path, all of it written out; tests replace single lines.
+# An explicit scenario of four agents on a path. Tests replace single lines of it.
 SMALL = """
 title = "four on a path"
 
@@ -30,7 +30,9 @@ d = { theta = -1.5, sigma = 15.0 }
 
 @pytest.fixture
 def write(tmp_path: Path) -> Callable[..., Path]:
-    """Writes ``SMALL`` with one piece of text replaced, or another text, and gives its path."""
+    """Return a function that writes a scenario (by default ``SMALL``) with one replacement, and returns its
+    path.
+    """
 
     def write(old: str = "", new: str = "", *, text: str = SMALL, name: str = "small.toml") -> Path:
         assert old in text

@@ -1,4 +1,4 @@
-"""The graph as text."""
+"""Test the rendering of graphs as text."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def test_a_tree_is_drawn_from_its_centre_and_chains_stay_on_a_line() -> None:
     ]
 
 
-# More than sixty agents are counted, not drawn: their number ends the name.
+# Skip scenarios with more than 60 agents, which are only summarised. A name ends with its number of agents.
 @pytest.mark.parametrize("name", [name for name, _, _ in bundled() if int(name.rpartition("-")[2]) <= 60])
 @pytest.mark.parametrize("width", [60, 80, 120])
 def test_every_agent_is_in_the_picture_and_in_the_list_within_the_width(name: str, width: int) -> None:
@@ -36,7 +36,7 @@ def test_every_agent_is_in_the_picture_and_in_the_list_within_the_width(name: st
     assert all(len(line) <= width for line in neighbours.splitlines())
     for agent in scenario.agents:
         assert agent in neighbours
-    if name != "erdos-renyi-31":  # its table writes the ids of the columns downwards
+    if name != "erdos-renyi-31":  # this graph is shown as a matrix with vertical column headers
         assert all(len(line) <= width for line in picture.splitlines())
         assert all(agent in picture for agent in scenario.agents)
 

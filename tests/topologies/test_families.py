@@ -1,5 +1,5 @@
-"""The families of utilities in scenario files: draws, checks, and what a user's class does there."""
-# ruff: noqa: E501 (tables with one mistake a line)
+"""Test utility families in scenario files: sampling, validation and custom classes."""
+# ruff: noqa: E501 (tables with one test case per line)
 
 from __future__ import annotations
 
@@ -77,7 +77,7 @@ def test_quadratic_forms_draw_curvatures_then_rotations_then_sigma() -> None:
     sigma = rng.uniform(10, 20, (3, 2))
     for i, own in enumerate(scenario.utilities.values()):
         hessian = np.array(own["hessian"])
-        basis, _ = np.linalg.qr(turns[i].T)  # columns, made orthonormal one after the other
+        basis, _ = np.linalg.qr(turns[i].T)  # QR is an independent Gram-Schmidt on the columns
         assert hessian == pytest.approx(-(basis * curvature[i]) @ basis.T, rel=1e-13, abs=1e-14)
         assert (hessian == hessian.T).all()
         assert own["sigma"] == sigma[i].tolist()
@@ -103,7 +103,7 @@ def test_a_drawn_hessian_is_the_same_on_every_machine() -> None:
 
 
 def one(family: str, table: str) -> str:
-    """Everybody's table is this one."""
+    """Return an override that gives all three agents the same utility table."""
     return f'utilities={{family="{family}", agents={{{", ".join(f"a{k}={table}" for k in range(3))}}}}}'
 
 
@@ -125,7 +125,7 @@ def test_utilities_given_agent_by_agent_are_taken_over(family: str) -> None:
     assert list(scenario.utilities.values()) == [{"family": family, **expected}] * 3
 
 
-# Overrides on three agents with two goods; then what the first line says.
+# Override for three agents and two goods -> text expected in the first line of the error.
 MISTAKES = {
     one("log-cosh", "{low=0.5, high=2.0}"): ("utilities.agents.a0.sigma: missing", "a finite number"),
     one("log-cosh", "{low=0.5, high=2.0, sigma=1, peak=1}"): (
@@ -227,7 +227,7 @@ class Mine:
 
 @pytest.fixture
 def mine(tmp_path: Path) -> Callable[..., Path]:
-    """A scenario beside a module with a class; the module's name is its own, so that no test meets another's."""
+    """Return a function that writes a scenario and a custom module. Each test gets a unique module name."""
     name = f"mine_{next(_NUMBERS)}"
 
     def write(utilities: str, code: str = CLASS, environment: str = "capacities = [4.0, 8.0]") -> Path:
@@ -311,7 +311,7 @@ def test_a_module_of_the_same_name_from_elsewhere_is_not_taken_in_silence(
     other.mkdir()
     for file in (path, *path.parent.glob("mine_*.py")):
         (other / file.name).write_text(file.read_text())
-    load_scenario(other / "s.toml")  # a copy, as runs keep one
+    load_scenario(other / "s.toml")  # an identical copy, as in a run directory, is accepted
     for file in other.glob("mine_*.py"):
         file.write_text(file.read_text() + "\nBETTER = True\n")
     with pytest.raises(

@@ -1,4 +1,4 @@
-"""Scenarios of a program: its graph, its table of agents, and what is said about mistakes in them."""
+"""Test scenarios built from Python graphs and tables of agents, and their error messages."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ WANTED = {str(k): {"family": "quadratic", "theta": [-0.5 - k / 10], "sigma": [10
 
 
 def frame(**changed):
-    """FRAME with the cell of row 2 changed."""
+    """Return ``FRAME`` with the given cells of row 2 changed."""
     return pd.DataFrame([{**row, **changed} if row["agent"] == 2 else row for row in ROWS])
 
 

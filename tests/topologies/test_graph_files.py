@@ -1,4 +1,4 @@
-"""Graph files as their owners mean them: who is an agent and who is whose neighbour, format by format."""
+"""Test that each graph file format gives the intended agents and edges."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ MECHANISM = {"name": "consensus", "primitive": "minimum"}
 
 
 def load(folder, name, content, **keys):
-    """The scenario whose topology is a file with this content."""
+    """Write a graph file with this content, and load a scenario that uses it."""
     data = content if isinstance(content, bytes) else content.encode()
     (folder / name).write_bytes(data)
     scenario = {"topology": {"file": name, **keys}, "environment": ENVIRONMENT, "mechanism": MECHANISM}
@@ -24,7 +24,7 @@ def load(folder, name, content, **keys):
 
 
 def edges(scenario):
-    """``a-b`` for both ways, ``a>b`` for one."""
+    """Format the edges as ``a-b`` (undirected) or ``a>b`` (directed)."""
     graph = scenario.graph
     both = {f"{a}-{b}" for a, b in graph.edges if graph.has_edge(b, a) and a < b}
     return " ".join(sorted(both | {f"{a}>{b}" for a, b in graph.edges if not graph.has_edge(b, a)}))
@@ -286,7 +286,7 @@ def test_a_file_is_refused_with_its_cause(tmp_path, name, content, said):
 
 def test_a_file_of_200_mb_is_refused_unread(tmp_path):
     with (tmp_path / "g.edgelist").open("wb") as file:
-        file.truncate(200 * 2**20)  # takes no room on the disk
+        file.truncate(200 * 2**20)  # a sparse file, which uses no disk space
     with pytest.raises(ScenarioError, match="has 200 MiB; expected 32 MiB at most"):
         load_scenario(write_scenario(tmp_path, "g.edgelist"))
 
@@ -368,7 +368,7 @@ def test_a_scenario_in_a_code_page_is_refused_by_its_line(tmp_path):
 
 
 def network(folder, name, content, flows=(), more=""):
-    """A scenario over a backbone from a file, six flows between two of its nodes if none are given."""
+    """Write a backbone file with this content, and load a network scenario with the given flows on it."""
     (folder / name).write_text(content, "utf-8")
     lines = [f'f{k} = {{ from = "{a}", to = "{b}" }}' for k, (a, b) in enumerate(flows)]
     text = '[topology]\nlinks = "hub"\n[environment]\nkind = "network"\n'

@@ -1,4 +1,4 @@
-"""Generators and graph files."""
+"""Test graph generators, and graph files written by networkx."""
 
 from __future__ import annotations
 

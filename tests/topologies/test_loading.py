@@ -1,4 +1,4 @@
-"""What a scenario file becomes: graph, draws, parts, hash."""
+"""Test the loading of scenarios: the graph, sampled utilities, agent configurations and the hash."""
 
 from __future__ import annotations
 
@@ -146,7 +146,7 @@ def test_the_hash_follows_the_meaning_not_the_spelling(write: Callable[..., Path
 
 
 def test_the_hash_of_the_main_job_does_not_change_unnoticed() -> None:
-    # A new value means that a recorded run of the main job cannot be compared with a new one.
+    # If this hash changes, stored runs of binary-tree-31 can no longer be compared with new ones.
     assert load_scenario("binary-tree-31", "defaults=1").hash[:16] == "901f42f60dc09a85"
 
 
@@ -183,7 +183,7 @@ numbers = st.floats(-1e6, 1e6)
 
 @st.composite
 def scenarios(draw: st.DrawFn) -> dict[str, Any]:
-    """Valid scenarios as plain data: drawn and explicit utilities, one to three goods, many graphs."""
+    """Generate valid scenarios with sampled or explicit utilities, one to three goods, and various graphs."""
     goods = draw(st.integers(1, 3))
     eta = draw(st.floats(1.5, 100))
     n = draw(st.integers(3, 9))

@@ -1,4 +1,4 @@
-"""Scenarios in which agents leave, die for good or join late: what they say, and what cannot be."""
+"""Test the validation of scenarios in which agents leave, crash permanently or join late."""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
-"""Every mistake gets one line with file, key path, the value seen and what is expected."""
-# ruff: noqa: E501 (tables with one mistake a line)
+"""Test that each scenario error gives one line with the file, the key, and the found and expected values."""
+# ruff: noqa: E501 (tables with one test case per line)
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 EDGES = '[["a", "b"], ["b", "c"], ["c", "d"]]'
 NODES = 'nodes = ["a", "b", "c", "d"]'
 
-# What is replaced in the small scenario, by what, and then: key, value seen, expectation.
+# Case -> (text in the small scenario, its replacement, and the error's key, value and expectation).
 MISTAKES = {
     "not connected": (', ["c", "d"]]', "]", "topology.edges", "no path between a and {d}", "a connected graph"),
     "not strongly connected": (
@@ -330,7 +330,7 @@ def test_every_key_of_the_format_says_what_it_expects() -> None:
 
 
 def test_the_manual_names_every_key_and_generator() -> None:
-    pages = (Path(__file__).parents[2] / "docs").glob("*.md")  # each family's keys are on its own page
+    pages = (Path(__file__).parents[2] / "docs").glob("*.md")  # each mechanism has its own page
     text = "\n".join(page.read_text("utf-8") for page in sorted(pages))
     kinds = [*plugins.sections("environment"), *plugins.sections("mechanism")]
     kinds += FAMILIES.values()

@@ -1,4 +1,4 @@
-"""What was meant by a name that does not exist."""
+"""Test spelling suggestions for unknown names."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ METRICS = ("convergence", "prices", "allocations", "taxes", "residuals", "messag
         ("alocation", "allocations"),
         ("Prices", "prices"),
         ("TAX", "taxes"),
-        ("conv", "convergence"),  # too short to look alike, but the only one that begins so
+        ("conv", "convergence"),  # matched as a unique prefix, not by similarity
         ("grpah", "graph"),
     ],
 )

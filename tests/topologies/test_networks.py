@@ -1,4 +1,4 @@
-"""Network scenarios: what is made of them, and every mistake named with agent and link."""
+"""Test the loading of network scenarios, and that errors name the agent and the link."""
 
 from __future__ import annotations
 
@@ -72,7 +72,7 @@ families = ["log", "quadratic"]
 name = "linear"
 """
 
-# Text, what is replaced in it, by what, and what the message says.
+# Case -> (scenario, text to replace, its replacement, expected error message).
 MISTAKES = {
     "a link with one user": (
         SMALL,
@@ -487,14 +487,15 @@ def test_a_column_of_an_edge_list_that_is_no_capacity_is_named(tmp_path):
 
 
 def test_the_two_mistakes_that_are_none():
-    # Three agents in groups of their own are three groups; five agents a row may balance everywhere.
+    # Both cases are valid: ungrouped agents count as separate groups, and five agents per row suffice for
+    # balance off the equilibrium.
     assert {name for name, (*_, said) in MISTAKES.items() if said is None} == {
         "one multicast group",
         "four agents a row off the equilibrium",
     }
 
 
-# These are mistakes only with defaults = 1.
+# These cases are errors only with defaults = 1.
 CORNERS = {
     "a link with one user",
     "a link with one user whose other links let it bind",
