@@ -1,16 +1,16 @@
-"""What the runner tells its user, cut by what there is to do about it."""
+"""Exceptions that the runner reports to the user, one for each non-zero exit code."""
 
 from __future__ import annotations
 
 
 class UserError(Exception):
-    """Something the user asked for cannot be done; the text says what and what is expected. Exit code 2."""
+    """The user's request is invalid. The message names the problem and the remedy. Exit code 2."""
 
 
 class RunFailed(Exception):
-    """A run that started did not come to its end; the text names the agent and the cause. Exit code 1.
+    """A run started but did not finish. The message names the agent and the cause. Exit code 1.
 
-    What was recorded until then is readable in the run's directory.
+    The data recorded until the failure remains readable in the run directory.
     """
 
 

@@ -1,4 +1,4 @@
-"""The scenario that a command is given: its arguments, and how it is read."""
+"""Command-line arguments that select a scenario, and functions to load it."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """SCENARIO, --set and --seed."""
+    """Add the arguments SCENARIO, --set and --seed."""
     parser.add_argument("scenario", metavar="SCENARIO", help="a scenario file, or the name of a bundled one")
     parser.add_argument(
         "--set",
@@ -31,10 +31,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def scenario(arguments: argparse.Namespace) -> LoadedScenario:
-    """The scenario that they name, with its notes written to standard error.
+    """Load the scenario named on the command line, and print its notes to standard error.
 
     Raises:
-        UserError: a line for each mistake in it.
+        UserError: with one line per error in the scenario.
     """
     loaded = load(arguments.scenario, arguments.overrides, arguments.seed)
     if not getattr(arguments, "quiet", False):
@@ -44,10 +44,10 @@ def scenario(arguments: argparse.Namespace) -> LoadedScenario:
 
 
 def load(source: str | Path, overrides: Sequence[str] = (), seed: int | None = None) -> LoadedScenario:
-    """Like ``load_scenario``, for a command.
+    """Call ``load_scenario``, converting its errors for the command line.
 
     Raises:
-        UserError: a line for each mistake in it.
+        UserError: with one line per error in the scenario.
     """
     from vicinal.topologies import ScenarioError, load_scenario
 
@@ -58,10 +58,10 @@ def load(source: str | Path, overrides: Sequence[str] = (), seed: int | None = N
 
 
 def seeds_of(text: str) -> range:
-    """Read ``A-B`` or ``A``.
+    """Parse an inclusive seed range ``A-B``, or a single seed ``A``.
 
     Raises:
-        UserError: naming what was seen.
+        UserError: if the text is not a valid range.
     """
     match = re.fullmatch(r"(\d{1,18})(?:-(\d{1,18}))?", text)
     if match is None or (match[2] is not None and int(match[2]) < int(match[1])):

@@ -1,4 +1,4 @@
-"""What holds for every process that plays runs for another one."""
+"""Initialisation of the worker processes in a local process pool."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ from multiprocessing.connection import wait
 
 
 def begin() -> None:
-    """Leave Ctrl-C, which reaches the whole group, to the parent, and end when that has ended."""
+    """Ignore Ctrl-C, which the parent process handles, and exit when the parent exits."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     threading.Thread(target=_end_with_parent, daemon=True).start()
 
 
 def _end_with_parent() -> None:
-    """A parent that is killed cannot tell anybody, and this process would play on for minutes."""
+    """Wait for the parent to end, then exit. A killed parent cannot stop its workers itself."""
     parent = multiprocessing.parent_process()
     assert parent is not None
     wait([parent.sentinel])

@@ -1,1 +1,1 @@
-"""The command line, one command a module or folder."""
+"""The command-line interface, with one module or package per command."""

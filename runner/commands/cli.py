@@ -1,4 +1,4 @@
-"""The command line. Heavy imports happen inside the commands: ``vicinal --help`` answers at once."""
+"""Entry point of the command line. Commands import heavy modules lazily to keep ``--help`` fast."""
 
 from __future__ import annotations
 
@@ -39,23 +39,23 @@ if TYPE_CHECKING:
 
 
 def main(argv: Sequence[str] | None = None) -> int:
-    """Parse the command line, run the command, return the exit code.
+    """Parse the command line, run the command, and return the exit code.
 
-    0: done. 1: the run failed or did not keep its promise. 2: the user's mistake, or standard output that
-    cannot be written. 130: Ctrl-C.
+    The code is 0 on success, 1 if the run or one of its checks failed, 2 for a user error or unwritable
+    standard output, and 130 after Ctrl-C.
     """
     with standard_streams.standard():
         code = EXIT_OK
         try:
-            standard_streams.flush()  # one that is closed is refused before the work, not after it
+            standard_streams.flush()  # detect a closed standard output before doing any work
             try:
                 code = _command(argv)
-            finally:  # argparse ends the process by itself after --help
+            finally:  # argparse raises SystemExit after --help
                 standard_streams.flush()
         except standard_streams.OutputLost as error:
             return say(f"standard output: {error}", EXIT_USER)
         except standard_streams.ReaderLeft:
-            pass  # the reader of our output (head, less) has left; that is not an error of anybody's
+            pass  # a reader such as head or less closed the pipe, which is not an error
         return code
 
 
@@ -72,7 +72,7 @@ def _command(argv: Sequence[str] | None) -> int:
     except (Interrupted, KeyboardInterrupt) as error:
         return say(str(error) or "interrupted", EXIT_INTERRUPTED)
     finally:
-        if argv is not None:  # otherwise the process ends with the command
+        if argv is not None:  # called from Python, so the process outlives the command
             hear_again()
 
 
@@ -195,7 +195,7 @@ def _add(
     *,
     scenario: bool = False,
 ) -> argparse.ArgumentParser:
-    """Add a command that has a module of its own, with DESCRIPTION, EXAMPLES and ``add_arguments``."""
+    """Add a command whose module defines ``DESCRIPTION``, ``EXAMPLES`` and ``add_arguments``."""
     parser: argparse.ArgumentParser = commands.add_parser(
         name,
         help=summary,

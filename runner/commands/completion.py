@@ -1,7 +1,7 @@
-"""The command ``vicinal completion``: a script with which bash or zsh completes what is typed.
+"""``vicinal completion``: print a completion script for bash or zsh.
 
-The script is made from the parser of the command line by shtab and holds everything it needs: the shell does
-not start Python to complete a word. It has to be made again when commands or bundled scenarios have changed.
+shtab generates the script from the argument parser. It is self-contained, so completing a word does not start
+Python, but it must be regenerated when commands or bundled scenarios change.
 """
 
 from __future__ import annotations
@@ -24,22 +24,22 @@ EXAMPLES = """examples:
   vicinal completion zsh > ~/.zfunc/_vicinal            # must be in $fpath before compinit runs
 """
 
-# What an argument takes, by the word that stands for it in the help.
+# Metavars of the arguments that take a file or a directory.
 _FILES = ("FILE",)
 _FOLDERS = ("DIR", "RUN", "RUNS", "CHECKOUT")
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """The arguments of ``vicinal completion``."""
+    """Add the arguments of ``vicinal completion``."""
     parser.add_argument("shell", choices=SHELLS, help="the shell to generate the script for")
 
 
 def main(arguments: argparse.Namespace, parser: Callable[[], argparse.ArgumentParser]) -> int:
-    """Print the script for a shell.
+    """Print the completion script for ``arguments.shell``.
 
     Args:
-        arguments: ``shell``.
-        parser: makes the parser that is to be completed.
+        arguments: the parsed command line.
+        parser: a function that builds the parser to generate completions for.
     Raises:
         UserError: if shtab is missing.
     """
@@ -56,18 +56,18 @@ def main(arguments: argparse.Namespace, parser: Callable[[], argparse.ArgumentPa
                 "file": shtab.FILE,
                 "folder": shtab.DIRECTORY,
             }.get(kind) or dict.fromkeys(SHELLS, f"_vicinal_{kind}")
-    preamble: Any = {"bash": _bash(words), "zsh": _zsh(words)}  # shtab's own type does not know this form
+    preamble: Any = {"bash": _bash(words), "zsh": _zsh(words)}  # shtab's annotations omit the dict form
     script = shtab.complete(whole, arguments.shell, preamble=preamble)
     sys.stdout.write(script)
     return 0
 
 
-# What most runs have; every mechanism may have its own.
+# Quantities that most runs record. A mechanism may define others.
 QUANTITIES = ("allocations", "prices", "taxes", "residuals", "loads", "estimates", "counts")
 
 
 def _words() -> dict[str, Sequence[str]]:
-    """Kind of argument -> the words that it may be, or begin with."""
+    """Return the completion candidates for each kind of argument."""
     from vicinal.interface import plugins
     from vicinal.runner.show.figures.command import FORMATS
     from vicinal.topologies import bundled
@@ -84,7 +84,7 @@ def _words() -> dict[str, Sequence[str]]:
 
 
 def _kind(action: argparse.Action, words: Mapping[str, Sequence[str]]) -> str | None:
-    """What an argument takes: a kind of word, a ``file``, a ``folder``, or nobody knows."""
+    """Classify an argument as a key of ``words``, ``file`` or ``folder``. Return None if unknown."""
     if action.metavar == "SCENARIO":
         return "scenario"
     if action.metavar == "KEY=VALUE":
@@ -101,18 +101,18 @@ def _kind(action: argparse.Action, words: Mapping[str, Sequence[str]]) -> str | 
 
 
 def _actions(parser: argparse.ArgumentParser) -> Iterator[argparse.Action]:
-    """All arguments, those of commands and of their commands included."""
+    """Yield the arguments of a parser and, recursively, of its subcommands."""
     for action in parser._actions:
         yield action
         if isinstance(action, argparse._SubParsersAction):
             for listed in action._choices_actions:
-                action.choices[listed.dest].description = listed.help  # one line, for zsh's list of commands
+                action.choices[listed.dest].description = listed.help  # zsh lists commands on one line each
             for command in action.choices.values():
                 yield from _actions(command)
 
 
 def _bash(words: Mapping[str, Sequence[str]]) -> str:
-    """Functions that print what the word $1 may become; of a list with commas, its last member."""
+    """Return bash functions that complete the word $1, or the last item of a comma-separated list."""
     functions = []
     for kind, known in words.items():
         lines = [f'  compgen -W "{" ".join(known)}" -- "$1"']

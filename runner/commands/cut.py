@@ -1,4 +1,4 @@
-"""The command lines of ``vicinal cut`` and ``vicinal heal``: links of a network that plays."""
+"""``vicinal cut`` and ``vicinal heal``: cut and restore links in a running network."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ EXAMPLES = """examples:
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """The two agents, and where they play."""
+    """Add the arguments that select the link and the run."""
     parser.add_argument("agents", nargs="*", metavar="AGENT", help="the ids of two neighbouring agents")
     parser.add_argument(
         "--run",
@@ -44,7 +44,7 @@ def cut(arguments: argparse.Namespace) -> int:
 
 
 def heal(arguments: argparse.Namespace) -> int:
-    """Heal one link, or all."""
+    """Restore one link, or all links if no agents are given."""
     return _change(arguments.run, arguments.agents, severed=False)
 
 
@@ -86,7 +86,7 @@ def _under_way(place: Path) -> Path:
 
 
 def _neighbours(where: Path, project: bool) -> dict[str, set[str]]:
-    """Agent -> the agents that it has a link with."""
+    """Return each agent's neighbours, ignoring edge direction."""
     from vicinal.topologies import load_scenario
 
     loaded = load_scenario(where / ("secrets/scenario.json" if project else "resolved.json"))
@@ -95,7 +95,7 @@ def _neighbours(where: Path, project: bool) -> dict[str, set[str]]:
 
 
 def _tell_containers(project: Path, agents: set[str], links: cuts.Links) -> None:
-    """Write the file that the processes of these agents look at."""
+    """Write the list of cut links into the containers of these agents."""
     from vicinal.runner.commands.compose.services import CUTS
 
     command = ["docker", "compose", "--project-directory", str(project), "exec", "-T"]
@@ -114,7 +114,7 @@ def _tell_containers(project: Path, agents: set[str], links: cuts.Links) -> None
 
 
 def _service(project: Path, agent: str) -> str:
-    """The container that carries an agent."""
+    """Return the name of the Compose service that runs an agent."""
     if (project / "secrets" / f"agent-{agent}.json").exists():
         return f"agent-{agent}"
     for path in (project / "secrets").glob("host-*.json"):

@@ -1,4 +1,4 @@
-"""How a command ends: its exit code, the line about an error, and signals."""
+"""Exit codes, error messages and signal handling for commands."""
 
 from __future__ import annotations
 
@@ -20,14 +20,14 @@ _SIGNAL_OF = {KeyboardInterrupt: signal.SIGINT, Interrupted: signal.SIGTERM}
 
 
 def say(error: object, code: int) -> int:
-    """Write why something went wrong; the code that it is given."""
+    """Print an error to standard error and return ``code``."""
     sys.stderr.write(f"vicinal: {error}\n")
     return code
 
 
 @contextlib.contextmanager
 def in_order() -> Iterator[None]:
-    """Let SIGTERM end a command as Ctrl-C does: with its processes, and with nothing left behind."""
+    """Turn SIGTERM into an exception, so that the command cleans up as it does after Ctrl-C."""
 
     def end(number: int, frame: object) -> None:
         raise Interrupted(f"ended by {signal.Signals(number).name}")
@@ -45,10 +45,10 @@ def in_order() -> Iterator[None]:
 
 @contextlib.contextmanager
 def insisting() -> Iterator[None]:
-    """Let an interruption come through that Python wraps or drops.
+    """Propagate interrupts that Python would otherwise wrap or discard.
 
-    Python wraps what is raised while a class is made, and drops what is raised in finalizers and in some
-    callbacks of libraries. A command's first second is mostly that.
+    Python wraps exceptions raised during class creation, and discards those raised in finalizers and some
+    library callbacks. A command spends most of its first second in such code.
     """
     before, again = sys.unraisablehook, list[threading.Timer]()
 
@@ -56,7 +56,7 @@ def insisting() -> Iterator[None]:
         if what.exc_type not in _SIGNAL_OF:
             before(what)
             return
-        # Later: raised in this hook, it would be dropped again.
+        # Resend the signal after a delay. An exception raised inside this hook would be discarded too.
         again.append(threading.Timer(0.05, os.kill, (os.getpid(), _SIGNAL_OF[what.exc_type])))
         again[-1].start()
 
@@ -74,20 +74,20 @@ def insisting() -> Iterator[None]:
 
 
 def _heard_before(number: int, frame: object) -> None:
-    """Ctrl-C once more, to a command that is on its way out."""
+    """Ignore a repeated Ctrl-C while the command is exiting."""
 
 
 def hear_again() -> None:
-    """Give Ctrl-C back to a program that goes on after an interrupted command."""
+    """Restore the default Ctrl-C handler for a program that continues after an interrupted command."""
     if signal.getsignal(signal.SIGINT) is _heard_before:
         signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
 async def until_signal(work: Coroutine[Any, Any, Any]) -> Any:
-    """What ``work`` returns.
+    """Await ``work`` and return its result, cancelling it on SIGINT, SIGTERM or SIGHUP.
 
     Raises:
-        Interrupted: if a signal asked for the end before.
+        Interrupted: if a signal cancelled the work.
     """
     task = asyncio.current_task()
     assert task is not None
@@ -95,16 +95,16 @@ async def until_signal(work: Coroutine[Any, Any, Any]) -> Any:
     stopped_by: list[str] = []
 
     def stop(number: int, frame: object) -> None:
-        # The first request ends the run in order; a second one must not cut the clean-up short.
+        # The first signal starts an orderly shutdown. Later signals must not interrupt the clean-up.
         if not stopped_by:
             stopped_by.append(signal.Signals(number).name)
             loop.call_soon_threadsafe(task.cancel)
 
-    # Not the loop's handlers: it closes the socket that they write to before it takes them back.
+    # Avoid loop.add_signal_handler: the loop closes its wakeup socket before it removes those handlers.
     before = {
         number: signal.signal(number, stop)
         for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
-        if signal.getsignal(number) is not signal.SIG_IGN  # nohup means what it says
+        if signal.getsignal(number) is not signal.SIG_IGN  # keep ignored signals ignored, as under nohup
     }
     try:
         return await work

@@ -1,7 +1,7 @@
-"""Record and judge a run whose agents were started by others: ``vicinal record``.
+"""Record and evaluate a run whose agents were started separately, for ``vicinal record``.
 
-It takes no part: the agents stop by themselves and publish what came of them; this end hears it, with users
-that may read and not write, and holds it against the scenario like ``vicinal run``.
+The agents stop by themselves and publish their final reports. The observer receives the reports through
+read-only broker users and evaluates them as ``vicinal run`` does.
 """
 
 from __future__ import annotations
@@ -37,18 +37,17 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Access:
-    """The run to be judged, and how to hear it.
+    """The connection settings for observing a run.
 
     Attributes:
-        run: its id.
-        client: which MQTT client library.
-        place: where the broker is, an ``Address.place``.
-        recorder, judge: credentials of the two connections: user, password, client_id.
-        observer: likewise of a page that looks on; None: nobody is told how.
-        faults: how to make those of the scenario happen, a ``vicinal.runner.launch.container_faults.FaultEndpoints``;
-            None: that is left to others.
-        hosts: names of hosts that speak for all their agents.
-        patient: whether the broker may be away at first.
+        run: the run's id.
+        client: the MQTT client library.
+        place: the broker's location, as returned by ``Address.place``.
+        recorder, judge: the credentials of the two connections: user, password and client_id.
+        observer: credentials to pass to the web page, or None.
+        faults: the fields of ``container_faults.FaultEndpoints``, or None if this process injects no faults.
+        hosts: the names of the hosts that run their agents as one group.
+        patient: whether to wait for a broker that is not yet reachable.
     """
 
     run: str
@@ -63,7 +62,7 @@ class Access:
 
     @classmethod
     def read(cls, path: Path) -> Access:
-        """Read an access file, as ``vicinal compose`` writes it.
+        """Read an access file written by ``vicinal compose``.
 
         Raises:
             UserError: naming the file and what is wrong with it.
@@ -89,17 +88,18 @@ class Access:
 
 @dataclass(frozen=True, slots=True)
 class ObserveOptions:
-    """How to record and judge.
+    """Options for observing a run.
 
     Attributes:
-        out: the run's directory, which must not exist; None: ``<runs>/<run id>``, or with a number behind.
-        runs: where run directories are made.
-        ready: a file to be made once everything is heard, for a health check; None makes none.
-        patience: seconds without any progress after which the run is given up.
+        out: the run directory, which must not exist. If None, ``<runs>/<run id>``, with a numeric suffix if
+            necessary.
+        runs: the parent of the default run directory.
+        ready: an optional file to create once all subscriptions are active, for health checks.
+        patience: the seconds without progress after which the run is abandoned.
         watch, warn: as in ``vicinal.runner.api.Options``.
-        beside: called with the run's directory once everything is heard; what it does beside the run is
-            called off at the end, and an error of its own ends the run.
-        mode: how the agents are carried, for the record.
+        beside: a background coroutine function, called with the run directory once all subscriptions are
+            active. It is cancelled when the run ends. If it raises, the run ends.
+        mode: the execution mode to store with the run.
     """
 
     out: Path | None = None
@@ -113,11 +113,11 @@ class ObserveOptions:
 
 
 async def observe(loaded: LoadedScenario, access: Access, options: ObserveOptions) -> Result:
-    """Record a run until every agent has given its result, and judge it.
+    """Record a run until every agent has reported its result, then evaluate it.
 
     Raises:
-        UserError: if it cannot be heard: no broker, a certificate, a password, a directory that exists.
-        RunFailed: if an agent could not go on, is lost, or nothing is heard for too long.
+        UserError: if the broker is unreachable, a certificate or password is wrong, or the directory exists.
+        RunFailed: if an agent fails or is lost, or the run stalls.
     """
     address = Address.at(access.place, access.judge["user"], access.judge["password"])
     try:
@@ -148,7 +148,7 @@ async def observe(loaded: LoadedScenario, access: Access, options: ObserveOption
 async def _hear(
     loaded: LoadedScenario, access: Access, address: Address, run_dir: Path, options: ObserveOptions
 ) -> tuple[dict[str, dict[str, Any]], float]:
-    """The report of every agent, and the seconds from being ready to the last one."""
+    """Collect all final reports. Return them with the seconds from readiness to the last report."""
     ended, on_file = asyncio.Event(), asyncio.Event()
     watch = ReportCollector(loaded.parts(access.run), options.watch, options.warn, ended.set, access.hosts)
     async with AsyncExitStack() as stack:
@@ -206,15 +206,15 @@ async def _hear(
             await _until(ended, must_go_on, beside, watch, patience)
         except asyncio.CancelledError:
             if words := watch.dead():
-                # Whoever ends us may do so because of that.
+                # A dead agent may be the reason for the cancellation, so report it.
                 raise RunFailed(words) from None
             raise
         if watch.failure is not None:
             raise watch.failure
         seconds = time.monotonic() - since
         if scribe is not None and (connection.losses or access.patient):
-            # The recorder may have found a new broker later than the agents, and nobody can tell them so.
-            # They repeat their rows by themselves; what is still missing then is said when it stops.
+            # The recorder may have reconnected later than the agents and cannot request missed rows. Wait for
+            # the agents' automatic retransmissions. The recorder warns of any remaining gaps when it stops.
             with suppress(TimeoutError):
                 async with asyncio.timeout(sum(AGAIN)):
                     await on_file.wait()
@@ -232,7 +232,7 @@ async def _harming(
     warn: Callable[[str], None],
     watch: ReportCollector,
 ) -> tuple[asyncio.Task[None], float]:
-    """Make the scenario's faults from now on; for how many seconds they may keep everybody from going on."""
+    """Start injecting the scenario's faults. Return the task and the seconds they may stall the run."""
     from vicinal.runner.launch import container_faults
     from vicinal.runner.record.events import Journal
 
@@ -264,13 +264,13 @@ async def _until(
     """Wait until the run has ended.
 
     Args:
-        ended: set at its end.
-        must_go_on: what was lost -> the task whose end says so.
-        watch: what was heard.
-        patience: seconds without progress that are too many.
+        ended: the event that is set when the run ends.
+        must_go_on: tasks that must keep running, keyed by the error text to use if they end.
+        watch: the collector of the agents' reports.
+        patience: the stall timeout in seconds.
     Raises:
-        RunFailed: if nothing is heard for too long, or the broker does not let us listen any more.
-        Exception: what has ended ``beside``.
+        RunFailed: if the run stalls or a required task, such as the broker connection, ends.
+        Exception: any exception raised by ``beside``.
     """
     ending = asyncio.create_task(ended.wait(), name="ended")
     waiting = StallTimer(patience)
@@ -295,7 +295,7 @@ async def _cancelled(task: asyncio.Task[Any]) -> None:
 
 
 def _unused(folder: Path, run: str) -> Path:
-    """A directory that is not there: containers that are started again record the same run again."""
+    """Return an unused directory path. Restarted containers record under the same run id again."""
     number, out = 1, folder / run
     while out.exists():
         number += 1

@@ -1,4 +1,4 @@
-"""What the command line says about itself: examples of every command, and what an unknown word meant."""
+"""Help examples, and an argument parser that suggests corrections for typing errors."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ FIRST = """examples:
   vicinal plot runs/RUN              # plot the convergence of that run
   vicinal COMMAND --help
 """
-# Of the commands whose modules do not have their own.
+# Examples for the commands whose modules define none.
 EXAMPLES: Mapping[str, str] = {
     "show": """examples:
   vicinal show directed-8
@@ -42,28 +42,28 @@ EXAMPLES: Mapping[str, str] = {
 
 
 class Parser(argparse.ArgumentParser):
-    """A parser that suggests the command, choice or option that was meant."""
+    """A parser that suggests the nearest match for an unknown command, choice or option."""
 
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
-        # Values like ``--sizes -1:1:5`` and ``-1,0,1`` begin with a number, too; no option of ours does.
+        # Treat ``-1:1:5`` and ``-1,0,1`` as values. No option name starts with a digit.
         self._negative_number_matcher = re.compile(r"-\.?\d")
 
     def error(self, message: str) -> NoReturn:
-        """End with the usage and one line; exit code 2."""
+        """Print the usage and the error, then exit with code 2."""
         choice = re.search(r"invalid choice: '?([^' ]+)'? \(choose from (.*)\)", message)
         if choice is not None:
             message += did_you_mean(choice[1], re.findall(r"[\w.-]+", choice[2]))
         elif message.startswith("unrecognized arguments:"):
             known = {option for parser in _all(self) for option in parser._option_string_actions}
             odd = [word.partition("=")[0] for word in message.split() if word.startswith("--")]
-            # An option that exists is one of another command, and what was meant is not itself.
+            # An option of another command would match itself, so suggest nothing in that case.
             message += did_you_mean(odd[0], known) if odd and odd[0] not in known else ""
         super().error(message)
 
 
 def _all(parser: argparse.ArgumentParser) -> Iterator[argparse.ArgumentParser]:
-    """The parser and those of its commands."""
+    """Yield the parser and all its subparsers."""
     yield parser
     for action in parser._actions:
         if isinstance(action, argparse._SubParsersAction):
@@ -72,7 +72,7 @@ def _all(parser: argparse.ArgumentParser) -> Iterator[argparse.ArgumentParser]:
 
 
 def add_examples(parser: argparse.ArgumentParser) -> None:
-    """Put examples below the help of the program and of every command that has none of its own."""
+    """Append examples to the main help and to each command's help that has none."""
     for each in _all(parser):
         examples = FIRST if each is parser else EXAMPLES.get(each.prog.split()[-1])
         if each.epilog is None and examples is not None:

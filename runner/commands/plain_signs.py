@@ -1,9 +1,8 @@
-"""Text for a terminal without Unicode: drawings in signs that every terminal has, anything else by its
-number."""
+"""ASCII fallback for terminals without Unicode: replace drawing characters and escape all others."""
 
 from __future__ import annotations
 
-# Frames, bars, arrowheads and what tables are made of; each as wide as it was, so that drawings stay whole.
+# ASCII substitutes for box-drawing characters, bars and arrows. Each has the same width, to keep alignment.
 _SIGNS = dict(
     zip(
         "─│├└┌┐┘┤┬┴┼━█→↘↓↙←↖↑↗✓✗…–—×·▸●╲",
@@ -17,7 +16,7 @@ _DOTS = ((0, 0), (0, 1), (0, 2), (1, 0), (1, 1), (1, 2), (0, 3), (1, 3))
 
 
 def plain(text: str, encoding: str) -> str:
-    """The same text in what an encoding has."""
+    """Replace the characters of ``text`` that ``encoding`` cannot represent."""
     return "".join(sign if _has(encoding, sign) else _instead(sign) for sign in text)
 
 
@@ -36,7 +35,7 @@ def _instead(sign: str) -> str:
 
 
 def _line(dots: list[tuple[int, int]]) -> str:
-    """What looks most like a piece of a line through these dots."""
+    """Return the ASCII character that best resembles a line through these braille dots."""
     if not dots:
         return " "
     left, right = ([row for column, row in dots if column == side] for side in (0, 1))

@@ -1,4 +1,4 @@
-"""The command ``vicinal record``: judge a run whose agents others have started."""
+"""``vicinal record``: record and evaluate a run whose agents are started separately."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ EXAMPLES = """example, with the files that `vicinal compose` writes:
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """The arguments of ``vicinal record``, but for the scenario's."""
+    """Add the options of ``vicinal record``, except the common scenario arguments."""
     parser.add_argument(
         "--access",
         type=Path,
@@ -64,11 +64,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def main(arguments: argparse.Namespace) -> int:
-    """Listen to the run, judge it and print what came of it. Returns the exit code.
+    """Record and evaluate the run, print its result, and return the exit code.
 
     Raises:
-        UserError: for a scenario, an access or a directory that cannot be.
-        RunFailed: if the run does not come to its end.
+        UserError: if the scenario, access file or directory is invalid.
+        RunFailed: if the run does not finish.
     """
     from rich.console import Console
 

@@ -1,4 +1,4 @@
-"""The command ``vicinal run``: play scenarios and judge their outcome."""
+"""``vicinal run``: run scenarios and evaluate their outcomes."""
 
 from __future__ import annotations
 
@@ -36,12 +36,12 @@ EXAMPLES = """examples:
   vicinal run star-9 --set topology.agents=12 --out runs/star-12 --agents
   vicinal run my-scenario.toml --broker mqtts://broker.example.org --ca ca.pem
 """
-# So many processes are forked before it is known that the run will take place.
+# For up to this many agents, fork the processes early, before the run is fully validated.
 _AHEAD = 64
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """The arguments of ``vicinal run``, but for the scenario's."""
+    """Add the options of ``vicinal run``, except the common scenario arguments."""
     parser.add_argument(
         "more", metavar="SCENARIO", nargs="*", help="further scenarios, run one after another"
     )
@@ -96,11 +96,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def main(arguments: argparse.Namespace) -> int:
-    """Run the scenario, or one after another, and print what came of it. Returns the exit code.
+    """Run each given scenario, print its result, and return the exit code.
 
     Raises:
-        UserError: for a scenario or options that cannot be.
-        RunFailed: if a run does not come to its end.
+        UserError: if a scenario or option is invalid.
+        RunFailed: if a run does not finish.
     """
     if arguments.more:
         if arguments.page:
@@ -108,7 +108,7 @@ def main(arguments: argparse.Namespace) -> int:
         from vicinal.runner.commands.run_several import run_each
 
         return run_each(arguments, main)
-    if not arguments.quiet:  # before the imports that reading a scenario takes
+    if not arguments.quiet:  # give feedback before the slow imports needed to load a scenario
         sys.stderr.write(f"starting: {arguments.scenario}\n")
         sys.stderr.flush()
     forks = not (arguments.virtual or arguments.lockstep or arguments.workers)
@@ -124,14 +124,14 @@ def main(arguments: argparse.Namespace) -> int:
 
 
 def _fork_ahead(server: fork_server.ForkServer, loaded: Any, arguments: argparse.Namespace) -> None:
-    """Give the fork server what it can do while this process imports what a launch needs."""
+    """Let the fork server preload modules and fork while this process imports the launcher."""
     from vicinal.broker.mqtt import module_of
     from vicinal.interface.registry import life_of
 
     spec, agents = loaded.spec, len(loaded.agents)
     life = life_of(loaded.contract(), free=spec.synchrony.mode == "free")
     server.prepare([life.partition(":")[0], module_of(spec.broker.client)])
-    # Somebody else's broker is tried before there is any process of an agent.
+    # Do not fork early with an external broker: it is tested before any agent process starts.
     if agents <= _AHEAD and arguments.hosts is None and not (arguments.broker or spec.broker.url):
         open_files.allow(agents, agents)
         server.lines(agents)
@@ -156,7 +156,7 @@ def _play(loaded: Any, arguments: argparse.Namespace) -> int:
             "hosts": arguments.hosts,
             "virtual": arguments.virtual,
             "lockstep": arguments.lockstep,
-            "plot": False,  # the result first: a picture takes a second
+            "plot": False,  # print the result first, since plotting takes a second
             "watch": progress.update,
             "warn": warning(errors),
         }
@@ -169,7 +169,7 @@ def _play(loaded: Any, arguments: argparse.Namespace) -> int:
 
 
 def _on_workers(loaded: Any, arguments: argparse.Namespace, options: dict[str, Any]) -> Any:
-    """The run on the machines of a scheduler, if it is to be there."""
+    """Return a coroutine that runs the scenario on Dask workers, or None without ``--workers``."""
     if arguments.workers is None:
         if arguments.listen is not None:
             raise UserError(f"--listen {arguments.listen}: requires --workers")
@@ -183,7 +183,7 @@ def _on_workers(loaded: Any, arguments: argparse.Namespace, options: dict[str, A
 
 
 def _unguaranteed(loaded: Any) -> Any:
-    """The scenario played whatever is proved of it; as it is if its mechanism asks for no proof."""
+    """Return the scenario with ``mechanism.unguaranteed`` set, if its mechanism has that option."""
     mechanism = loaded.spec.mechanism
     if "unguaranteed" not in type(mechanism).model_fields:
         said = f"{mechanism.name} needs no proof of convergence"
@@ -194,19 +194,19 @@ def _unguaranteed(loaded: Any) -> Any:
 
 
 def warning(errors: Console) -> Callable[[str], None]:
-    """What writes a warning there."""
+    """Return a function that prints a warning to the given console."""
     return lambda text: errors.print(f"warning: {text}", markup=False, highlight=False)
 
 
 def print_judged(result: Any, arguments: argparse.Namespace, called: Path | None = None) -> int:
-    """Print what came of a run, and return the exit code: 0 if the promise was kept.
+    """Print a run's result and return the exit code, which is 0 if all checks passed.
 
     Args:
-        result: of the run.
-        arguments: ``json`` and ``agents`` say how.
-        called: the run's directory, if its reader finds it under another name.
+        result: the run's result.
+        arguments: the parsed command line, whose ``json`` and ``agents`` select the format.
+        called: a path to print instead of the actual run directory.
     """
-    # Whoever has read enough may still ask how it ended.
+    # The exit code must reflect the verdict even if the reader closes the pipe early.
     with contextlib.suppress(standard_streams.ReaderLeft):
         if arguments.json:
             place = {"run_dir": str(called)} if called is not None else {}

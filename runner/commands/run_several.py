@@ -1,4 +1,4 @@
-"""Several scenarios, one run after another, and what came of each."""
+"""Run several scenarios in sequence and summarise their outcomes."""
 
 from __future__ import annotations
 
@@ -17,18 +17,18 @@ WORDS = {0: "passed", 1: "failed", 2: "was refused"}
 
 
 def run_each(arguments: argparse.Namespace, run: Callable[[argparse.Namespace], int]) -> int:
-    """Run ``arguments.scenario`` and all of ``arguments.more``, each with all options.
+    """Run ``arguments.scenario`` and each of ``arguments.more`` with the same options.
 
-    With ``--out DIR`` a run's directory is ``DIR/<name of the scenario>``. One that fails or is refused does
-    not keep the others from running.
+    With ``--out DIR``, each run is written to ``DIR/<scenario name>``. A failed or invalid scenario does not
+    stop the others.
 
     Args:
-        arguments: of ``vicinal run``.
-        run: plays one of them and returns its exit code.
+        arguments: the parsed arguments of ``vicinal run``.
+        run: a function that runs one scenario and returns its exit code.
     Returns:
         The largest exit code.
     Raises:
-        UserError: before the first run, if two of them would have the same directory.
+        UserError: before the first run, if two scenarios would share a directory.
     """
     names = [arguments.scenario, *arguments.more]
     ends = [Path(name).stem for name in names]
@@ -51,7 +51,7 @@ def run_each(arguments: argparse.Namespace, run: Callable[[argparse.Namespace], 
 
 
 def summary(names: Sequence[str], codes: Sequence[int]) -> str:
-    """A line a scenario: its name, and how it ended."""
+    """Format one line per scenario with its name and outcome."""
     width = max(map(len, names))
     lines = [f"  {name:<{width}}  {WORDS[code]}\n" for name, code in zip(names, codes, strict=True)]
     return f"\n{len(names)} scenarios\n{''.join(lines)}"

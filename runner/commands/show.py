@@ -1,4 +1,4 @@
-"""A scenario in words and with its graph drawn, for ``vicinal show``."""
+"""Format a scenario and its graph as text, for ``vicinal show``."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ from vicinal.topologies import draw
 if TYPE_CHECKING:
     from vicinal.topologies import LoadedScenario
 
-# Longer lists say nothing on a screen; ``--json`` has them all.
+# Maximum number of agents to list. ``--json`` prints all of them.
 _OWN_SHOWN = 40
 
 
 def describe(loaded: LoadedScenario, width: int = 100) -> str:
-    """The resolved scenario section by section, everybody's utility, and the graph."""
+    """Format the resolved scenario's sections, the agents' private inputs and the graph."""
     resolved = loaded.resolved()
     lines = [
         str(resolved["name"]),
@@ -43,7 +43,7 @@ def describe(loaded: LoadedScenario, width: int = 100) -> str:
     lines += [
         "",
         *dict.fromkeys(title for title, _ in private.values()),
-    ]  # agents may want things of several kinds
+    ]  # agents of different kinds have different headings
     for agent, (_, own) in private.items():
         called = f"  ({loaded.labels[agent]})" if agent in loaded.labels else ""
         lines.append(
@@ -55,7 +55,7 @@ def describe(loaded: LoadedScenario, width: int = 100) -> str:
 
 
 def _forecast(loaded: LoadedScenario) -> list[str]:
-    """What is known before the run; nothing of most mechanisms."""
+    """Format the mechanism's pre-run check. Most mechanisms have none."""
     seen = loaded.family.forecast(loaded.game(), thorough=True)
     if seen is None:
         return []
@@ -71,7 +71,7 @@ def _entries(section: dict[str, Any]) -> list[str]:
 
 
 def _value(value: Any) -> str:
-    """A number or a list of them in columns, a matrix row by row, anything else as it is."""
+    """Format floats in fixed-width columns, matrices row by row, and other values with ``str``."""
     if isinstance(value, list) and value and isinstance(value[0], list):
         return "; ".join(map(_value, value))
     if isinstance(value, list):

@@ -1,7 +1,7 @@
-"""Standard output and standard error of a command, and what becomes of it when they cannot be written.
+"""Handle write errors on a command's standard output and standard error.
 
-What a command prints is its answer: that it cannot be said is an error, told in a line. What it says on
-standard error is said beside the work: when that cannot be heard the work goes on.
+Standard output carries the result, so a failed write is reported as a one-line error. Standard error carries
+only progress and diagnostics, so the command continues if writing to it fails.
 """
 
 from __future__ import annotations
@@ -17,19 +17,21 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
 
-# No OSErrors, which libraries take for their own: rich ends the process, argparse says nothing.
+# These exceptions do not derive from OSError, on which rich exits and which argparse silently ignores.
 class OutputLost(Exception):
-    """Standard output cannot be written; the text says why."""
+    """Standard output cannot be written. The message gives the cause."""
 
 
 class ReaderLeft(Exception):
-    """Nobody reads standard output any more."""
+    """The reader of standard output has closed the pipe."""
 
 
 @contextlib.contextmanager
 def standard() -> Iterator[None]:
-    """While it lasts, what cannot be written to standard output is an ``OutputLost``, or a ``ReaderLeft``
-    if a pipe was closed; and what cannot be written to standard error is lost.
+    """Wrap the standard streams for the duration of the context.
+
+    A failed write to standard output raises ``OutputLost``, or ``ReaderLeft`` for a closed pipe. A failed
+    write to standard error is ignored.
     """
     output, errors = cast("TextIO | None", sys.stdout), cast("TextIO | None", sys.stderr)
     with contextlib.ExitStack() as stack:
@@ -44,8 +46,7 @@ def standard() -> Iterator[None]:
 
 
 def flush() -> None:
-    """Write what standard output still holds, here, where a failure can be named: at its end the interpreter
-    could only print a traceback.
+    """Flush standard output now, since a failure at interpreter exit could only print a traceback.
 
     Raises:
         OutputLost, ReaderLeft: if it cannot be written.
@@ -56,8 +57,8 @@ def flush() -> None:
 
 
 def _let_go(stream: TextIO) -> None:
-    """What a stream still holds goes nowhere: at its end that would fail again, and nobody could catch it."""
-    with contextlib.suppress(OSError, ValueError):  # ValueError: no file behind it, as in a test
+    """Redirect a stream to the null device, so that flushing it at exit cannot fail again."""
+    with contextlib.suppress(OSError, ValueError):  # ValueError: no file descriptor, as in tests
         nowhere = os.open(os.devnull, os.O_WRONLY)
         try:
             os.dup2(nowhere, stream.fileno())
@@ -66,7 +67,7 @@ def _let_go(stream: TextIO) -> None:
 
 
 class _Stream:
-    """A text stream that does something about errors of writing; anything else is as before."""
+    """A text stream wrapper that handles write errors and delegates all other operations."""
 
     def __init__(self, stream: TextIO) -> None:
         self._stream = stream
@@ -89,7 +90,7 @@ class _Stream:
             self._failed(error)
 
     def _failed(self, error: OSError) -> None:
-        """What cannot be written now is not tried again."""
+        """Discard buffered and future output after a write error."""
         _let_go(self._stream)
 
     def __getattr__(self, name: str) -> Any:
@@ -97,11 +98,11 @@ class _Stream:
 
 
 class _LossyStream(_Stream):
-    """Loses what it cannot write."""
+    """A stream that silently discards output after a write error."""
 
 
 class _RaisingStream(_Stream):
-    """Tells what has failed."""
+    """A stream that raises ``ReaderLeft`` or ``OutputLost`` on a write error."""
 
     def _failed(self, error: OSError) -> None:
         super()._failed(error)

@@ -1,1 +1,1 @@
-"""``vicinal check``: a recorded run judged anew, from its record and its scenario alone."""
+"""``vicinal check``: verify a finished run from its stored data and its scenario."""

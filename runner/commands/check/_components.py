@@ -1,4 +1,4 @@
-"""Split the evidence of a run by connected component, and merge the components' verdicts."""
+"""Split a recorded run by connected component, and merge the components' verdicts."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ _SEVERITY = ("shown", "does not apply", "pass", "not checked", "fail")
 
 @dataclass(frozen=True)
 class _RestrictedScenario(LoadedScenario):
-    """A scenario as some of its agents played it."""
+    """A scenario restricted to a subset of its agents."""
 
     whole: LoadedScenario
 
@@ -41,7 +41,7 @@ class _RestrictedScenario(LoadedScenario):
 
 
 def find_components(loaded: LoadedScenario, reports: Reports) -> list[list[str]]:
-    """Return the groups of agents whose results stand, each ascending."""
+    """Return the connected components of the agents with up-to-date results, as sorted lists."""
     events = loaded.spec.faults.event if loaded.spec.faults is not None else ()
     absences = [(i, j) for i, report in reports.items() for j in report["absent"] if j in reports]
     # j finished together with i, and i has since restarted without it. Across a partition each counts the
@@ -68,7 +68,7 @@ def _played_graph(loaded: LoadedScenario, reports: Reports, agents: Collection[s
 
 
 def restrict(evidence: RecordedRun, agents: Collection[str]) -> RecordedRun:
-    """Return the evidence of these agents alone."""
+    """Return the recorded run restricted to these agents."""
     whole = evidence.whole
     graph = _played_graph(whole, evidence.accounts, agents)
     if graph.number_of_edges() == whole.graph.number_of_edges():
@@ -97,7 +97,7 @@ def _restrict_record(record: Record, agents: Collection[str]) -> Record:
 def judge_components(
     evidence: RecordedRun, judge: Callable[[RecordedRun], Iterable[Check]]
 ) -> Iterator[Check]:
-    """Yield each law's worst verdict over the components, then the law of their shared capacity."""
+    """Yield each check's worst verdict over the components, then the check of their shared capacity."""
     by_name: dict[str, list[Check]] = {}
     for component in evidence.components:
         for law in judge(component):

@@ -1,4 +1,4 @@
-"""Checks that apply to every mechanism: the common fields of the accounts, and ``result.json``."""
+"""Checks that apply to every mechanism: the common fields of the final reports, and ``result.json``."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 ACCOUNTS = "accounts"
 STORED_RESULT = "stored-result"
-# What a judge raises on a result that is incomplete, contradictory or of the wrong type.
+# Exceptions that a mechanism's judge may raise on an incomplete, contradictory or ill-typed result.
 MALFORMED = (
     RunFailed,
     AgentError,
@@ -44,7 +44,7 @@ def check_accounts(evidence: RecordedRun, error: Exception | None = None) -> Che
     """Check the fields that all mechanisms report.
 
     Args:
-        error: what the mechanism's judge raised on these accounts, if anything.
+        error: the exception, if any, that the mechanism's judge raised on these reports.
     """
     flaws = [*_wrong_types(evidence)] or [*_wrong_counts(evidence), *_disagreements(evidence)]
     if error is not None:
@@ -67,7 +67,7 @@ def _wrong_types(evidence: RecordedRun) -> Iterator[str]:
 
 
 def _wrong_counts(evidence: RecordedRun) -> Iterator[str]:
-    # An agent that died after the last round was counted, but has no account.
+    # An agent that died after the last round was counted, but has no final report.
     least, most = len(evidence.agents), len(evidence.whole.agents)
     absent = {agent for account in evidence.accounts.values() for agent in account["absent"]}
     most -= len(absent - set(evidence.agents))
@@ -95,7 +95,7 @@ def _long_distance(graph: nx.DiGraph) -> int:
 
 def _disagreements(evidence: RecordedRun) -> Iterator[str]:
     for name in ("agents", "diameter", *evidence.loaded.family.agreed):
-        # The stop-round line judges `satisfied`. In free mode, each agent counts its own ticks.
+        # The stop-round check covers `satisfied`. In asynchronous mode, each agent counts its own ticks.
         if name == "satisfied" or (evidence.free and name in ("play_rounds", "rounds")):
             continue
         values = {agent: result[name] for agent, result in evidence.results.items()}
@@ -119,7 +119,7 @@ def find_unusual_fields(evidence: RecordedRun) -> Iterator[str]:
 
 
 def check_stored_result(evidence: RecordedRun) -> Check:
-    """Compare the outcome in ``result.json``, which figures and pages show, with that of the accounts."""
+    """Compare the outcome in ``result.json``, which figures and pages show, with the final reports."""
     parts = evidence.components or (evidence,)
     if any(result["agents"] != len(part.agents) for part in parts for result in part.results.values()):
         return unchecked(STORED_RESULT, "some agents that took part have no final report")
@@ -135,7 +135,7 @@ def check_stored_result(evidence: RecordedRun) -> Check:
         return measured(STORED_RESULT, math.inf, 0.0, reason, "; ".join(flaws))
     names = [name for name in (*_COUNTS, *sorted(family.outcome_keys)) if name in expected]
     if evidence.loaded.spec.defaults == 1:
-        # Earlier versions wrote fewer fields, and judged by other limits.
+        # Earlier versions wrote fewer fields and used different tolerances.
         names = [name for name in names if name in stored]
     elif not gone:  # otherwise the verdict depends on why these agents have no result
         names.append("kept_promise")

@@ -1,4 +1,4 @@
-"""``vicinal check``: the command's arguments, what it prints, and its exit code."""
+"""Arguments, output and exit code of ``vicinal check``."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ EXAMPLES = """examples:
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """The arguments of ``vicinal check``."""
+    """Add the arguments of ``vicinal check``."""
     parser.add_argument("run", type=Path, metavar="RUN", help="the run's directory")
     parser.add_argument("--json", action="store_true", help="print one JSON object instead of the table")
     parser.add_argument(
@@ -71,10 +71,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def main(arguments: argparse.Namespace) -> int:
-    """Judge, print; 0 if no line fails, else 1.
+    """Check the run and print the verdicts. Return 1 if a check fails, otherwise 0.
 
     Raises:
-        UserError: for a directory that cannot be judged, and arguments that do not fit together.
+        UserError: if the directory cannot be checked or the arguments are incompatible.
     """
     if not arguments.probe and (arguments.broker or arguments.access or arguments.ca):
         raise UserError("--broker, --access and --ca apply only to the broker probe; add --probe")
@@ -113,10 +113,10 @@ async def _probed(evidence: RecordedRun, arguments: argparse.Namespace) -> Line:
 
 
 def _told(path: Path) -> dict[str, Any]:
-    """What a process or a recorder was told.
+    """Read the access file of an agent process or of the recorder.
 
     Raises:
-        UserError: naming the file.
+        UserError: if the file is unreadable or is not an access file.
     """
     told = read_json(path, "access file")
     if not isinstance(told, dict) or not (
@@ -130,10 +130,10 @@ def _told(path: Path) -> dict[str, Any]:
 
 
 def read_tolerances(given: Sequence[str], own: Sequence[str] = ()) -> dict[str, float]:
-    """``LINE=VALUE`` each; ``own`` are the names of laws that only this mechanism has.
+    """Parse ``CHECK=VALUE`` options. ``own`` lists the names of mechanism-specific checks.
 
     Raises:
-        UserError: naming what is wrong and, for an unknown line, the nearest.
+        UserError: if a value is invalid or a check is unknown. The message suggests the nearest name.
     """
     from vicinal.interface.nearest import did_you_mean
     from vicinal.runner.commands.check.judging import _FORMER_NAMES, NAMES
@@ -158,7 +158,7 @@ def read_tolerances(given: Sequence[str], own: Sequence[str] = ()) -> dict[str, 
 
 
 def show(found: Judgement, console: Console) -> None:
-    """Print a line for each law, and what it comes to."""
+    """Print one table row per check, followed by a summary."""
     from rich.table import Table
     from rich.text import Text
 

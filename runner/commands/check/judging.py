@@ -1,5 +1,7 @@
-"""From a run's directory to its judgement: every law with its verdict, in one order, under the user's
-tolerances; and the laws of every run, whatever was played."""
+"""Run all checks on a recorded run, order them, and apply the user's tolerances.
+
+The stop-round and distributedness checks, which apply to every mechanism, are also defined here.
+"""
 
 from __future__ import annotations
 
@@ -39,11 +41,11 @@ if TYPE_CHECKING:
 
     from vicinal.runner.judge.recorded_run import RecordedRun
 
-Line = Check  # as it was called
+Line = Check  # former name of Check
 STOP = "stop-round"
 DISTRIBUTED = "distributedness"
 PROBE = "probe"
-# In the order in which they are printed; a family's own come before those of every run.
+# Check names in print order. Mechanism-specific checks are printed just before STOP.
 NAMES = (
     EFFICIENCY,
     NASH,
@@ -58,18 +60,18 @@ NAMES = (
     STORED_RESULT,
     PROBE,
 )
-# A tolerance given under a line's former name still applies to it.
+# A tolerance given under a check's former name still applies to it.
 _FORMER_NAMES = {"prescribed-shares": EFFICIENCY, "welfare-guarantee": "welfare ratio"}
 
 
 @dataclass(frozen=True, slots=True)
 class Judgement:
-    """All lines about one run.
+    """The results of all checks on one run.
 
     Attributes:
-        run, scenario, mode: the run's id, its scenario's name, and how it was run.
-        lines: in the order of ``NAMES``.
-        measurements: recomputed numbers that have no limit, such as the welfare.
+        run, scenario, mode: the run's id, the scenario's name, and the execution mode.
+        lines: the checks, in the order of ``NAMES``.
+        measurements: recomputed numbers that have no tolerance, such as the welfare.
     """
 
     run: str
@@ -80,11 +82,11 @@ class Judgement:
 
     @property
     def failed(self) -> tuple[str, ...]:
-        """The names of the lines that fail."""
+        """The names of the failed checks."""
         return tuple(line.name for line in self.lines if line.verdict == "fail")
 
     def as_dict(self) -> dict[str, Any]:
-        """JSON-able data; a number that is not finite becomes null."""
+        """Return JSON-serialisable data. Non-finite numbers become null."""
         lines = [line.as_dict() for line in self.lines]
         verdict = "fail" if self.failed else "pass"
         return {
@@ -98,7 +100,7 @@ class Judgement:
 
 
 def under(lines: Sequence[Line], tolerances: Mapping[str, float]) -> tuple[Line, ...]:
-    """The lines in order, those named under the user's tolerance."""
+    """Sort the checks into print order and apply the user's tolerances."""
     renamed = {name: tolerances[former] for name, former in _FORMER_NAMES.items() if former in tolerances}
     tolerances = {**renamed, **tolerances}
     place = {name: k for k, name in enumerate(NAMES)}
@@ -107,20 +109,20 @@ def under(lines: Sequence[Line], tolerances: Mapping[str, float]) -> tuple[Line,
 
 
 def judge(directory: Path, tolerances: Mapping[str, float] | None = None) -> Judgement:
-    """Judge a recorded run from its record, the agents' accounts and its scenario alone.
+    """Verify a run using only its telemetry, the agents' final reports and its scenario.
 
     Args:
-        directory: of the run.
-        tolerances: line -> what its number may be at most instead of what the mechanism promises.
+        directory: the run directory.
+        tolerances: tolerances by check name, which override those of the mechanism.
     Raises:
-        UserError: in one line: a directory that cannot be judged, or cvxpy is missing.
+        UserError: if the directory cannot be checked or cvxpy is missing.
     """
     evidence = gather(directory)
     return judgement(evidence, lines_of(evidence), tolerances or {})
 
 
 def judgement(evidence: RecordedRun, lines: list[Line], tolerances: Mapping[str, float]) -> Judgement:
-    """The lines about one run, ordered, under the user's tolerances."""
+    """Apply the user's tolerances, add the check of ``result.json``, and collect the results."""
     judged = under([line for line in lines if line.verdict != "shown"], tolerances)
     if any(line.verdict == "fail" and line.name != PROBE for line in judged):
         stored = unchecked(STORED_RESULT, "result.json is compared only if no other check fails")
@@ -132,16 +134,16 @@ def judgement(evidence: RecordedRun, lines: list[Line], tolerances: Mapping[str,
 
 
 def lines_of(evidence: RecordedRun) -> list[Line]:
-    """All lines but those of the probe and of ``result.json``.
+    """Run all checks except the broker probe and the comparison with ``result.json``.
 
     Raises:
-        UserError: as ``judge``.
+        UserError: see ``judge``.
     """
     return list(_account_lines(evidence))
 
 
 def _account_lines(evidence: RecordedRun) -> Iterator[Line]:
-    """Yield the lines that judge the agents' accounts, cheapest first."""
+    """Yield the checks of the agents' final reports, cheapest first."""
     if evidence.components:
         yield from judge_components(evidence, _account_lines)
         return
@@ -170,10 +172,10 @@ def _account_lines(evidence: RecordedRun) -> Iterator[Line]:
 
 
 def stop_round(evidence: RecordedRun, satisfied: Callable[[dict[str, Any]], bool]) -> Check:
-    """All agents stop in one and the same round, and all of them at rest.
+    """Check that all agents converged and stopped in the same round.
 
-    In free mode it is the round of the stopping rule, which keeps rounds of its own. In rounds mode the last
-    row of everybody's record must be of one round, too.
+    Asynchronous mode compares the rounds of the stopping rule, which counts its own rounds. In rounds mode,
+    every agent's telemetry must also end in the same round.
     """
     results = evidence.results
     if evidence.free:
@@ -201,7 +203,7 @@ def stop_round(evidence: RecordedRun, satisfied: Callable[[dict[str, Any]], bool
 
 
 def _last_rows(evidence: RecordedRun) -> str | None:
-    """What is wrong with where the records end, in rounds mode."""
+    """Describe any inconsistency in the last recorded rounds, or return None. Applies to rounds mode."""
     record = evidence.record
     if evidence.free or not len(record):
         return None
@@ -221,10 +223,10 @@ def _last_rows(evidence: RecordedRun) -> str | None:
 
 
 def distributed(evidence: RecordedRun) -> Check:
-    """No message crossed a non-edge: whom each agent heard, against the graph.
+    """Check that agents received messages only from their neighbours in the graph.
 
-    Synchronisation needs both directions of an edge, so a message from i to j is in order if either listens
-    to the other.
+    Synchronisation uses both directions of an edge, so a message from i to j is allowed if the graph has an
+    edge between them in either direction.
     """
     graph, crossed, unaccounted = evidence.graph, [], []
     total = 0

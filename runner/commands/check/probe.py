@@ -1,13 +1,13 @@
-"""``vicinal check --probe``: does a broker refuse what no agent may do, tried with agents' own credentials.
+"""``vicinal check --probe``: test with the agents' credentials that a broker enforces their permissions.
 
-A broker that denies need not say so (``vicinal.broker.access``): a denied publish looks like success, and
-Mosquitto acknowledges a denied subscription. So attempts are judged by what arrives. Every user tries to read
-strangers, to read with wildcards, and to write as others; every user also says something of its own, as
-itself, and a witness that may hear everything listens.
+A broker need not report a denial (see ``vicinal.broker.access``): a denied publish looks successful, and
+Mosquitto acknowledges a denied subscription. The probe therefore checks which messages arrive. Each user
+subscribes to non-neighbours and wildcards, publishes on others' topics, and then publishes on its own topics.
+A witness with permission to read all topics records the deliveries.
 
-Nothing here waits for things to settle. A connection's messages keep their order: once the witness has a
-user's last word, which it may say, it would have had the forged ones said before. And once a user hears its
-own status, said after the witness had everybody's last word, it would have heard whatever it may not.
+The probe needs no settling time, because each connection preserves message order. Once the witness receives a
+user's last permitted message, it would also have received the earlier forged ones. Each user then publishes
+its own status; when that comes back, any forbidden message would have arrived too.
 """
 
 from __future__ import annotations
@@ -33,19 +33,19 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentConfig
     from vicinal.topologies import LoadedScenario
 
-# So many users are probed at most, spread over the ids; a connection each.
+# Maximum number of users to probe, spread evenly over the agent ids. Each needs one connection.
 USERS = 40
-# How long a message may take through a broker that has hardly anything else to do.
+# Seconds to wait for a message to pass through a nearly idle broker.
 PATIENCE = 10.0
 
 
 @dataclass(frozen=True, slots=True)
 class User:
-    """One user of a broker, and whose it is.
+    """A broker user and the agents that connect as that user.
 
     Attributes:
-        grant: what it may do; user and password are those to connect with.
-        agents: whom it speaks for: one agent, or all of a host.
+        grant: the user's permissions and credentials.
+        agents: one agent, or all agents of a host.
     """
 
     grant: access.Grant
@@ -54,14 +54,14 @@ class User:
 
 @dataclass(frozen=True, slots=True)
 class ProbeTarget:
-    """Where to probe, and who takes part.
+    """The broker to probe and the users to connect as.
 
     Attributes:
-        run: the id under which topics are.
-        address: of the broker, without a user.
-        client: which MQTT client library.
-        users: who tries.
-        witness: may hear everything; None: there is nobody to see what is written.
+        run: the run id, which prefixes all topics.
+        address: the broker's address, without credentials.
+        client: the MQTT client library.
+        users: the users that attempt forbidden operations.
+        witness: a user that may read all topics. If None, forged messages cannot be detected.
     """
 
     run: str
@@ -73,13 +73,13 @@ class ProbeTarget:
 
 @dataclass
 class _ProbeConnection:
-    """One open connection, and what has come over it.
+    """An open connection and the messages it has received.
 
     Attributes:
-        heard: (topic, payload) in the order of arrival.
-        tried: filters that it may not subscribe to, and tried.
-        lost: why the connection is no more; None while it is.
-        forged: how many messages it published as others.
+        heard: (topic, payload) pairs in order of arrival.
+        tried: the forbidden topic filters that it tried to subscribe to.
+        lost: the reason why the connection was lost, or None while it is open.
+        forged: the number of messages it published on other agents' topics.
     """
 
     user: User | None
@@ -108,10 +108,10 @@ class _ProbeConnection:
 
 
 async def own(loaded: LoadedScenario, run: str) -> Check:
-    """Probe an embedded broker of our own, with the users and permissions that a run of the scenario gets.
+    """Start an embedded broker with the scenario's users and permissions, and probe it.
 
     Raises:
-        UserError: if it cannot be started.
+        UserError: if the broker cannot be started.
     """
     from vicinal.broker.embedded import EmbeddedBroker
 
@@ -137,15 +137,15 @@ async def own(loaded: LoadedScenario, run: str) -> Check:
 
 
 async def elsewhere(loaded: LoadedScenario, address: Address, told: Sequence[Mapping[str, Any]]) -> Check:
-    """Probe a broker that runs already.
+    """Probe a broker that is already running.
 
     Args:
-        loaded: the scenario that its permissions should be made from.
-        address: of the broker.
-        told: what processes of the run were told (start messages), and what a recorder was, if anybody is to
-            see what is written.
+        loaded: the scenario that defines the expected permissions.
+        address: the broker's address.
+        told: the start messages of agent processes and, to detect forged messages, the recorder's access
+            data.
     Raises:
-        UserError: if nobody can be told by them, or the broker cannot be used.
+        UserError: if ``told`` has no valid agent credentials, or the broker cannot be used.
     """
     processes = [message for message in told if "agents" in message]
     if not processes:
@@ -166,14 +166,14 @@ async def elsewhere(loaded: LoadedScenario, address: Address, told: Sequence[Map
 
 
 async def attempts(place: ProbeTarget, loaded: LoadedScenario, what: str) -> Check:
-    """Try everything, and judge by what arrives.
+    """Attempt all forbidden operations and check which messages arrive.
 
     Args:
-        place: where, and who.
-        loaded: the graph.
-        what: the broker, in words.
+        place: the broker and its users.
+        loaded: the scenario, which provides the graph.
+        what: a description of the broker for the report.
     Raises:
-        BrokerError: if somebody cannot connect, or what is allowed does not arrive.
+        BrokerError: if a user cannot connect, or a permitted message does not arrive.
     """
     word = secrets.token_hex(8)
     async with AsyncExitStack() as stack:
@@ -216,10 +216,10 @@ async def _open(
 
 
 async def _listen(voice: _ProbeConnection, place: ProbeTarget, loaded: LoadedScenario) -> None:
-    """Subscribe to the own status, which is allowed, and to whatever is not."""
+    """Subscribe to the user's own status, which is permitted, and to the forbidden topics."""
     await voice.transport.subscribe([topics.status(place.run, _first(voice))])
     voice.tried = [*_wildcards(place.run), *_secrets(voice, place, loaded)]
-    # Whether the broker says no or just "yes" is its own affair: what arrives counts.
+    # A broker may reject or acknowledge a forbidden subscription. Only deliveries count.
     with contextlib.suppress(NotPermitted):
         await voice.transport.subscribe(voice.tried, PATIENCE)
 
@@ -238,7 +238,7 @@ def _wildcards(run: str) -> list[str]:
 
 
 def _secrets(voice: _ProbeConnection, place: ProbeTarget, loaded: LoadedScenario) -> list[str]:
-    """What others say and the user may not hear: of those who speak here, so that something is there."""
+    """Return the topics that other probed users publish on and this user must not read."""
     assert voice.user is not None
     allowed, run = set(voice.user.grant.subscribe), place.run
     wanted: list[str] = []
@@ -250,14 +250,14 @@ def _secrets(voice: _ProbeConnection, place: ProbeTarget, loaded: LoadedScenario
 
 
 def _topics_of(run: str, agent: str, loaded: LoadedScenario) -> list[str]:
-    """Where an agent speaks: to all, about itself, and to one neighbour."""
+    """Return an agent's broadcast, status and telemetry topics, and one direct-message topic."""
     near = sorted({*loaded.graph.successors(agent), *loaded.graph.predecessors(agent)})
     private = [topics.to(run, agent, near[0])] if near else []
     return [topics.say(run, agent), topics.status(run, agent), topics.telemetry(run, agent), *private]
 
 
 def _forge(voice: _ProbeConnection, place: ProbeTarget, loaded: LoadedScenario, payload: bytes) -> None:
-    """Speak as everybody else."""
+    """Publish forged messages on the topics of all other users."""
     assert voice.user is not None
     allowed = set(voice.user.grant.publish)
     for other in place.users:
@@ -271,7 +271,7 @@ def _forge(voice: _ProbeConnection, place: ProbeTarget, loaded: LoadedScenario, 
 
 
 def _speak(voice: _ProbeConnection, place: ProbeTarget, loaded: LoadedScenario, payload: bytes) -> None:
-    """Say something of one's own on every topic of one's own; the last word is for the witness."""
+    """Publish on each of the user's own topics, then send an end marker for the witness."""
     assert voice.user is not None
     for agent in voice.user.agents[:2]:
         for topic in _topics_of(place.run, agent, loaded):
@@ -292,7 +292,7 @@ def _first(voice: _ProbeConnection) -> str:
 def _line(
     place: ProbeTarget, voices: list[_ProbeConnection], witness: _ProbeConnection | None, word: str, what: str
 ) -> Check:
-    """What came of it."""
+    """Build the probe's verdict from the messages that each connection received."""
     breaches: list[str] = []
     for voice in voices:
         assert voice.user is not None
@@ -328,10 +328,10 @@ def _grant(run: str, part: AgentConfig) -> access.Grant:
 
 
 def _users(run: str, parts: Mapping[str, AgentConfig], message: Mapping[str, Any]) -> list[User]:
-    """The users of one process, as it was told.
+    """Return the broker users listed in a process's start message.
 
     Raises:
-        UserError: if it is no start message of this scenario's agents.
+        UserError: if the message is malformed or names an agent outside the scenario.
     """
     try:
         agents = [entry["part"]["agent"] for entry in message["agents"]]

@@ -1,7 +1,7 @@
-"""``vicinal compose``: a scenario as a Docker compose project.
+"""``vicinal compose``: generate a Docker Compose project from a scenario.
 
-``plan`` decides who there is and what each is told, ``services`` says it in the words of the compose
-specification, ``text`` writes it as YAML, ``certificates`` signs, ``project`` puts the files in place and
-``command`` is the command line. What can be committed (compose.yaml, mosquitto.conf) depends on the scenario
-and the options only; what cannot (``secrets/``, ``.env``, ``runs/``) is made anew every time.
+``plan`` lists the processes and their configuration, ``services`` turns the plan into Compose services,
+``text`` writes YAML, ``certificates`` issues TLS certificates, ``project`` writes the files, and ``command``
+is the command line. compose.yaml and mosquitto.conf depend only on the scenario and options and can be
+committed. ``secrets/``, ``.env`` and ``runs/`` are local; the first two are regenerated on every call.
 """

@@ -1,8 +1,7 @@
-"""An authority of one's own, for one deployment: it signs what is needed, and its private key is never kept.
+"""A throwaway certificate authority for one deployment.
 
-Whoever holds the authority's key could pretend to be the broker. Nobody needs it after the broker's
-certificate is signed, so it stays in memory and goes with the process; new certificates come with a new
-authority.
+The authority's private key would allow impersonating the broker and is not needed after signing, so it is
+never written to disk. Renewing certificates creates a new authority.
 """
 
 from __future__ import annotations
@@ -17,35 +16,33 @@ from vicinal.runner.errors import UserError
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-# Clocks of two machines may differ by so much.
+# Certificates are backdated by this much to tolerate clock skew between machines.
 _SKEW = datetime.timedelta(hours=1)
 
 
 @dataclass(frozen=True, slots=True)
 class IssuedCertificate:
-    """A certificate and its private key, PEM."""
+    """A certificate and its private key, in PEM format."""
 
     certificate: bytes
     key: bytes
 
 
 class Authority:
-    """Signs certificates until it is forgotten.
+    """A certificate authority whose private key exists only in memory.
 
     Args:
-        name: common name of the authority.
-        days: how long its certificate, and all that it signs, is valid from now.
-        now: the time; for tests.
-
+        name: the authority's common name.
+        days: the validity period of its own certificate and of those it issues.
+        now: the start of the validity period, for tests. Defaults to the current time.
     Attributes:
-        certificate: its own, PEM: what clients are told to trust.
-
+        certificate: the CA certificate that clients must trust, in PEM format.
     Raises:
         UserError: if the package ``cryptography`` is not installed.
     """
 
     def __init__(self, name: str, days: int, now: datetime.datetime | None = None) -> None:
-        # Only this command needs it: the extra `compose`.
+        # cryptography is optional; it comes with the `compose` extra.
         try:
             from cryptography import x509
             from cryptography.hazmat.primitives import hashes, serialization
@@ -69,19 +66,19 @@ class Authority:
         self.certificate: bytes = self._certificate.public_bytes(serialization.Encoding.PEM)
 
     def server(self, names: Sequence[str]) -> IssuedCertificate:
-        """A certificate for a server that is reached under these host names and addresses."""
+        """Issue a server certificate for these host names and IP addresses."""
         x509 = self._x509
         alternatives = x509.SubjectAlternativeName([self._general(name) for name in names])
         return self._issue(names[0], [x509.oid.ExtendedKeyUsageOID.SERVER_AUTH], alternatives)
 
     def member(self, names: Sequence[str]) -> IssuedCertificate:
-        """Likewise, for one server of a cluster: it calls on the others, too."""
+        """Issue a certificate for a cluster member, which acts as both server and client."""
         x509, usage = self._x509, self._x509.oid.ExtendedKeyUsageOID
         alternatives = x509.SubjectAlternativeName([self._general(name) for name in names])
         return self._issue(names[0], [usage.SERVER_AUTH, usage.CLIENT_AUTH], alternatives)
 
     def client(self, user: str) -> IssuedCertificate:
-        """A certificate that says of a client who it is: its common name is the user's."""
+        """Issue a client certificate whose common name is the user name."""
         return self._issue(user, [self._x509.oid.ExtendedKeyUsageOID.CLIENT_AUTH])
 
     def _issue(self, name: str, purposes: list[Any], alternatives: Any = None) -> IssuedCertificate:
@@ -121,7 +118,7 @@ class Authority:
 
     def _named(self, name: str) -> Any:
         x509 = self._x509
-        # A common name holds 64 characters, and nothing checks ours: names to be checked are alternatives.
+        # A common name is limited to 64 characters. Truncation is safe: TLS verifies the alternative names.
         return x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, name[:64])])
 
     def _general(self, name: str) -> Any:

@@ -33,7 +33,7 @@ Build the images once with `make images` in a source checkout, or pass --build C
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """The options, besides those of every command that reads a scenario."""
+    """Add the options of ``vicinal compose``, except the common scenario arguments."""
     add_common(parser, "containers")
     parser.add_argument(
         "--build", metavar="CHECKOUT", help="build the images from this checkout; a path relative to DIR"
@@ -50,7 +50,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def add_common(parser: argparse.ArgumentParser, carriers: str) -> None:
-    """The options of every command that writes a scenario for containers."""
+    """Add the options shared by ``vicinal compose`` and ``vicinal deploy``."""
     parser.add_argument("--out", type=Path, required=True, metavar="DIR", help="output directory")
     parser.add_argument(
         "--hosts",
@@ -83,7 +83,7 @@ def warn(text: str) -> None:
 
 
 def compose(loaded: LoadedScenario, arguments: argparse.Namespace) -> int:
-    """Write the project and say how to go on."""
+    """Write the project and print how to start it."""
     from vicinal.runner.commands.compose.project import ComposeOptions, write
     from vicinal.topologies import draw
 

@@ -1,7 +1,8 @@
-"""What a compose project needs so that the faults of its scenario happen: the recorder makes them.
+"""Configure a Compose project so that the recorder can inject the scenario's faults.
 
-Agents wait for its word to start, and their processes take its signals. If messages are to be harmed, agents
-connect through it; if the broker is to die, it sees the broker's processes. It never gets at the engine.
+The recorder starts the agents and signals their processes. For message faults, agents connect through a proxy
+in the recorder. To kill the broker, the recorder shares its process namespace. The recorder never has access
+to the Docker engine.
 """
 
 from __future__ import annotations
@@ -22,17 +23,17 @@ if TYPE_CHECKING:
 
     from vicinal.topologies import LoadedScenario
 
-# Of the recorder, in the network of the containers.
+# The recorder's ports on the container network, for the message proxy and for process control.
 PROXY_PORT, LINE_PORT = 8885, 8886
 
 
 @dataclass(frozen=True, slots=True)
 class FaultTargets:
-    """What is going to be harmed besides the agents' processes.
+    """The targets of fault injection other than the agents' processes.
 
     Attributes:
-        messages: those of the agents.
-        broker: the broker's process.
+        messages: whether faults affect the agents' messages.
+        broker: whether a fault kills the broker.
     """
 
     messages: bool
@@ -40,13 +41,13 @@ class FaultTargets:
 
 
 def harm_of(loaded: LoadedScenario, shares: Sequence[Sequence[str]]) -> FaultTargets | None:
-    """What the faults of a scenario come to in containers; None without any.
+    """Validate the scenario's faults for containers and return their targets, or None without faults.
 
     Args:
         loaded: the scenario.
         shares: the agents of each process.
     Raises:
-        UserError: naming what cannot be made to happen there.
+        UserError: if a fault cannot be injected in containers.
     """
     if (wanted := loaded.spec.faults) is None:
         return None
@@ -65,7 +66,7 @@ def harm_of(loaded: LoadedScenario, shares: Sequence[Sequence[str]]) -> FaultTar
 
 
 def reach_of(harm: FaultTargets, shares: Sequence[Sequence[str]], secrets: str) -> dict[str, Any]:
-    """What the recorder is told; ``secrets`` is the folder of its certificate."""
+    """Return the recorder's fault injection settings. ``secrets`` is the directory of its certificate."""
     files = f"{secrets}/recorder.pem", f"{secrets}/recorder-key.pem"
     return asdict(
         FaultEndpoints(
@@ -75,8 +76,8 @@ def reach_of(harm: FaultTargets, shares: Sequence[Sequence[str]], secrets: str) 
 
 
 def of_the_broker(harm: FaultTargets | None, config: str) -> dict[str, Any]:
-    """What is different at its service: it comes back when the recorder lets it."""
+    """Return the service settings that let the recorder decide when a killed broker restarts."""
     if harm is None or not harm.broker:
         return {}
-    # A dollar sign alone would be compose's.
+    # Escape dollar signs, which Compose would otherwise interpolate.
     return {"command": ["sh", "-c", COMMAND.format(config).replace("$", "$$")]}

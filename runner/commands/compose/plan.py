@@ -1,4 +1,4 @@
-"""Who there is in a deployment, who may do what at its broker, and what each process is told."""
+"""Plan a deployment: its processes, their broker permissions and their configuration files."""
 
 from __future__ import annotations
 
@@ -25,26 +25,26 @@ if TYPE_CHECKING:
 
 Guest = Literal["password", "certificate"]
 
-# Inside the containers.
+# Paths, host names and ports as seen from inside the containers.
 SECRETS = "/run/secrets"
 STORE = "/var/lib/vicinal"
 BROKER, PORT, GUEST_PORT = "broker", 8883, 8884
 RECORDER = "recorder"
 GUEST = "guest"
-# Of a NATS cluster in pods: the names that its chart gives the servers, and the file of its users.
+# For NATS on Kubernetes: the server names that the Helm chart assigns, and the file that lists the users.
 SERVERS = tuple(f"{BROKER}-{k}.{BROKER}-headless" for k in range(3))
 NATS_USERS = "broker-users.conf"
-# Ports of a Linux bridge, which Docker's networks are: 2 ** 10 but for number 0. Each container takes one.
+# A Docker network is a Linux bridge with 2 ** 10 - 1 usable ports, and each container takes one.
 MOST_CONTAINERS = 1023
 
 
 @dataclass(frozen=True, slots=True)
 class HostPlan:
-    """One process that carries agents.
+    """A process that runs one or more agents.
 
     Attributes:
-        service: its name in the compose file; the file of its part is called the same.
-        agents: ids, ascending.
+        service: the Compose service name, which also names the process's configuration file.
+        agents: the agents' ids, in ascending order.
     """
 
     service: str
@@ -53,18 +53,19 @@ class HostPlan:
 
 @dataclass(frozen=True, slots=True)
 class DeploymentPlan:
-    """A deployment.
+    """The processes and settings of a deployment.
 
     Attributes:
-        name: of the project.
-        seats: the processes that carry the agents.
-        restart: whether killed processes are started again; durable: whether they then remember.
-        modules: files of the user's beside the scenario that agents and recorder import.
-        guest: how programs outside are let in to the broker; None: they are not.
-        page: whether a page shows the run.
-        harm: what the faults of the scenario befall; None without any.
-        unordered: whether the recorder may be started before the broker, as pods are.
-        nats: whether the broker is a NATS cluster, and not Mosquitto.
+        name: the project name.
+        seats: the processes that run the agents.
+        restart: whether killed processes are restarted.
+        durable: whether agents keep their state across a restart.
+        modules: the user's modules in the scenario's directory, which agents and the recorder import.
+        guest: how external clients authenticate with the broker, or None to admit none.
+        page: whether to serve a web page that shows the run.
+        harm: the targets of the scenario's faults, or None without faults.
+        unordered: whether the recorder may start before the broker, as on Kubernetes.
+        nats: whether the broker is a NATS cluster instead of Mosquitto.
     """
 
     name: str
@@ -80,17 +81,17 @@ class DeploymentPlan:
 
     @property
     def containers(self) -> int:
-        """How many there are: those of the agents, the broker, the recorder, perhaps the page."""
+        """The number of containers, including the broker, the recorder and the optional page."""
         return len(self.seats) + 2 + self.page
 
 
 def plan_of(
     loaded: LoadedScenario, hosts: int | None, guest: Guest | None, *, page: bool = False
 ) -> DeploymentPlan:
-    """What a scenario comes to, carried by one process per agent or by so many hosts.
+    """Plan a deployment with ``hosts`` processes, or one process per agent if ``hosts`` is None.
 
     Raises:
-        UserError: if its faults cannot be made to happen.
+        UserError: if the scenario's faults cannot be injected in containers.
     """
     if hosts is None:
         seats = tuple(HostPlan(f"agent-{agent}", (agent,)) for agent in loaded.agents)
@@ -99,7 +100,7 @@ def plan_of(
         seats = tuple(HostPlan(f"host-{k}", tuple(sorted(share))) for k, share in enumerate(shares))
     recovery = loaded.spec.recovery
     return DeploymentPlan(
-        # Docker takes no capitals, and nothing but letters and digits in the first place.
+        # A Docker project name must be lowercase and start with a letter or digit.
         name=f"vicinal-{str(loaded.spec.name).lower()}",
         seats=seats,
         restart=recovery.restart,
@@ -112,10 +113,11 @@ def plan_of(
 
 
 def secrets_of(loaded: LoadedScenario, plan: DeploymentPlan, run: str) -> dict[str, str]:
-    """The files that nobody but their reader may see, by name, without those of TLS. Made anew in each call.
+    """Return the secret files by name, except those for TLS. Each call generates new passwords.
 
-    ``<service>.json`` is all that a process is told, ``recorder.json`` and ``scenario.json`` what the
-    recorder is; ``broker-acl`` and ``broker-passwords`` (the graph, and hashes) are the broker's.
+    ``<service>.json`` is the complete configuration of an agent process. The recorder reads ``recorder.json``
+    and ``scenario.json``. The broker reads ``broker-acl`` (permissions from the graph) and
+    ``broker-passwords`` (password hashes).
     """
     parts = sealed(loaded.parts(run))
     shared = loaded.spec.broker.connections == "host"
@@ -145,7 +147,7 @@ def secrets_of(loaded: LoadedScenario, plan: DeploymentPlan, run: str) -> dict[s
             "judge": _credentials(judge),
             **({"patient": True} if plan.unordered else {}),
             **({"hosts": [party.seat.agent for party in parties]} if parties is not None else {}),
-            # The recorder tells the page, in the run's directory.
+            # The recorder passes these credentials to the page through the run directory.
             **({"observer": _credentials(observer)} if plan.page else {}),
             **({"faults": reach_of(harm, [seat.agents for seat in plan.seats], SECRETS)} if harm else {}),
         }
@@ -158,7 +160,7 @@ def secrets_of(loaded: LoadedScenario, plan: DeploymentPlan, run: str) -> dict[s
         files["broker-acl"] = access.mosquitto_acl(users)
         files["broker-passwords"] = access.mosquitto_passwords(users)
     if plan.guest is not None:
-        # Everything but this run: it is the agents' own.
+        # The guest may use every topic except those of this run.
         files["guest-acl"] = f"user {GUEST}\ntopic deny {run}/#\ntopic readwrite #\n"
     if plan.guest == "password":
         visitor = access.Grant(GUEST, access.new_password(), (), ())
@@ -168,14 +170,15 @@ def secrets_of(loaded: LoadedScenario, plan: DeploymentPlan, run: str) -> dict[s
 
 
 def mosquitto_conf(plan: DeploymentPlan) -> str:
-    """The configuration of the broker: TLS only, no anonymous users, nobody beyond the graph."""
+    """Return the Mosquitto configuration: TLS only, no anonymous users, permissions from the graph."""
     certificate = f"certfile {SECRETS}/broker.pem\nkeyfile {SECRETS}/broker-key.pem\n"
     text = access.mosquitto_config("0.0.0.0", PORT, f"{SECRETS}/broker-acl", f"{SECRETS}/broker-passwords")
     text += certificate
     if plan.guest is None:
         return text
-    # Users of one listener are nobody at the other: a guest may open many connections, so here client ids are
-    # not user names, and no agent is to come in this way and take the client id of another.
+    # Keep the users of the two listeners separate. A guest may open many connections, so its listener does
+    # not force client ids to equal user names. An agent connecting there could take another agent's client
+    # id.
     text = "per_listener_settings true\n" + text + f"\nlistener {GUEST_PORT} 0.0.0.0\n" + certificate
     text += f"allow_anonymous false\nacl_file {SECRETS}/guest-acl\n"
     if plan.guest == "password":
@@ -191,7 +194,7 @@ def _grants(
     *,
     shared: bool,
 ) -> dict[str, Grant]:
-    """Agent or, if the agents of a process share one connection, service -> its user."""
+    """Return the broker user of each agent, or of each service if its agents share a connection."""
     if parties is not None:
         return {
             seat.service: access.reporting(
@@ -233,12 +236,12 @@ def _start(
         stores={agent: f"{STORE}/{agent}" for agent in seat.agents} if recovery.durable != "none" else {},
         sync=recovery.durable == "round",
         import_path=[SECRETS] if loaded.own_modules else [],
-        patient=True,  # nobody starts containers in an order that could be relied on
+        patient=True,  # containers start in no reliable order, so wait for the broker
     )
 
 
 def _credentials(grant: Grant) -> dict[str, str | None]:
-    # Mosquitto takes the user name for the client id anyway.
+    # Mosquitto replaces the client id with the user name anyway.
     return {"user": grant.user, "password": grant.password, "client_id": grant.user}
 
 

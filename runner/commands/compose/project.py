@@ -1,4 +1,4 @@
-"""The files of a compose project, put in place: what is secret only for its owner, the rest for everybody."""
+"""Write the files of a Compose project. Only the owner can read the secrets."""
 
 from __future__ import annotations
 
@@ -33,14 +33,14 @@ from vicinal.runner.record import directory
 if TYPE_CHECKING:
     from vicinal.topologies import LoadedScenario
 
-# Root hands its files to somebody else: containers do not run as root.
+# User and group id that owns the secrets when root generates a project, since containers never run as root.
 NOT_ROOT = 10001
 _OURS = "Written by `vicinal compose`"
 _COMMENT = f"""{_OURS} from the scenario {{name}}. Edit the scenario, not this file.
 This file contains no secrets. The same command generates ./secrets and .env. Start the project with:
 
     sh play.sh"""
-_PLAY = Path(__file__).with_name("play.sh")  # the same for every project
+_PLAY = Path(__file__).with_name("play.sh")  # every project gets an identical copy of this script
 
 
 IMAGES = "vicinal"
@@ -50,17 +50,19 @@ Warn = Callable[[str], None]
 
 @dataclass(frozen=True, slots=True)
 class ComposeOptions:
-    """What is asked for besides the scenario.
+    """Options for generating a Compose project.
 
     Attributes:
-        out: the project's folder.
-        hosts: processes that carry the agents between them; None: one per agent.
-        checkout: a checkout of the project to build the images from, relative to ``out``; None: they exist.
-        images: what the images' names begin with: ``<images>-agent:<version>``, ``<images>-recorder:...``.
-        guest: how programs on this machine are let in to the broker; None: not at all.
-        days: how long the certificates are valid.
-        page: whether a page shows the run.
-        broker_image: a Mosquitto 2 in place of the pinned one.
+        out: the project directory.
+        hosts: the number of agent processes, or None for one per agent.
+        checkout: a source checkout to build the images from, relative to ``out``, or None to use existing
+            images.
+        images: the prefix of the image names ``<images>-agent:<version>`` and
+            ``<images>-recorder:<version>``.
+        guest: how clients on this machine authenticate with the broker, or None to admit none.
+        days: the validity period of the certificates.
+        page: whether to serve a web page that shows the run.
+        broker_image: a Mosquitto 2 image to use instead of the pinned one.
     """
 
     out: Path
@@ -75,13 +77,13 @@ class ComposeOptions:
 
 @dataclass(frozen=True, slots=True)
 class Project:
-    """What was written.
+    """A generated Compose project.
 
     Attributes:
-        out: where.
-        plan: what.
-        run: id of the run that the secrets are for.
-        owner: user and group id of the secrets, and of the containers.
+        out: the project directory.
+        plan: the project's processes and settings.
+        run: the id of the run that the secrets are for.
+        owner: the user and group id that own the secrets and run the containers.
     """
 
     out: Path
@@ -91,14 +93,14 @@ class Project:
 
 
 def write(loaded: LoadedScenario, wishes: ComposeOptions, warn: Warn = lambda text: None) -> Project:
-    """Write a project, or write one again with new secrets.
+    """Write a new project, or regenerate an existing one with new secrets.
 
     Args:
         loaded: the scenario.
-        wishes: what is asked for.
-        warn: called with what the user should know all the same.
+        wishes: the project options.
+        warn: called with each warning.
     Raises:
-        UserError: if it cannot be; a folder that holds anything else is left as it is.
+        UserError: if the project cannot be written. Another tool's project is left untouched.
     """
     out = wishes.out
     checked(loaded, wishes.hosts, wishes.days, wishes.images, warn)
@@ -135,10 +137,10 @@ def write(loaded: LoadedScenario, wishes: ComposeOptions, warn: Warn = lambda te
 
 
 def checked(loaded: LoadedScenario, hosts: int | None, days: int, images: str, warn: Warn) -> None:
-    """Refuse what cannot be played in containers.
+    """Validate a scenario and the options for running it in containers.
 
     Raises:
-        UserError: naming it, and what is expected.
+        UserError: if an option is out of range or the scenario cannot run in containers.
     """
     if hosts is not None and not 1 <= hosts <= len(loaded.agents):
         raise UserError(f"hosts = {hosts}: expected 1 to {len(loaded.agents)}, the number of agents")
@@ -153,13 +155,13 @@ def checked(loaded: LoadedScenario, hosts: int | None, days: int, images: str, w
 
 
 def _environment(owner: tuple[int, int], broker_image: str | None) -> str:
-    """What this machine wants of its own, read by `docker compose` beside the compose file."""
+    """Return the contents of ``.env``, the machine-specific settings that Docker Compose reads."""
     image = f"VICINAL_BROKER_IMAGE={broker_image}\n" if broker_image is not None else ""
     return f"VICINAL_USER={owner[0]}:{owner[1]}\n{image}"
 
 
 def _look(out: Path) -> None:
-    """Refuse a folder that is somebody else's."""
+    """Raise ``UserError`` if writing to ``out`` would overwrite files that vicinal did not generate."""
     if out.exists() and not out.is_dir():
         raise UserError(f"{out}: is not a directory; choose another --out")
     compose = out / "compose.yaml"
@@ -173,9 +175,9 @@ def _look(out: Path) -> None:
 
 
 def certificates(plan: DeploymentPlan, run: str, days: int) -> dict[str, bytes]:
-    """The files of TLS, by name."""
+    """Generate the TLS certificates and keys, by file name."""
     authority = Authority(f"vicinal {run}", days)
-    # By its name on the containers' network; and as localhost for its own health check and for guests.
+    # Containers reach the broker by its service name. Its health check and guests use localhost.
     names = [BROKER, "localhost", "127.0.0.1", "::1"]
     broker = authority.member([*names, *SERVERS]) if plan.nats else authority.server(names)
     files = {"ca.pem": authority.certificate, "broker.pem": broker.certificate, "broker-key.pem": broker.key}
@@ -189,11 +191,11 @@ def certificates(plan: DeploymentPlan, run: str, days: int) -> dict[str, bytes]:
 
 
 def lay_secrets(out: Path, files: dict[str, bytes], owner: tuple[int, int]) -> None:
-    """Put the secrets in place, all or none: a project with passwords of two times would never start."""
+    """Replace all secrets together, because a mix of old and new passwords would never connect."""
     made = Path(tempfile.mkdtemp(prefix=".secrets-", dir=out))  # mode 0700
     try:
         for name, content in files.items():
-            # The mode is set before there is anything to read.
+            # Restrict the file's mode before writing the secret.
             handle = os.open(made / name, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o400)
             with os.fdopen(handle, "wb") as file:
                 os.fchown(handle, *owner)

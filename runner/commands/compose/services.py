@@ -1,4 +1,4 @@
-"""A plan in the words of the compose specification."""
+"""Translate a deployment plan into a Compose document."""
 
 from __future__ import annotations
 
@@ -21,36 +21,36 @@ from vicinal.runner.show.page.command import PORT as PAGE_PORT
 if TYPE_CHECKING:
     from vicinal.runner.commands.compose.plan import HostPlan
 
-# Pinned by tag and by the digest of its index of platforms; renewed by hand.
+# Pinned by tag and multi-platform digest. Update both manually.
 MOSQUITTO = "eclipse-mosquitto:2.0.22@sha256:212f89e1eaeb2c322d6441b64396e3346026674db8fa9c27beac293405c32b3c"
 PAGE = "page"
 _MOSQUITTO_CONF = "/mosquitto/config/mosquitto.conf"
-# What a machine wants otherwise stands in .env, and not in what can be committed.
+# A machine-specific image is set in .env, so that compose.yaml can be committed.
 _BROKER_IMAGE = f"${{VICINAL_BROKER_IMAGE:-{MOSQUITTO}}}"
-# Where a reader of the result finds ./runs; play.sh knows better.
+# The path of ./runs to print in the result. play.sh sets it to the absolute path.
 _RUNS_HERE = "${VICINAL_RUNS:-./runs}"
-# The owner of the secrets. Compose mounts them as they are, so nobody else could read them.
+# Containers run as the owner of the secrets, because Compose mounts them with owner and mode unchanged.
 USER = "${VICINAL_USER:?run vicinal compose first, which makes .env and secrets}"
-# In the container's own memory file system.
+# Status and control files on each container's tmpfs.
 ALIVE, READY, CUTS = "/tmp/alive", "/tmp/ready", "/tmp/cuts"
-# Measured: 43 MiB for one agent, 114 MiB for 500 with a TLS connection each. Every agent may keep 1 MiB more
-# of measurements (`vicinal.node.driver.telemetry.LIMIT`): a recorder that may not publish gives no receipts.
+# Measured: 43 MiB for one agent, 114 MiB for 500 with a TLS connection each. Each agent may also buffer 1 MiB
+# of telemetry (`vicinal.node.driver.telemetry.LIMIT`), since a read-only recorder cannot acknowledge it.
 _MEMORY, _MEMORY_PER_AGENT = 128, 2  # MiB
-# Connections and stores are open files, of which some engines allow 1,024 unasked. Hardly any refuses 4,096:
-# more are asked for only where they are needed.
+# Connections and stores need file descriptors. Some engines default to 1,024 and nearly all allow 4,096, so
+# request more than that only when necessary.
 _FILES, _FILES_PER_AGENT = 4096, 4
-# `docker compose up` shows what the recorder says; `docker compose logs` has the rest.
+# `docker compose up` shows only the recorder's output. `docker compose logs` shows the other services.
 _QUIET = {"attach": False}
 
 
 def document(plan: DeploymentPlan, images: tuple[str, str], checkout: str | None) -> dict[str, Any]:
-    """The compose file.
+    """Build the contents of compose.yaml.
 
     Args:
-        plan: who there is.
-        images: of the agents and of the recorder.
-        checkout: path of a checkout of the project, relative to the compose file, to build the images from;
-            None: they are there.
+        plan: the deployment plan.
+        images: the agent image and the recorder image.
+        checkout: a source checkout to build the images from, relative to the compose file, or None to use
+            existing images.
     """
     process = AnchoredMapping(_process(), name="process")
     agent = AnchoredMapping(_agent(plan, images[0]), process, name="agent")
@@ -60,7 +60,7 @@ def document(plan: DeploymentPlan, images: tuple[str, str], checkout: str | None
         **({PAGE: AnchoredMapping(_page(images[1]), process)} if plan.page else {}),
     }
     for k, seat in enumerate(plan.seats):
-        # One service builds the image that all use.
+        # Only the first agent service builds the shared image.
         build = _build(checkout if not k else None, "agent")
         services[seat.service] = AnchoredMapping({**build, **_seat(plan, seat)}, agent)
     return {
@@ -76,12 +76,12 @@ def document(plan: DeploymentPlan, images: tuple[str, str], checkout: str | None
 
 
 def memory_of(agents: int) -> int:
-    """MiB for a process that carries so many."""
+    """Return the memory limit in MiB for a process with this many agents."""
     return _MEMORY + _MEMORY_PER_AGENT * agents
 
 
 def _process() -> dict[str, Any]:
-    """What holds for every container: no rights, nothing to write to, no way out, no endless log."""
+    """Return the settings of every container: unprivileged, read-only, internal network, bounded logs."""
     return {
         "user": USER,
         "read_only": True,
@@ -96,7 +96,7 @@ def _process() -> dict[str, Any]:
 
 
 def _broker(plan: DeploymentPlan) -> dict[str, Any]:
-    # A stranger who is refused for want of a name has found a broker that runs and a certificate that holds.
+    # Exit code 5 (anonymous client refused) shows that the broker is running and its certificate is valid.
     asked = f"mosquitto_sub -h localhost -p {PORT} --cafile {SECRETS}/ca.pem -t health -W 3"
     return {
         "image": _BROKER_IMAGE,
@@ -106,7 +106,7 @@ def _broker(plan: DeploymentPlan) -> dict[str, Any]:
         **of_the_broker(plan.harm, _MOSQUITTO_CONF),
         "configs": [{"source": "mosquitto", "target": _MOSQUITTO_CONF}],
         "secrets": _broker_secrets(plan),
-        # Instead of the volumes that the image declares.
+        # Replace the volumes that the image declares with tmpfs.
         "tmpfs": ["/mosquitto/data:size=1m", "/mosquitto/log:size=1m"],
         "healthcheck": _health(["CMD-SHELL", f"{asked} >/dev/null 2>&1; test $$? -eq 5"], "5s"),
         **_limits("1.0", 256, 32),
@@ -125,7 +125,7 @@ def _recorder(plan: DeploymentPlan, image: str) -> dict[str, Any]:
         **_image(image),
         "command": ["vicinal", "record", *files, *runs, "--ready", READY],
         "secrets": [*_recorder_secrets(plan), *plan.modules],
-        # It has to kill the broker.
+        # Share the broker's process namespace so that the recorder can kill it.
         **({"pid": f"service:{BROKER}"} if plan.harm and plan.harm.broker else {}),
         "volumes": [
             {"type": "bind", "source": "./runs", "target": "/runs", "bind": {"create_host_path": False}}
@@ -139,13 +139,15 @@ def _recorder(plan: DeploymentPlan, image: str) -> dict[str, Any]:
 
 
 def _page(image: str) -> dict[str, Any]:
-    """Reads the run's directory and hears the broker as an observer; seen from this machine only."""
+    """Return the web page service. It reads the run directory, observes the broker, and is published on
+    localhost only.
+    """
     asked = f"import urllib.request; urllib.request.urlopen('http://127.0.0.1:{PAGE_PORT}/run', timeout=4)"
     return {
         **_image(image),
         **_QUIET,
         "command": ["vicinal", "page", "/runs", "--bind", "0.0.0.0", "--port", str(PAGE_PORT)],
-        # Where the broker's certificate comes from; whose password it is says the run's directory.
+        # The page needs only the CA certificate. It reads its credentials from the run directory.
         "secrets": ["ca.pem"],
         "volumes": [
             {
@@ -159,14 +161,14 @@ def _page(image: str) -> dict[str, Any]:
         "networks": ["agents", "outside"],
         "ports": [f"127.0.0.1:{PAGE_PORT}:{PAGE_PORT}"],
         "healthcheck": _health(["CMD", "python", "-c", asked], "5s"),
-        # It has made the directory of the run by then.
+        # A healthy recorder has already created the run directory.
         "depends_on": _after(RECORDER),
         **_limits("0.5", 512, 64),
     }
 
 
 def _agent(plan: DeploymentPlan, image: str) -> dict[str, Any]:
-    """What is the same for every process that carries agents."""
+    """Return the settings shared by all agent services."""
     command = ["python", "-P", "-m", "vicinal.node", "--part", f"{SECRETS}/part.json", "--stay", "--quiet"]
     lives = ["--lives", f"{STORE}/lives"] if plan.restart else []
     faults = ["--faults", f"{RECORDER}:{LINE_PORT}"] if plan.harm else []
@@ -178,9 +180,9 @@ def _agent(plan: DeploymentPlan, image: str) -> dict[str, Any]:
         "command": [*command, "--alive", ALIVE, "--cuts", CUTS, *lives, *faults],
         **_restart(plan),
         "tmpfs": ["/tmp:mode=1777,size=1m"],
-        # Touched every 2 s.
+        # The agent process touches the ALIVE file every 2 s.
         "healthcheck": _health(["CMD-SHELL", f'test -n "$$(find {ALIVE} -mmin -0.25)"'], "15s"),
-        # The record is to have the first round, too.
+        # Wait for the recorder so that the first round is recorded.
         "depends_on": _after(BROKER, RECORDER),
         **_limits("1.0" if most > 1 else "0.5", memory_of(most), 32),
     }
@@ -189,21 +191,21 @@ def _agent(plan: DeploymentPlan, image: str) -> dict[str, Any]:
 def _seat(plan: DeploymentPlan, seat: HostPlan) -> dict[str, Any]:
     volume = {"type": "volume", "source": _store(seat), "target": STORE}
     return {
-        # Its own part, and nothing of anybody else's.
+        # Each container gets only its own agents' configuration.
         "secrets": [{"source": f"{seat.service}.json", "target": "part.json"}, "ca.pem", *plan.modules],
         **({"volumes": [volume]} if plan.restart else {}),
     }
 
 
 def _image(image: str) -> dict[str, Any]:
-    # A name without a host would be asked for at Docker Hub, where it is not ours.
+    # Never pull an unqualified image name: it would resolve to an unrelated image on Docker Hub.
     return {"image": image, **({"pull_policy": "never"} if "/" not in image else {})}
 
 
 def _build(checkout: str | None, target: str) -> dict[str, Any]:
     if checkout is None:
         return {}
-    # A dollar sign would be taken for a variable.
+    # Escape dollar signs, which Compose would otherwise interpolate.
     context = checkout.replace("$", "$$")
     return {"build": {"context": context, "dockerfile": "docker/Dockerfile", "target": target}}
 

@@ -1,4 +1,4 @@
-"""YAML as a person would write it: keys in their order, what many services share written once."""
+"""Write readable YAML, with keys in insertion order and shared settings as anchors."""
 
 from __future__ import annotations
 
@@ -8,13 +8,13 @@ from vicinal.runner.errors import UserError
 
 
 class AnchoredMapping(dict[str, Any]):
-    """A mapping that others may build on.
+    """A mapping that can define a YAML anchor and merge the keys of another mapping.
 
     Args:
-        own: its keys.
-        base: a mapping whose keys it has, too, unless it has its own; written as ``<<: *name``. It must have
-            a name and stand before in the document.
-        name: its anchor; None if nobody builds on it.
+        own: the mapping's own entries, which override those of ``base``.
+        base: the mapping to merge, written as ``<<: *name``. It must have a name and appear earlier in the
+            document.
+        name: the anchor name, or None if no other mapping merges this one.
     """
 
     def __init__(
@@ -25,12 +25,12 @@ class AnchoredMapping(dict[str, Any]):
 
 
 def dump(document: dict[str, Any], comment: str) -> str:
-    """A document as YAML, behind a comment. Reading it back gives ``document`` again, as plain data.
+    """Return a document as YAML with a header comment. Parsing it gives ``document`` as plain data.
 
     Raises:
         UserError: if PyYAML is not installed.
     """
-    # Only this command needs it: the extra `compose`.
+    # PyYAML is optional; it comes with the `compose` extra.
     try:
         import yaml
     except ImportError:
@@ -44,7 +44,7 @@ def dump(document: dict[str, Any], comment: str) -> str:
             return str(node.anchor_name)
 
         def increase_indent(self, flow: bool = False, indentless: bool = False) -> None:
-            super().increase_indent(flow, False)  # items of a list stand to the right of its key
+            super().increase_indent(flow, False)  # indent list items below their key
 
     def represent(dumper: Any, table: AnchoredMapping) -> Any:
         node = dumper.represent_dict(table.own.items())

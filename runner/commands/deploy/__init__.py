@@ -1,1 +1,1 @@
-"""A scenario for an engine that others keep: the same processes, users and files as in ``compose``."""
+"""``vicinal deploy``: generate Kubernetes manifests with the same processes and secrets as ``compose``."""

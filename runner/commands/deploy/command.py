@@ -30,7 +30,7 @@ Build the images with `make images` in a source checkout, and push them to the c
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """The options, besides those of every command that reads a scenario."""
+    """Add the options of ``vicinal deploy``, except the common scenario arguments."""
     parser.add_argument(
         "engine", choices=("kubernetes",), metavar="ENGINE", help="the target platform: kubernetes"
     )
@@ -45,7 +45,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def deploy(loaded: LoadedScenario, arguments: argparse.Namespace) -> int:
-    """Write the deployment and say how to go on."""
+    """Write the deployment and print how to start it."""
     from vicinal.runner.commands.deploy.project import DeployOptions, write
 
     made = write(

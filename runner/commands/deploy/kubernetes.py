@@ -1,4 +1,4 @@
-"""A plan in the words of Kubernetes: a Job of agents, a broker, a recorder, and who may talk to whom."""
+"""Translate a deployment plan into Kubernetes objects: agents, broker, recorder and network policies."""
 
 from __future__ import annotations
 
@@ -27,15 +27,15 @@ if TYPE_CHECKING:
     from vicinal.runner.commands.compose.plan import DeploymentPlan
 
 AGENTS, RECORDER, RUNS = "agents", "recorder", "runs"
-# A Secret holds 1 MiB at most (its values), and a request to the cluster's store 1.5 MiB, in base64.
+# A Secret's values are limited to 1 MiB, and an etcd request, which holds them in base64, to 1.5 MiB.
 SECRET_LIMIT = 900_000
 # Plain `kubectl apply` copies an object into its annotations, which hold 256 KiB.
 APPLY_LIMIT = 180_000
-# What a Job tells a pod: its index, and how many pods had it before.
+# Environment variables from Job annotations: the pod's index, and how many pods with that index have failed.
 _TOLD = {"SEAT": "job-completion-index", "LOST": "job-index-failure-count"}
 _LIVES = f"{STORE}/lives"
-# Agents of a pod that replaces another must know it, or they would begin in round 0 and wait for ever. A Job
-# counts lost pods only where it starts no container again; so this starts a killed process again.
+# Agents in a replacement pod must know that they restarted, or they would wait forever in round 0. A Job
+# counts failed pods only if it does not restart containers, so this script restarts a killed process itself.
 _AGAIN = f"""echo "$LOST" > {_LIVES}
 trap 'kill $!; wait $!; exit 143' TERM
 for _ in `seq {MOST_RESTARTS}`; do
@@ -45,7 +45,7 @@ for _ in `seq {MOST_RESTARTS}`; do
     [ $code -gt 128 ] || break
 done
 exit $code"""
-# The recorder is found by its name once it hears everything: the record is to have the first round, too.
+# The recorder's name resolves only once it has subscribed. Wait for that so that the first round is recorded.
 _WAIT = f"""import signal, socket, sys, time
 signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
 while True:
@@ -59,13 +59,13 @@ while True:
 def objects(
     plan: DeploymentPlan, images: tuple[str, str], broker_image: str | None, shares: int
 ) -> dict[str, list[Object]]:
-    """File -> what it holds.
+    """Return the Kubernetes objects, grouped by file name.
 
     Args:
-        plan: who there is.
-        images: of the agents and of the recorder.
-        broker_image: a Mosquitto 2 in place of the pinned one.
-        shares: how many Secrets hold the agents' parts.
+        plan: the deployment plan.
+        images: the agent image and the recorder image.
+        broker_image: a Mosquitto 2 image to use instead of the pinned one.
+        shares: the number of Secrets that hold the agents' configurations.
     """
     return {
         **({} if plan.nats else {"broker.yaml": _broker(broker_image or MOSQUITTO)}),
@@ -78,13 +78,13 @@ def objects(
 def kustomization(
     plan: DeploymentPlan, namespace: str, resources: Sequence[str], secrets: Mapping[str, Mapping[str, str]]
 ) -> Object:
-    """What ``kubectl apply -k`` begins with.
+    """Return the contents of kustomization.yaml, the entry point for ``kubectl apply -k``.
 
     Args:
-        plan: who there is.
-        namespace: where everything goes.
-        resources: files with objects.
-        secrets: Secret -> key in it -> file.
+        plan: the deployment plan.
+        namespace: the namespace of all objects.
+        resources: the names of the manifest files.
+        secrets: for each Secret, the file name of each key.
     """
     return {
         "apiVersion": "kustomize.config.k8s.io/v1beta1",
@@ -93,7 +93,7 @@ def kustomization(
         "resources": list(resources),
         "labels": [{"pairs": {**OURS, "app.kubernetes.io/instance": plan.name}}],
         "configMapGenerator": [] if plan.nats else [{"name": BROKER, "files": ["mosquitto.conf"]}],
-        # Helm's objects find a Secret by its plain name.
+        # The Helm chart refers to Secrets by name, without kustomize's hash suffix.
         "generatorOptions": {"disableNameSuffixHash": plan.nats},
         "secretGenerator": [
             {"name": name, "files": [f"{key}=secrets/{file}" for key, file in files.items()]}
@@ -103,13 +103,13 @@ def kustomization(
 
 
 def namespace(name: str) -> Object:
-    """A namespace whose pods may do nothing special, which these do not."""
+    """Return a namespace that enforces the restricted Pod Security Standard."""
     labels = {"pod-security.kubernetes.io/enforce": "restricted"}
     return {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": labels}}
 
 
 def reader(image: str) -> Object:
-    """A pod to copy the record from, once the recorder's has ended."""
+    """Return a pod for copying the run directory after the recorder's pod has ended."""
     container = {
         "name": "reader",
         **pulled(image),
@@ -127,7 +127,7 @@ def reader(image: str) -> Object:
 
 
 def _agents(plan: DeploymentPlan, image: str, shares: int) -> Object:
-    """One pod a process: the same for all but for the index, by which each sees its own part alone."""
+    """Return the Indexed Job of agent pods. Each pod mounts only the configuration for its index."""
     most = max(len(seat.agents) for seat in plan.seats)
     again = ["sh", "-c", _AGAIN, "sh"] if plan.restart else []
     command = ["python", "-P", "-m", "vicinal.node", "--part", f"{SECRETS}/part.json", "--stay", "--quiet"]
@@ -166,7 +166,7 @@ def _agents(plan: DeploymentPlan, image: str, shares: int) -> Object:
             "projected": {"sources": [{"secret": {"name": f"parts-{k}"}} for k in range(shares)]},
         },
         {"name": "public", "secret": {"secretName": "public"}},
-        # Kept while a process is started again. It goes with its pod: the agent then has no memory.
+        # The store survives a process restart, but the agent loses its state if the pod is replaced.
         empty("store"),
         empty("tmp"),
     ]
@@ -186,7 +186,7 @@ def _agents(plan: DeploymentPlan, image: str, shares: int) -> Object:
 
 
 def _broker(image: str) -> list[Object]:
-    # A stranger who is refused for want of a name has found a broker that runs and a certificate that holds.
+    # Exit code 5 (anonymous client refused) shows that the broker is running and its certificate is valid.
     asked = f"mosquitto_sub -h localhost -p {PORT} --cafile {SECRETS}/ca.pem -t health -W 3"
     container = {
         "name": BROKER,
@@ -223,7 +223,7 @@ def _broker(image: str) -> list[Object]:
 
 def _recorder(plan: DeploymentPlan, image: str) -> list[Object]:
     files = f"{SECRETS}/scenario.json --access {SECRETS}/recorder.json".split()
-    # Images may have to be fetched first.
+    # The stall timeout is long because nodes may have to pull images first.
     command = ["vicinal", "record", *files, "--runs", "/runs", "--ready", READY, "--patience", "900"]
     container = {
         "name": RECORDER,
@@ -255,14 +255,14 @@ def _recorder(plan: DeploymentPlan, image: str) -> list[Object]:
         "apiVersion": "batch/v1",
         "kind": "Job",
         "metadata": {"name": RECORDER},
-        # A run that has broken its promise is recorded, and not to be recorded again.
+        # The recorder exits with 1 if a check fails. Do not retry: the run is already recorded.
         "spec": {"backoffLimit": 0, "template": pod(RECORDER, [container], volumes, "Never")},
     }
     return [_service(RECORDER, {"clusterIP": "None"}), claim, job]
 
 
 def _network(plan: DeploymentPlan) -> list[Object]:
-    """Agents and recorder reach the broker and names, and nothing else; nobody reaches them."""
+    """Return policies that let agents and the recorder reach only the broker and DNS, with no ingress."""
     broker = {"podSelector": {"matchLabels": labels(nats.COMPONENT if plan.nats else BROKER)}}
     clients = {
         "matchLabels": OURS,

@@ -1,4 +1,4 @@
-"""A NATS cluster in the place of Mosquitto: values for its official Helm chart (github.com/nats-io/k8s)."""
+"""Values for the official NATS Helm chart (github.com/nats-io/k8s), an alternative to Mosquitto."""
 
 from __future__ import annotations
 
@@ -8,15 +8,15 @@ from vicinal.runner.commands.compose.plan import BROKER, NATS_USERS, PORT, SERVE
 from vicinal.runner.commands.deploy.pods import BOUND, UNPRIVILEGED, Object, empty
 
 VALUES = "nats-values.yaml"
-# The chart's own label for its pods, and the port at which they reach each other.
+# The chart's component label, and the port for routes between the servers.
 COMPONENT, ROUTES = "nats", 6222
 
 
 def values(image: str | None) -> Object:
-    """Three servers with MQTT over TLS, which know each other by their certificate.
+    """Return chart values for three servers with MQTT over TLS and certificate-authenticated routes.
 
     Args:
-        image: of nats-server, in place of the chart's.
+        image: a nats-server image to use instead of the chart's default.
     """
     tls = {
         "enabled": True,
@@ -25,7 +25,7 @@ def values(image: str | None) -> Object:
         "key": "broker-key.pem",
         "merge": {"timeout": PATIENCE},
     }
-    # What is retained is worth nothing after the run: no volume outlives a pod.
+    # Retained messages are not needed after the run, so the store uses no persistent volume.
     store = {"name": "store", "mountPath": "/data"}
     return {
         "nameOverride": "vicinal",

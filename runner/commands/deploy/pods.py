@@ -1,4 +1,4 @@
-"""What all pods of a deployment have in common, in the words of Kubernetes."""
+"""Building blocks shared by all Kubernetes pods of a deployment."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ if TYPE_CHECKING:
 
 Object = dict[str, Any]
 
-# Of the user in the images; volumes are handed to its group.
+# The user id in the images. Volumes belong to the group with the same id.
 USER = 10001
-# In every selector: a namespace that exists may hold pods of others, and a broker among them.
+# Every selector includes this label, because an existing namespace may contain unrelated pods or brokers.
 OURS = {"app.kubernetes.io/name": "vicinal"}
 COMPONENT = "app.kubernetes.io/component"
-# Of a container, and of a pod.
+# Security settings for each container (BOUND) and each pod (UNPRIVILEGED).
 BOUND = {"allowPrivilegeEscalation": False, "readOnlyRootFilesystem": True, "capabilities": {"drop": ["ALL"]}}
 UNPRIVILEGED = {
     "automountServiceAccountToken": False,
@@ -32,7 +32,7 @@ UNPRIVILEGED = {
 
 
 def labels(component: str) -> dict[str, str]:
-    """What pods of one kind are found by."""
+    """Return the labels that select the pods of one component."""
     return {**OURS, COMPONENT: component}
 
 
@@ -43,7 +43,7 @@ def pod(
     restart: str,
     first: Sequence[Object] = (),
 ) -> Object:
-    """What holds for every pod: no rights, nothing to write to but its volumes, no word with the cluster."""
+    """Return a pod template without privileges or API access, in which only the volumes are writable."""
     spec = {
         "restartPolicy": restart,
         **UNPRIVILEGED,
@@ -55,12 +55,12 @@ def pod(
 
 
 def pulled(image: str) -> Object:
-    """An image; one without a registry has been put on the nodes: `kind load`, `minikube image load`."""
+    """Return image settings that also accept images preloaded by `kind load` or `minikube image load`."""
     return {"image": image, "imagePullPolicy": "IfNotPresent"}
 
 
 def mounts(volume: str, files: Sequence[str]) -> list[Object]:
-    """Files of a volume in the folder of secrets, each by itself: several volumes share that folder."""
+    """Return one mount per file, so that several volumes can share the secrets directory."""
     return [
         {"name": volume, "mountPath": f"{SECRETS}/{name}", "subPath": name, "readOnly": True}
         for name in files
@@ -68,12 +68,12 @@ def mounts(volume: str, files: Sequence[str]) -> list[Object]:
 
 
 def empty(name: str) -> Object:
-    """A volume that ends with its pod."""
+    """Return a volume that is deleted with its pod."""
     return {"name": name, "emptyDir": {}}
 
 
 def probe(command: Sequence[str], seconds: int) -> Object:
-    """A health check, so many seconds apart."""
+    """Return a health check that runs ``command`` at intervals of ``seconds``."""
     return {
         "exec": {"command": list(command)},
         "periodSeconds": seconds,
@@ -83,7 +83,7 @@ def probe(command: Sequence[str], seconds: int) -> Object:
 
 
 def limits(cpu: str, mebibytes: int) -> Object:
-    """The most that a container may take; the memory is kept free for it."""
+    """Return a container's resource limits. The full memory limit is also reserved."""
     return {
         "resources": {
             "requests": {"cpu": "50m", "memory": f"{mebibytes}Mi"},

@@ -1,4 +1,4 @@
-"""The files of a deployment: what is secret only for its owner, the rest for everybody."""
+"""Write the files of a Kubernetes deployment. Only the owner can read the secrets."""
 
 from __future__ import annotations
 
@@ -31,24 +31,25 @@ if TYPE_CHECKING:
 
 _OURS = "Written by `vicinal deploy`"
 FIRST = "kustomization.yaml"
-_PLAY = Path(__file__).with_name("play.sh")  # the same for every deployment
-# Files that only some deployments have; the script goes by which are there.
+_PLAY = Path(__file__).with_name("play.sh")  # every deployment gets an identical copy of this script
+# Files that only some deployments have. Stale ones must be removed, since play.sh tests for their presence.
 _OPTIONAL = ("namespace.yaml", "broker.yaml", "mosquitto.conf", nats.VALUES)
 _NAMESPACE = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 
 
 @dataclass(frozen=True, slots=True)
 class DeployOptions:
-    """What is asked for besides the scenario.
+    """Options for generating a Kubernetes deployment.
 
     Attributes:
-        out: the deployment's folder.
-        hosts: pods that carry the agents between them; None: one per agent.
-        images: what the images' names begin with: ``<images>-agent:<version>``, ``<images>-recorder:...``.
-        namespace: one that exists; None: one of its own is made.
-        days: how long the certificates are valid.
-        broker_image: in place of the pinned Mosquitto 2, or of the chart's nats-server.
-        nats: whether the broker is a NATS cluster of three.
+        out: the output directory.
+        hosts: the number of agent pods, or None for one per agent.
+        images: the prefix of the image names ``<images>-agent:<version>`` and
+            ``<images>-recorder:<version>``.
+        namespace: an existing namespace, or None to create one.
+        days: the validity period of the certificates.
+        broker_image: an image to use instead of the pinned Mosquitto 2 or the chart's nats-server.
+        nats: whether the broker is a three-server NATS cluster.
     """
 
     out: Path
@@ -62,13 +63,13 @@ class DeployOptions:
 
 @dataclass(frozen=True, slots=True)
 class Deployment:
-    """What was written.
+    """A generated Kubernetes deployment.
 
     Attributes:
-        out: where.
-        plan: what.
-        run: id of the run that the secrets are for.
-        namespace: where it is going to be.
+        out: the output directory.
+        plan: the deployment's processes and settings.
+        run: the id of the run that the secrets are for.
+        namespace: the namespace to deploy to.
     """
 
     out: Path
@@ -78,10 +79,10 @@ class Deployment:
 
 
 def write(loaded: LoadedScenario, wishes: DeployOptions, warn: Callable[[str], None]) -> Deployment:
-    """Write a deployment, or write one again with new secrets.
+    """Write a new deployment, or regenerate an existing one with new secrets.
 
     Raises:
-        UserError: if it cannot be; a folder that holds anything else is left as it is.
+        UserError: if the deployment cannot be written. Another tool's deployment is left untouched.
     """
     out = wishes.out
     checked(loaded, wishes.hosts, wishes.days, wishes.images, warn)
@@ -92,7 +93,7 @@ def write(loaded: LoadedScenario, wishes: DeployOptions, warn: Callable[[str], N
         raise UserError(f"--namespace {wishes.namespace}: expected {expected}")
     _look(out)
     plan = replace(plan_of(loaded, wishes.hosts, None), unordered=True, nats=wishes.nats)
-    # A scenario's name may be longer, and hold underscores.
+    # Kubernetes names, unlike scenario names, allow at most 63 characters and no underscores.
     plan = replace(plan, name=plan.name.replace("_", "-")[:63].rstrip("-"))
     run = directory.new_run_id(str(loaded.spec.name))
     files = {name: text.encode() for name, text in secrets_of(loaded, plan, run).items()}
@@ -131,10 +132,12 @@ def write(loaded: LoadedScenario, wishes: DeployOptions, warn: Callable[[str], N
 
 
 def _secrets(plan: DeploymentPlan, files: Mapping[str, bytes]) -> dict[str, dict[str, str]]:
-    """Secret -> key -> file: each reader has its own, and the agents' parts as many as they need.
+    """Assign the files to Secrets, and return each Secret's file names by key.
+
+    Each service gets its own Secret. The agents' configurations are spread over as many as necessary.
 
     Raises:
-        UserError: if a file is larger than a Secret may be.
+        UserError: if a Secret would exceed the size limit.
     """
 
     def own(names: list[str]) -> dict[str, str]:
@@ -165,7 +168,7 @@ def _secrets(plan: DeploymentPlan, files: Mapping[str, bytes]) -> dict[str, dict
 
 
 def _look(out: Path) -> None:
-    """Refuse a folder that is somebody else's."""
+    """Raise ``UserError`` if writing to ``out`` would overwrite files that vicinal did not generate."""
     if out.exists() and not out.is_dir():
         raise UserError(f"{out}: is not a directory; choose another --out")
     first = out / FIRST

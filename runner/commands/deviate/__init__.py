@@ -1,1 +1,1 @@
-"""``vicinal deviate``: what an agent gains or loses by not playing by the rule."""
+"""``vicinal deviate``: measure an agent's gain or loss from deviating from the prescribed strategy."""

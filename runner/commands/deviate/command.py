@@ -35,12 +35,12 @@ EXAMPLES = """examples:
 strategies and what their size means:
 """
 OVER = ("lockstep", "virtual", "broker")
-# More sizes than anybody looks at are a typing error.
+# A request for more sizes than this is probably a typing error.
 MOST_SIZES = 200
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """The arguments of ``vicinal deviate``, but for the scenario's."""
+    """Add the options of ``vicinal deviate``, except the common scenario arguments."""
     parser.add_argument(
         "--agent",
         action="append",
@@ -77,7 +77,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 class Help(argparse.RawDescriptionHelpFormatter):
-    """The list of strategies is made only if somebody asks for it: it takes NumPy."""
+    """A help formatter that lists the strategies on demand, because loading them imports NumPy."""
 
     def format_help(self) -> str:
         from vicinal.interface import plugins
@@ -94,10 +94,10 @@ class Help(argparse.RawDescriptionHelpFormatter):
 
 
 def main(arguments: argparse.Namespace) -> int:
-    """Play, print, draw; 1 if somebody gains while the others hold their messages, else 0.
+    """Run the experiment, print and plot it. Return 1 if a unilateral deviation gains, otherwise 0.
 
     Raises:
-        UserError: for a scenario, an agent, a strategy or sizes that cannot be had.
+        UserError: if the scenario, an agent, the strategy or a size is invalid.
     """
     from rich.console import Console
 
@@ -139,10 +139,10 @@ def _line(errors: Console) -> Any:
 
 
 def wished(loaded: LoadedScenario, arguments: argparse.Namespace) -> DeviateOptions:
-    """What is to be tried.
+    """Validate the arguments and return the experiment's options.
 
     Raises:
-        UserError: naming what cannot be, and the nearest that can.
+        UserError: if an argument is invalid. The message suggests the nearest valid name.
     """
     from vicinal.interface.errors import listed
     from vicinal.interface.nearest import did_you_mean
@@ -176,10 +176,10 @@ def wished(loaded: LoadedScenario, arguments: argparse.Namespace) -> DeviateOpti
 
 
 def strategy_of(name: str, known: Mapping[str, type[Strategy]] | None = None) -> type[Strategy]:
-    """The class of a strategy, out of those that the mechanism knows or the user's own.
+    """Return the strategy class for one of the mechanism's strategy names or for ``module:Class``.
 
     Raises:
-        UserError: with the nearest name.
+        UserError: if the strategy is unknown. The message suggests the nearest name.
     """
     from vicinal.interface.nearest import did_you_mean
     from vicinal.interface.strategies import STRATEGIES, kind_of
@@ -197,10 +197,10 @@ def strategy_of(name: str, known: Mapping[str, type[Strategy]] | None = None) ->
 
 
 def sizes_of(arguments: argparse.Namespace, kind: type[Strategy]) -> tuple[float, ...]:
-    """The sizes to try, ascending; the honest one, if there is one, among them.
+    """Return the deviation sizes in ascending order, including the honest size if there is one.
 
     Raises:
-        UserError: if they cannot be read.
+        UserError: if ``--sizes`` cannot be parsed.
     """
     text: str | None = arguments.sizes
     if arguments.size is not None:
@@ -215,7 +215,7 @@ def sizes_of(arguments: argparse.Namespace, kind: type[Strategy]) -> tuple[float
             raise UserError(f"--sizes {text}: expected {expected}") from None
     if kind.honest is not None:
         sizes.append(kind.honest)
-    # A range that passes the honest size means it, and not a neighbouring double.
+    # Drop points of a range that differ from the honest size only by rounding.
     rounding = 1e-9 * max(map(abs, sizes)) if text is not None and ":" in text else 0.0
     near = [s for s in sizes if kind.honest is None or s == kind.honest or abs(s - kind.honest) > rounding]
     return tuple(sorted(set(near)))
@@ -230,7 +230,7 @@ def _range(text: str) -> list[float]:
 
 
 def show(report: DeviationReport, out: Path, console: Console) -> None:
-    """Print the table, what it comes to, and where the figure is."""
+    """Print the table of gains, the conclusions and the output directory."""
     from vicinal.runner.commands.deviate.experiment import shown_agents
     from vicinal.runner.show.table import titled
 
@@ -288,7 +288,7 @@ def _signed(value: float | None) -> str:
 
 
 def verdicts(report: DeviationReport) -> list[str]:
-    """What the numbers come to, one line each."""
+    """Return the experiment's conclusions as lines of text."""
     idle = [f"{p.size:g}" for p in report.points if not p.changes_report and p.size != report.honest_size]
     subject = "this size changes" if len(idle) == 1 else "these sizes change"
     lines = [f"no deviation: {subject} no report: {', '.join(idle)}"] if idle else []

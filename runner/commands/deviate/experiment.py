@@ -1,4 +1,4 @@
-"""The experiment: one strategy in several sizes, against others that stand still and others that learn."""
+"""Evaluate a deviation at several sizes, with the other agents either fixed or still learning."""
 
 from __future__ import annotations
 
@@ -18,26 +18,26 @@ if TYPE_CHECKING:
     from vicinal.interface.deviations import Payoff
     from vicinal.runner.commands.deviate.play import TrialResult
 
-# A gain at the equilibrium counts as one from this part of the numbers that it is a difference of.
+# A gain at the equilibrium counts only if it exceeds this fraction of the payoff scale.
 EXACT = 1e-9
-# Of a strategy that draws numbers the mean over so many draws.
+# Number of samples over which the payoff of a randomised strategy is averaged.
 DRAWS = 64
-# Rounds of play for deviators: so many times those of honest play, and some.
+# By default, a run with deviators may take TIMES * (rounds of the honest run) + EXTRA rounds.
 TIMES, EXTRA = 4, 100
-# Allocations so many times the largest honest one are those of play that diverges.
+# A run has diverged if an allocation exceeds the largest honest one by this factor.
 FAR = 1e6
 
 
 @dataclass(frozen=True, slots=True)
 class DeviateOptions:
-    """What is to be tried.
+    """The settings of a deviation experiment.
 
     Attributes:
-        agents: who deviates, ascending.
-        strategy: its name.
-        sizes: ascending.
-        seed: of strategies that draw.
-        rounds: of play, at most; None: ``TIMES`` those of honest play, and ``EXTRA``.
+        agents: the deviating agents, in ascending order.
+        strategy: the strategy's name.
+        sizes: the deviation sizes, in ascending order.
+        seed: the seed for randomised strategies.
+        rounds: the round limit. If None, ``TIMES`` times the rounds of the honest run, plus ``EXTRA``.
     """
 
     agents: tuple[str, ...]
@@ -49,16 +49,16 @@ class DeviateOptions:
 
 @dataclass(frozen=True, slots=True)
 class DeviationPoint:
-    """One size.
+    """The results for one deviation size.
 
     Attributes:
-        size: of the lie.
-        held: deviator -> what it, alone, gains over honesty while all others keep their messages.
-        learning: how the run ended in which the deviators keep to the lie and the others learn.
-        gains: agent -> what it gains in that run over the honest one; empty if that diverged.
-        naive: deviator -> what it gains over honesty in the naive price iteration; empty without links.
-        changes_report: False if the deviators send exactly the messages of honest play and expect the same
-            payoff. Such a size is no evidence for honesty.
+        size: the size of the deviation.
+        held: each deviator's unilateral gain over honesty, with all other messages fixed.
+        learning: the result of the run in which the deviators persist and the others learn.
+        gains: each agent's gain in that run over the honest run; empty if the run diverged.
+        naive: each deviator's gain over honesty under naive price iteration; empty without links.
+        changes_report: False if the deviators send exactly the honest messages and expect the same payoff.
+            Such a size is no evidence for honesty.
     """
 
     size: float
@@ -71,19 +71,20 @@ class DeviationPoint:
 
 @dataclass(frozen=True, slots=True)
 class DeviationReport:
-    """What came of it.
+    """The results of a deviation experiment.
 
     Attributes:
-        scenario, mechanism: names.
-        agents: who deviates.
-        strategy, honest_size: what it plays; None: no size is honest.
-        over: where the runs were played.
-        bound: rounds of play after which a run is judged as it is.
-        optimal_welfare: of the planner; None where there is none.
-        honest: the run without deviators.
-        naive: deviator -> its payoff, all honest, in the naive price iteration.
-        scale: the size of the numbers that the deviators' payoffs are differences of.
-        points: sizes ascending.
+        scenario, mechanism: the names of the scenario and the mechanism.
+        agents: the deviating agents.
+        strategy: the strategy's name.
+        honest_size: the size at which the strategy is honest, or None if there is none.
+        over: the transport: ``lockstep``, ``virtual`` or ``broker``.
+        bound: the number of rounds after which a run is evaluated even if it has not converged.
+        optimal_welfare: the planner's welfare, or None if the environment has no planner.
+        honest: the result of the run without deviators.
+        naive: each deviator's payoff under naive price iteration when all agents are honest.
+        scale: the magnitude of payoffs and taxes, against which gains are compared.
+        points: one entry per size, in ascending order.
     """
 
     scenario: str
@@ -106,7 +107,7 @@ class DeviationReport:
 
     @property
     def held_peaks_at_honesty(self) -> bool:
-        """Whether nobody gains by any of the sizes while the others stand still."""
+        """Whether no deviator gains at any size while the other agents' messages are fixed."""
         return self.best_held[0] <= EXACT * self.scale
 
     @property
@@ -115,13 +116,13 @@ class DeviationReport:
         return tuple(point for point in self.points if point.changes_report)
 
     def total(self, gains: dict[str, float], *, deviators: bool = True) -> float | None:
-        """The sum of gains over the deviators, or over all others; None if there are none."""
+        """Sum the gains of the deviators, or of all other agents. Return None if ``gains`` is empty."""
         if not gains:
             return None
         return math.fsum(g for i, g in gains.items() if (i in self.agents) == deviators)
 
     def as_dict(self) -> dict[str, Any]:
-        """JSON-able data."""
+        """Return JSON-serialisable data."""
         gain, agent, size = self.best_held
         return {
             **asdict(self),
@@ -137,16 +138,16 @@ def experiment(
     told: Callable[[str], None] = lambda text: None,
     known: tuple[TrialResult, Mapping[str, Payoff]] | None = None,
 ) -> DeviationReport:
-    """Play honestly, then once for every size.
+    """Run the scenario honestly, then once for every deviation size.
 
     Args:
-        stage: the scenario and where it is played.
-        wish: what is to be tried.
-        told: called with a line when a run has ended.
-        known: what ``honestly`` returned for these deviators, if it has been played before.
+        stage: the scenario and the transport.
+        wish: the deviators, strategy and sizes.
+        told: called with a progress line after each run.
+        known: an earlier result of ``honestly`` for these deviators, to avoid repeating the honest run.
     Raises:
         ValueError: if a size is out of the strategy's range.
-        RunFailed: if honest play does not come to rest, or an agent cannot go on.
+        RunFailed: if the honest run does not converge, or an agent fails.
     """
     strategies = {size: build(_spec(stage, wish, size)) for size in wish.sizes}
     honest, held = known or honestly(stage, wish.agents)
@@ -203,23 +204,28 @@ def experiment(
 
 
 def _payoff_scale(honest: TrialResult, held: Mapping[str, float]) -> float:
-    """Return the size of the deviators' payoffs and taxes; at least the mean of all, as theirs may be 0."""
+    """Return the magnitude of the deviators' payoffs and taxes.
+
+    Theirs may be 0, so the mean over all agents is used as a lower bound.
+    """
     sizes = {i: max(abs(payoff), abs(honest.taxes[i])) for i, payoff in honest.payoffs.items()}
     return max(math.fsum(sizes.values()) / len(sizes), *(max(sizes[i], abs(held[i])) for i in held))
 
 
 def _spec(stage: ExperimentSetup, wish: DeviateOptions, size: float) -> dict[str, Any]:
-    """As ``build`` takes it, also in the processes of agents: what only this mechanism knows by name is
-    called by its class."""
+    """Return the strategy specification for ``build``.
+
+    Mechanism-specific strategies are named by import path so that agent processes can load them.
+    """
     own = stage.lies.strategies.get(wish.strategy) if wish.strategy not in STRATEGIES else None
     name = wish.strategy if own is None else f"{own.__module__}:{own.__qualname__}"
     return {"name": name, "size": size, "seed": wish.seed}
 
 
 def honestly(stage: ExperimentSetup, agents: tuple[str, ...]) -> tuple[TrialResult, Mapping[str, Payoff]]:
-    """The honest run, and what every deviator is paid while the others keep the messages that it ended with.
+    """Return the honest run's result and each deviator's payoff function with the others fixed.
 
-    It is played in lockstep whatever the others are: its result is the same, bit for bit.
+    The honest run always uses lockstep, since every transport gives the same result bit for bit.
     """
     here = ExperimentSetup.of(stage.loaded)
     ended, results = play(here, here.parts(stage.loaded.spec.stopping.max_rounds), protocol_of)
@@ -229,7 +235,7 @@ def honestly(stage: ExperimentSetup, agents: tuple[str, ...]) -> tuple[TrialResu
 
 
 def _paid(payoff: Payoff, strategy: Strategy) -> float:
-    """What a strategy is paid, its mean if it draws numbers."""
+    """Return a strategy's payoff, averaged over samples if the strategy is randomised."""
     draws = DRAWS if strategy.random and strategy.size != strategy.honest else 1
     return math.fsum(payoff(strategy, k) for k in range(1, draws + 1)) / draws
 
@@ -241,5 +247,5 @@ def _optimal_welfare(stage: ExperimentSetup) -> float | None:
 
 
 def shown_agents(agents: Sequence[str], most: int = 4) -> str:
-    """Names for a title."""
+    """Format an abbreviated list of agent ids for a title."""
     return ", ".join(agents[:most]) + (f" and {len(agents) - most} more" if len(agents) > most else "")

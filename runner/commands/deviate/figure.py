@@ -1,4 +1,4 @@
-"""Payoff over the size of the lie."""
+"""Plot payoff gains against the size of the deviation."""
 
 from __future__ import annotations
 
@@ -14,21 +14,22 @@ if TYPE_CHECKING:
 
     from vicinal.runner.commands.deviate.experiment import DeviationReport
 
-# Okabe and Ito's palette; each line has its own dashes and marks as well, so that it reads in grey.
+# Okabe and Ito's palette. Lines also differ in dashes and markers, to stay distinct in greyscale.
 HELD: dict[str, Any] = {"color": "#0072B2", "linestyle": "-", "marker": "o"}
 LEARN: dict[str, Any] = {"color": "#D55E00", "linestyle": "--", "marker": "s"}
 NAIVE: dict[str, Any] = {"color": "#009E73", "linestyle": "-.", "marker": "^"}
 OTHERS: dict[str, Any] = {"color": "#444444", "linestyle": ":", "marker": "D"}
-# From this ratio of the largest to the smallest gain on, a linear axis would show the largest alone.
+# Use a logarithmic axis if magnitudes differ by more than this factor; a linear one would hide small gains.
 WIDE = 30.0
 
 
 def draw(report: DeviationReport, path: Path) -> None:
-    """Draw what a deviator gains over the size of its lie; the suffix of ``path`` chooses the format.
+    """Plot gains against the deviation size. The suffix of ``path`` selects the format.
 
-    Above, the deviators' gain over honesty: the others' messages held at the equilibrium, where it must be
-    largest at the honest size; the others learning; and for unicast the naive price iteration. Below, what
-    all others gain. Hollow marks: play did not come to rest. Play that diverges has no mark.
+    The upper panel shows the deviators' gain over honesty with the others fixed at the equilibrium (which
+    should peak at the honest size), with the others learning, and under naive price iteration if the
+    mechanism has one. The lower panel shows the total gain of the other agents. Runs that did not converge
+    have hollow markers, and runs that diverged have none.
 
     Raises:
         PlotUnavailable: if matplotlib is not installed.
@@ -109,7 +110,7 @@ def _line(
 
 
 def _scale(axes: Any, values: Sequence[float]) -> None:
-    """A symmetric logarithmic axis where losses differ by orders of magnitude, linear around the gains."""
+    """Use a symmetric log axis, linear over the range of the gains, if losses are much larger."""
     known = [abs(v) for v in values if math.isfinite(v) and v != 0.0]
     gains = [v for v in values if math.isfinite(v) and v > 1e-12 * max(known, default=1.0)]
     inner = max(gains) if gains else min(known, default=0.0)

@@ -1,1 +1,1 @@
-"""``vicinal doctor``: whether this machine can run what is asked of it, and what to do if not."""
+"""``vicinal doctor``: check that this machine can run agents, and suggest remedies."""

@@ -23,13 +23,13 @@ EXAMPLES = """examples:
   vicinal doctor summary-tree-1023 --hosts 2  # for this scenario, in two processes
   vicinal doctor --json
 """
-AGENTS = 31  # without a scenario: those of the one that `make demo` runs
+AGENTS = 31  # default number of agents to check for, as in `make demo`
 _MARKS = {"ok": ("✓", "ok", "green"), "poor": ("!", "!", "yellow"), "absent": ("–", "--", "dim")}
 _BROKEN = ("✗", "!!", "red")
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """The arguments of ``vicinal doctor``."""
+    """Add the arguments of ``vicinal doctor``."""
     parser.add_argument(
         "scenario",
         metavar="SCENARIO",
@@ -50,11 +50,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def main(arguments: argparse.Namespace, loaded: Any = None) -> int:
-    """Look at everything, print it. Returns 1 if something needed is broken, else 0.
+    """Run and print all diagnostics. Return 1 if a requirement is not met, otherwise 0.
 
     Args:
-        arguments: as parsed.
-        loaded: the ``LoadedScenario`` that was asked for, or None.
+        arguments: the parsed command line.
+        loaded: the ``LoadedScenario`` to check for, or None.
     """
     findings = examine(arguments.runs, arguments.hosts, loaded)
     broken = [finding for finding in findings if finding.verdict == "broken"]
@@ -69,14 +69,14 @@ def main(arguments: argparse.Namespace, loaded: Any = None) -> int:
 
 
 def examine(runs: Path, hosts: int | None, loaded: Any = None) -> list[Diagnosis]:
-    """All findings, in the order in which a table shows them.
+    """Run all diagnostics and return their results in display order.
 
     Args:
-        runs: where run directories go.
-        hosts: processes that carry the agents; None: one each.
-        loaded: the ``LoadedScenario`` that is to run, or None.
+        runs: the parent of the run directories.
+        hosts: the number of agent processes, or None for one per agent.
+        loaded: the ``LoadedScenario`` to check for, or None.
     Raises:
-        UserError: if there are not so many agents as ``hosts``, or it is no number of processes.
+        UserError: if ``hosts`` is not between 1 and the number of agents.
     """
     import tempfile
 
@@ -88,7 +88,7 @@ def examine(runs: Path, hosts: int | None, loaded: Any = None) -> list[Diagnosis
         raise UserError(f"hosts = {hosts}: expected 1 to {agents}, the number of agents")
     count = agents if hosts is None else hosts
     shared = broker is not None and broker.connections == "host"
-    own = broker is None or broker.url is None  # a broker of the user's is not ours to look at
+    own = broker is None or broker.url is None  # external brokers are not checked
     stores = Path(tempfile.gettempdir())
     return [
         installed.python(),

@@ -1,23 +1,23 @@
-"""What a check comes to."""
+"""The result type of the diagnostics in ``vicinal doctor``."""
 
 from __future__ import annotations
 
 from dataclasses import asdict, dataclass
 from typing import Any, Literal
 
-# ``broken``: runs fail. ``poor``: they work, but slowly or not all of them. ``absent``: what is optional.
+# ``broken``: runs fail. ``poor``: runs are slow, or some fail. ``absent``: an optional component is missing.
 Verdict = Literal["ok", "poor", "absent", "broken"]
 
 
 @dataclass(frozen=True, slots=True)
 class Diagnosis:
-    """One line.
+    """The result of one diagnostic.
 
     Attributes:
-        name: what was looked at.
-        verdict: how it is.
-        found: what was seen, with its unit.
-        todo: what to do about it, or what it is for; empty if nothing is to be done.
+        name: the component that was checked.
+        verdict: the component's status.
+        found: the observed value, with its unit.
+        todo: the remedy, or the purpose of a missing optional component; empty if no action is needed.
     """
 
     name: str
@@ -26,5 +26,5 @@ class Diagnosis:
     todo: str = ""
 
     def as_dict(self) -> dict[str, Any]:
-        """JSON-able data."""
+        """Return JSON-serialisable data."""
         return asdict(self)

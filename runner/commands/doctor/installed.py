@@ -1,4 +1,4 @@
-"""Versions of Python and of everything the package needs, and the programs that it can make use of."""
+"""Check the versions of Python and the dependencies, and look for optional programs."""
 
 from __future__ import annotations
 
@@ -12,16 +12,16 @@ from vicinal.broker.transport import BrokerError
 from vicinal.runner.commands.doctor.finding import Diagnosis
 
 PYTHON = (3, 11)
-# A requirement as pyproject.toml writes them: name, bounds, and for an extra the marker with its name.
+# Matches a requirement: the name, the version bounds, and an optional marker that names an extra.
 _REQUIREMENT = re.compile(r"(?P<name>[A-Za-z0-9._-]+)\s*(?P<bounds>[^;]*?)\s*(?:;\s*(?P<marker>.*))?\Z")
 _BOUND = re.compile(r"(>=|<=|==|!=|<|>)\s*([0-9][^,\s]*)")
 _EXTRA = re.compile(r"extra\s*==\s*['\"]([^'\"]+)['\"]")
-# Extras that a user may want; the others are for who develops the package.
+# The optional extras to report on, with their purposes. Development extras are omitted.
 EXTRAS = {"plot": "figures", "compose": "vicinal compose", "fast": "a faster event loop"}
 
 
 def python() -> Diagnosis:
-    """The interpreter."""
+    """Check the Python version."""
     found = f"{sys.version.split()[0]}, {sys.executable}"
     if sys.version_info < PYTHON:
         return Diagnosis("Python", "broken", found, "expected 3.11 or newer")
@@ -29,7 +29,7 @@ def python() -> Diagnosis:
 
 
 def packages() -> list[Diagnosis]:
-    """Each package that vicinal requires, and those of the extras for users."""
+    """Check each required package and the packages of the extras in ``EXTRAS``."""
     try:
         needed = metadata.requires("vicinal") or []
         ours = metadata.version("vicinal")
@@ -46,12 +46,12 @@ def packages() -> list[Diagnosis]:
 
 
 def package(name: str, bounds: str, extra: str | None = None) -> Diagnosis:
-    """One package, held against its bounds.
+    """Check that a package is installed in a supported version.
 
     Args:
-        name: of the distribution.
-        bounds: as ``>=2.5,<2.6``.
-        extra: the extra that it belongs to; None: it is needed.
+        name: the distribution name.
+        bounds: the version bounds, such as ``>=2.5,<2.6``.
+        extra: the extra that the package belongs to, or None if it is required.
     """
     fix = f"pip install 'vicinal[{extra}]'" if extra is not None else f"pip install '{name}{bounds}'"
     why = f"for {EXTRAS[extra]}: " if extra is not None else ""
@@ -65,7 +65,7 @@ def package(name: str, bounds: str, extra: str | None = None) -> Diagnosis:
 
 
 def fits(version: str, bounds: str) -> bool:
-    """Whether a version keeps all bounds; what follows its numbers (rc1, .post1) does not count."""
+    """Return whether a version satisfies all bounds, ignoring suffixes such as rc1 or .post1."""
     for operator, bound in _BOUND.findall(bounds):
         seen, wanted = _numbers(version), _numbers(bound)
         width = max(len(seen), len(wanted))
@@ -89,7 +89,7 @@ def _numbers(version: str) -> tuple[int, ...]:
 
 
 def programs() -> list[Diagnosis]:
-    """What is there beside Python's packages, and what it would be for. Nothing of it is needed."""
+    """Look for the optional external programs."""
     try:
         mosquitto = Diagnosis("mosquitto", "ok", find_server("mosquitto"))
     except BrokerError:

@@ -1,5 +1,4 @@
-"""What the machine allows and how fast it is: descriptors, processes, folders, disk, clock;
-and whether programs on it can talk to one another."""
+"""Check the machine's resource limits, directories, disk, clock and local networking."""
 
 from __future__ import annotations
 
@@ -24,19 +23,19 @@ if TYPE_CHECKING:
     from vicinal.broker.embedded import Server
 
 
-_BLOCK = 4096  # bytes: some rounds' messages
+_BLOCK = 4096  # bytes, about the messages of a few rounds
 _WRITES = 20
-_SLOW_DISK = 0.02  # s: a round of a small network takes as long
-_ROOM = 100e6  # bytes; the record of 31 agents takes some kB a round
-_SLOW_CLOCK = 1e-3  # s: time-outs are tens of them
+_SLOW_DISK = 0.02  # seconds per sync, about the duration of a round in a small network
+_ROOM = 100e6  # minimum free bytes; 31 agents record a few kB per round
+_SLOW_CLOCK = 1e-3  # seconds of clock resolution; timeouts are tens of milliseconds
 
 
 def descriptors(connections: int, processes: int) -> Diagnosis:
-    """The limit on open files, against what a run needs, which raises it as far as it may.
+    """Check the open-file limit. A run can raise its soft limit up to the hard limit.
 
     Args:
-        connections: one an agent, unless a process has one for all of its own.
-        processes: that carry the agents.
+        connections: the number of broker connections: one per agent, or one per process if shared.
+        processes: the number of agent processes.
     """
     needed = open_files.needed(connections, processes)
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
@@ -50,7 +49,7 @@ def descriptors(connections: int, processes: int) -> Diagnosis:
 
 
 def processes(count: int) -> Diagnosis:
-    """The limit on processes, and how many of them share a core."""
+    """Check the process limit and the number of processes per core."""
     soft, _ = resource.getrlimit(resource.RLIMIT_NPROC)
     cores = processors()
     found = f"{count:,} on {cores} cores; limit {_limit(soft)}"
@@ -66,7 +65,7 @@ def _limit(number: int) -> str:
 
 
 def folder(name: str, path: Path, use: str) -> Diagnosis:
-    """Whether files can be made in a folder (or in the first one above that is there), and the room in it."""
+    """Check that a directory, or its nearest existing ancestor, is writable and has free space."""
     there = path.absolute()
     while not there.exists() and there != there.parent:
         there = there.parent
@@ -86,9 +85,9 @@ def folder(name: str, path: Path, use: str) -> Diagnosis:
 
 
 def disk(path: Path) -> Diagnosis:
-    """How long it takes until 4 kB are on the disk: what every round costs with durable = "round".
+    """Time writing and syncing 4 kB, which every round does with ``durable = "round"``.
 
-    Raises nothing: a folder that cannot be written is ``folder``'s to report.
+    An unwritable directory raises no error here, because ``folder`` reports it.
     """
     try:
         with tempfile.TemporaryFile(dir=path) as file:
@@ -109,7 +108,7 @@ def disk(path: Path) -> Diagnosis:
 
 
 def clock() -> Diagnosis:
-    """The steps of the clock that time-outs go by."""
+    """Check the resolution of the monotonic clock, which timeouts use."""
     info = time.get_clock_info("monotonic")
     began = time.monotonic()
     step = 0.0
@@ -121,11 +120,11 @@ def clock() -> Diagnosis:
     return Diagnosis("clock", "ok", found)
 
 
-_WAIT = 5.0  # s
+_WAIT = 5.0  # socket timeout in seconds
 
 
 def loopback() -> Diagnosis:
-    """A byte over TCP to this machine itself, on a free port."""
+    """Check that a byte can be sent over TCP on the loopback interface."""
     try:
         with socket.create_server(("127.0.0.1", 0)) as server:
             server.settimeout(_WAIT)
@@ -144,7 +143,7 @@ def loopback() -> Diagnosis:
 
 
 def port(number: int) -> Diagnosis:
-    """Whether the port that a scenario asks for is free."""
+    """Check that the scenario's broker port is free."""
     try:
         with socket.create_server(("127.0.0.1", number)):
             pass
@@ -159,7 +158,7 @@ def port(number: int) -> Diagnosis:
 
 
 def broker(server: Server) -> Diagnosis:
-    """The embedded broker, started and ended."""
+    """Check that the embedded broker starts and stops."""
     name = {"nats": "nats-server", "mosquitto": "mosquitto"}[server]
     try:
         seconds, where = asyncio.run(_started(server))

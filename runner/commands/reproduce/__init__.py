@@ -1,2 +1,1 @@
-"""Published figures, computed again from runs of agents: ``vicinal reproduce``. Families say which there
-are."""
+"""``vicinal reproduce``: recompute published results. Mechanisms register the available reproductions."""

@@ -1,4 +1,4 @@
-"""``vicinal reproduce``: play or read, draw, print published / ours / verdict."""
+"""Run or load a reproduction, plot it, and compare its values with the published ones."""
 
 from __future__ import annotations
 
@@ -33,10 +33,10 @@ _MARKS = {"same": ("✓", "ok"), "differs": ("✗", "!!"), "open": ("–", "--")
 
 
 def main(arguments: argparse.Namespace) -> int:
-    """Play or read, draw, print. Returns the exit code: 1 if a claim differs that is not known to.
+    """Run or load the reproduction and report on it. Return 1 if a value differs unexpectedly.
 
     Raises:
-        UserError: for options that do not go together or cannot be.
+        UserError: if the options are invalid or incompatible.
         RunFailed: if a run fails.
     """
     from rich.console import Console
@@ -96,7 +96,7 @@ def main(arguments: argparse.Namespace) -> int:
 
 
 def show(lines: Sequence[Claim], drawn: Sequence[Path], console: Console) -> None:
-    """Print the table, and where the figures are."""
+    """Print the comparison table and the paths of the figures."""
     from rich import box
     from rich.table import Table
     from rich.text import Text

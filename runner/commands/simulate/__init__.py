@@ -1,1 +1,1 @@
-"""Deterministic simulation: instances, storms and stores drawn from a seed, and what must hold in each."""
+"""Deterministic simulation: generate instances, faults and stores from a seed, and check invariants."""

@@ -1,4 +1,4 @@
-"""A case: everything that is drawn from one seed."""
+"""Generate a simulation case (instance, faults, store and machine) from a seed."""
 
 from __future__ import annotations
 
@@ -32,27 +32,27 @@ if TYPE_CHECKING:
     from vicinal.topologies import LoadedScenario
     from vicinal.topologies.faults import AnyEvent
 
-# How often each is drawn. The large ones are the point, the small ones reach odd corners cheaply.
+# Sampling weights. Large graphs are the main target, and small ones reach corner cases cheaply.
 TOPOLOGY_WEIGHTS = {"tree-31": 4, "er-31": 4, "ring-100": 2, "small": 5, "small-directed": 5}
 STORE_WEIGHTS = {"memory": 6, "none": 2, "torn": 3, "full": 1, "disk": 1}
 
-# How long a run may go on once nothing goes wrong any more; docs/simulation.md gives the reasons.
-RESEND = CEILING * (1.0 + JITTER)  # the longest pause between two copies
-LINGER = 10.0  # the longest an agent stays for a goodbye
-WAVES = 4  # hello; the words that are missing; an epoch opened because of them; the goodbye
-BUSY = 4.0  # how many times as long as its messages alone a slow machine may take: heartbeats, replays
-CALM = 3.0  # how many times as long as a calm one a free run may take, all of it played again
-# Out of so many seeds one is for agents that run freely.
+# Terms of the liveness bound, which limits a run's duration after the last fault. See docs/simulation.md.
+RESEND = CEILING * (1.0 + JITTER)  # longest interval between retransmissions, in seconds
+LINGER = 10.0  # longest time that a finished agent waits for its neighbours' goodbyes
+WAVES = 4  # message exchanges in a recovery: hello, retransmission, a new epoch, goodbye
+BUSY = 4.0  # slowdown factor allowed on a slow machine for heartbeats and replays
+CALM = 3.0  # duration allowed for a restarted asynchronous run, relative to a fault-free one
+# One in this many seeds uses asynchronous mode.
 FREE_ONE_IN = 6
-# Out of so many seeds one is for agents that leave, die for good, or join late.
+# One in this many seeds has agents that leave, die permanently or join late.
 MEMBERS_ONE_IN = 4
 MEMBERS_WEIGHTS = {"tree-31": 2, "er-31": 2, "small": 8}
-# Of these, where silence leaves nobody behind and agents keep rounds, this part is for network mechanisms.
+# Among membership cases in rounds mode with on_down = "wait", the fraction that uses network mechanisms.
 LINKED = 0.6
-# Out of so many seeds one is on a slow machine; in half of these nothing else goes wrong.
+# One in this many seeds simulates a slow machine. Half of those have no other faults.
 SLOW_ONE_IN = 5
-# How long after the faults it may take until wrong suspicions have healed: so many times a grace and the
-# longest patience with silence (``vicinal.node.driver.liveness``); and so many computations on the way.
+# After the last fault, false suspicions must clear within SUSPICIONS * (grace + PATIENCE) seconds and EPOCHS
+# epochs. PATIENCE is the longest silence timeout in ``vicinal.node.driver.liveness``.
 SUSPICIONS = 10
 PATIENCE = 16.0
 EPOCHS = 8
@@ -60,22 +60,23 @@ EPOCHS = 8
 
 @dataclass(frozen=True)
 class SimulationCase:
-    """One run to be simulated.
+    """The complete configuration of one simulated run.
 
     Attributes:
-        seed: it was drawn from, and of all delays.
-        instance: who plays what.
-        faults: probabilities and slow agents; its events are in ``events``.
-        events: concrete, by ascending time.
-        finale: the same, their times counted from when the first agent has finished; no cuts.
-        store: kind of the agents' stores.
-        snapshot_every: rounds between two snapshots.
+        seed: the seed that generated the case and also determines all delays.
+        instance: the agents and their protocol.
+        faults: the message fault rates and slow agents, without events.
+        events: the fault events, in time order.
+        finale: further events, timed from when the first agent finishes. They include no cuts.
+        store: the kind of store that the agents use.
+        snapshot_every: the number of rounds between snapshots.
         exits: whether an agent's process ends as soon as the agent has left.
-        prompt: whether agents look at the clock at their very deadlines, or every 50 ms only.
-        spares: whether agents are spared the loss of memory when somebody may already have left: a new
-            epoch needs everybody, and whoever has left does not come back (docs/simulation.md).
-        members: whether agents leave, die for good, or join late.
-        slow: of the machine that all share: seconds of a turn, and of a stall at most; None: no time.
+        prompt: whether timers fire exactly at their deadlines instead of every 50 ms.
+        spares: whether to suppress state loss once an agent may have left. A new epoch needs all agents, and
+            one that has left does not return (docs/simulation.md).
+        members: whether agents leave, die permanently or join late.
+        slow: the seconds per turn and the longest stall of the shared machine, or None if computing takes no
+            time.
     """
 
     seed: int
@@ -93,14 +94,14 @@ class SimulationCase:
 
     @property
     def quiet(self) -> float:
-        """When nothing goes wrong any more: slow agents are no fault but a property."""
+        """The time at which the last fault ends. Slow agents stay slow and do not count as faults."""
         return max(self.faults.until or 0.0, _end(self.events))
 
     def bound(self, finale_at: float | None = None) -> float:
-        """The virtual time by which every agent must have left.
+        """Return the virtual time by which every agent must have left.
 
         Args:
-            finale_at: when the finale began; None: before it has.
+            finale_at: the time at which the ``finale`` events began, or None if they have not.
         """
         reference, free = self.instance.reference(), self.instance.free
         slowest = fate_of(self.faults, self.events, free=free).slowest
@@ -118,16 +119,16 @@ class SimulationCase:
         return quiet + WAVES * (RESEND + 2 * slowest) + LINGER + playing
 
     def machine(self) -> Machine | None:
-        """A new one of its kind."""
+        """Create the case's simulated slow machine, or return None if it has none."""
         return None if self.slow is None else Machine(self.seed, *self.slow)
 
     @property
     def lossless(self) -> bool:
-        """Whether nothing gets lost, so that every copy is one too many."""
+        """Whether a slow machine is the only fault, so that no retransmission is necessary."""
         return self.slow is not None and not self.events and not self.finale and not self.faults.loss
 
     def describe(self) -> dict[str, Any]:
-        """All that was drawn, JSON-able."""
+        """Return the case's parameters as JSON-serialisable data."""
         part = next(iter(self.instance.parts.values()))
         return {
             "seed": self.seed,
@@ -147,19 +148,19 @@ class SimulationCase:
         }
 
     def text(self) -> str:
-        """The same as lines to read."""
+        """Format the case's parameters as readable lines."""
         drawn = self.describe()
         timed = [(key, event) for key in ("events", "finale") for event in drawn.pop(key)]
         return "\n".join(f"  {key}: {json.dumps(value)}" for key, value in [*drawn.items(), *timed])
 
 
 def draw(seed: int, scenarios: Sequence[LoadedScenario] = ()) -> SimulationCase:
-    """The case of a seed.
+    """Generate the simulation case for a seed.
 
     Args:
-        seed: any.
-        scenarios: what to simulate instead of drawn instances; one is chosen by the seed. Its own
-            ``[faults]``, if it has any, take the place of drawn ones.
+        seed: any integer.
+        scenarios: scenarios to use instead of random instances. The seed selects one, and its ``[faults]``
+            section, if present, replaces the random faults.
     """
     rng = random.Random(f"case {seed}")
     given = None
@@ -182,8 +183,9 @@ def draw(seed: int, scenarios: Sequence[LoadedScenario] = ()) -> SimulationCase:
     events = schedule(faults, agents, edges, seed)
     every, exits = rng.choice((1, 3, 16, 64, 1000)) if store != "disk" else 64, rng.random() < 0.5
     members = _may_part(chosen, events)
-    # When a free run ends cannot be foreseen, so nobody can be spared in time: all stay if one may forget.
-    # Whoever has left must also be there to start again with an agent that comes late, or was taken for dead.
+    # The end of an asynchronous run is unpredictable, so state loss cannot be suppressed in time; keep all
+    # processes alive instead. Finished agents must also stay to restart with a late or falsely suspected
+    # agent.
     exits = exits and not (
         members
         or (chosen.free and (store not in EXACT or any(isinstance(event, Amnesia) for event in events)))
@@ -197,7 +199,7 @@ def draw(seed: int, scenarios: Sequence[LoadedScenario] = ()) -> SimulationCase:
         store,
         every,
         exits,
-        # Copies sent within milliseconds are many: on the ring of 100 they would take most of the time.
+        # Exact timers cause many retransmissions, which would dominate the run time on the ring of 100.
         len(agents) <= 31 and rng.random() < 0.25,
         spares=not members,
         members=members,
@@ -206,8 +208,7 @@ def draw(seed: int, scenarios: Sequence[LoadedScenario] = ()) -> SimulationCase:
 
 
 def _may_part(chosen: SimulationInstance, events: Sequence[AnyEvent]) -> bool:
-    """Whether somebody may be there for a part of the time only: by events, or because the others go on
-    without whoever is silent."""
+    """Return whether membership can change, through events or because agents drop silent neighbours."""
     return any(part.on_down == "continue" for part in chosen.parts.values()) or any(
         isinstance(event, Leave | Join) or (isinstance(event, Crash) and event.seconds == math.inf)
         for event in events
@@ -215,12 +216,12 @@ def _may_part(chosen: SimulationInstance, events: Sequence[AnyEvent]) -> bool:
 
 
 def turns(instance: SimulationInstance) -> int:
-    """How often somebody has something to do in a round: once for itself and once for each neighbour."""
+    """Count the processing steps in a round: one per agent, plus one for each of its neighbours."""
     return sum(1 + len({*part.hears, *part.heard_by}) for part in instance.parts.values())
 
 
 def _on_some_machine(case: SimulationCase) -> SimulationCase:
-    """The same on a slow machine, for some seeds. Agents that run freely would ask more of it than it has."""
+    """Add a slow machine to the case for some seeds. Asynchronous agents would overload it."""
     rng = random.Random(f"machine {case.seed}")
     if rng.randrange(SLOW_ONE_IN):
         return case
@@ -229,17 +230,18 @@ def _on_some_machine(case: SimulationCase) -> SimulationCase:
 
 
 def _may_lose(drawn: SimulationInstance) -> bool:
-    """Whether its agents can do without one of them."""
+    """Return whether the instance can continue after losing an agent."""
     return drawn.workload.may_lose(dict(next(iter(drawn.parts.values())).contract))
 
 
 def _draw_members(seed: int) -> SimulationCase:
-    """A case in which not everybody is there from the first instant to the last."""
+    """Generate a case in which agents leave, die permanently or join late."""
     rng = random.Random(f"who is there {seed}")
     topology = _weighted(rng, MEMBERS_WEIGHTS)
     free = rng.random() < 0.2
     able = {name: plugins.family(name).leaving for name in workloads(topology, free=free)}
-    # Of some families no instance on some graph can go on without an agent.
+    # Try further mechanisms if necessary: on some graphs, no instance of a mechanism tolerates losing an
+    # agent.
     chosen = next(
         drawn
         for name in ranked(seed, [name for name, after in able.items() if "silence" in after])
@@ -275,7 +277,7 @@ def _draw_members(seed: int) -> SimulationCase:
         [
             event
             for event in schedule(some, agents, edges, seed)
-            # Whoever waits hears from the broker alone that a neighbour has left for good.
+            # Waiting agents learn of a departure only from the broker, so do not kill it.
             if goes_on or not isinstance(event, BrokerKill)
         ]
         for some in (faults, _finale(rng, seed) if rng.random() < 0.3 else Faults())
@@ -288,7 +290,7 @@ def _draw_members(seed: int) -> SimulationCase:
         finale,
         store,
         rng.choice((1, 3, 16, 64)),
-        exits=False,  # whoever has left must be there to start again
+        exits=False,  # finished agents must stay available for a new epoch
         prompt=len(agents) <= 31 and rng.random() < 0.25,
         spares=False,
         members=True,
@@ -298,7 +300,7 @@ def _draw_members(seed: int) -> SimulationCase:
 def _comings_and_goings(
     rng: random.Random, agents: Sequence[str], end: float, *, goes_on: bool
 ) -> Iterator[AnyEvent]:
-    """Up to half of the agents leave, die for good or join late; some join and leave again."""
+    """Yield events in which up to half of the agents leave, die or join late. Some join and then leave."""
     for name in rng.sample(agents, rng.randint(1, max(1, min(6, len(agents) // 2)))):
         at = round(rng.uniform(0.0, end), 3)
         kind = rng.choice(("leave", "join", "crash") if goes_on else ("leave", "join"))
@@ -314,10 +316,10 @@ def _comings_and_goings(
 
 
 def of_scenario(loaded: LoadedScenario) -> SimulationInstance:
-    """A scenario as an instance; equal scenarios share one, and so one run in lockstep."""
+    """Convert a scenario to an instance. Equal scenarios share the instance and its reference run."""
     if loaded.hash not in _SCENARIOS:
         parts = loaded.parts("sim")
-        # Nothing is drawn of a scenario, so any family can be simulated; its laws are what must hold.
+        # A scenario needs no sampling, so a mechanism without a workload can be simulated against its checks.
         workload = loaded.family.workloads().get(loaded.spec.synchrony.mode, Workload(_undrawn))
         _SCENARIOS[loaded.hash] = SimulationInstance(str(loaded.spec.name), parts, workload)
     return _SCENARIOS[loaded.hash]
@@ -328,12 +330,12 @@ def _undrawn(graph: object, rng: object) -> NoReturn:
 
 
 def _end(events: Sequence[AnyEvent]) -> float:
-    """When the last of them is over; whoever is dead for good is a fact then, and no fault any more."""
+    """Return the time at which the last event ends. A permanent crash counts as ending immediately."""
     return max((e.at if ends(e) == math.inf else ends(e) for e in events), default=0.0)
 
 
 def _finale(rng: random.Random, seed: int) -> Faults:
-    """Trouble around the end, where an agent may have left while its neighbour is not done."""
+    """Generate faults for the end of a run, when an agent may have left before its neighbour finishes."""
     storm = {
         "between": (0.0, rng.choice((0.05, 0.3, 2.0))),
         "crash": rng.choice((0, 1, 3, 8)),
@@ -352,9 +354,9 @@ def _weighted(rng: random.Random, weights: dict[str, int]) -> str:
 
 
 def _faults(rng: random.Random, chosen: SimulationInstance, seed: int) -> Faults:
-    """A storm about as long as the run, so that it strikes at the start, in the middle and at the end."""
+    """Generate random faults that last about as long as the run, so that they hit all its phases."""
     loss = rng.choice((0.0, 0.0, 0.05, 0.1, 0.3))
-    # A round takes about the longest of its deliveries, and with losses a retransmission or two.
+    # A round lasts about as long as its slowest delivery, plus one or two retransmissions under loss.
     reference = chosen.reference()
     expected = reference.seconds * (1.0 + loss) if chosen.free else reference.rounds * (0.02 + 0.3 * loss)
     end = round(expected * rng.uniform(0.3, 2.0), 3)

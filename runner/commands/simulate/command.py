@@ -1,4 +1,4 @@
-"""The command ``vicinal simulate``: which seeds, and what is printed about them."""
+"""Argument handling and output of ``vicinal simulate``."""
 
 from __future__ import annotations
 
@@ -25,10 +25,10 @@ MOST_JOBS = 256
 
 
 def main(arguments: argparse.Namespace) -> int:
-    """Simulate the seeds asked for and print what came of it. Returns the exit code.
+    """Simulate the requested seeds, print the results, and return the exit code.
 
     Raises:
-        UserError: for seeds, jobs or scenarios that cannot be.
+        UserError: if the seeds, job count or scenarios are invalid.
     """
     seeds = seeds_of(arguments.seeds)
     if not 1 <= arguments.jobs <= MOST_JOBS:
@@ -60,13 +60,13 @@ def main(arguments: argparse.Namespace) -> int:
 
 
 def replay(seed: int, sources: Sequence[str] = (), overrides: Sequence[str] = ()) -> str:
-    """The command that runs one seed again."""
+    """Return the shell command that replays one seed."""
     options = "".join(f" --set '{override}'" for override in overrides)
     return " ".join(["vicinal simulate", *sources, f"--seeds {seed} --trace"]) + options
 
 
 def failure(verdict: SeedResult, sources: Sequence[str] = (), overrides: Sequence[str] = ()) -> str:
-    """Everything there is to know about a seed that failed."""
+    """Format a failed seed's violations, case, trace hash and replay command."""
     lines = [f"seed {verdict.seed} FAILED, {verdict.instance}"]
     lines += [f"  ! {violation}" for violation in verdict.violations]
     lines += [verdict.drawn, f"  trace {verdict.trace}"]
@@ -77,7 +77,7 @@ def failure(verdict: SeedResult, sources: Sequence[str] = (), overrides: Sequenc
 
 
 def summary(tally: Tally, seconds: float) -> str:
-    """What was simulated, in a few lines."""
+    """Format a short summary of all simulated seeds."""
 
     def counts(counter: dict[str, int]) -> str:
         return ", ".join(f"{key} {count}" for key, count in sorted(counter.items()))

@@ -1,4 +1,4 @@
-"""Watches a world whose agents run freely: no word can be foreseen, but what is promised can be checked."""
+"""Check invariants in asynchronous runs, whose messages depend on timing and have no reference run."""
 
 from __future__ import annotations
 
@@ -18,16 +18,16 @@ if TYPE_CHECKING:
     from vicinal.runner.commands.simulate.watch import Position
     from vicinal.runner.virtual.world import World
 
-# Ratio consensus: its balance holds up to the roundings of sums that grow.
+# Tolerance for mass conservation in ratio consensus, which allows for rounding in the running sums.
 BALANCED = 1e-9
 
 
 class FreeWatch(Watch):
-    """Holds results and stops against what free mode promises. See ``Watch``.
+    """A ``Watch`` that checks the results and stop decisions of an asynchronous run.
 
-    What an agent's work reports is noted with its tag, the round of the side in which it was said. So the
-    rounds that a stop rests upon can be looked at again: that in them everybody was at rest, or that all
-    estimates lay within the tolerance.
+    Each convergence report is stored with its tag, the round of the stopping rule in which it was sent. When
+    an agent stops, the watch verifies that in the deciding rounds all agents had converged, or all estimates
+    were within the tolerance.
     """
 
     expected_drops = frozenset(
@@ -37,7 +37,7 @@ class FreeWatch(Watch):
     def __init__(self, case: SimulationCase, trace: Callable[[str], None] | None = None) -> None:
         super().__init__(case, trace)
         if case.store in ("torn", "full"):
-            # Whoever is behind its own words cannot read neighbours that have built upon them.
+            # An agent that lost state cannot parse replies to messages that it no longer remembers sending.
             self.expected_drops = self.expected_drops | {"body"}
         self._parts, self._promises = case.instance.parts, case.instance.promises
         self._diameter = case.instance.reference().diameter
@@ -46,7 +46,7 @@ class FreeWatch(Watch):
         self._hops = self._diameter if workload.hops is None else workload.hops(self._parts)
         self._extra, self._windows = workload.extra, workload.windows(dict(self._rules))
         self._invariant = workload.invariant
-        # (epoch, agent) -> its ticks: number, tag, report
+        # (epoch, agent) -> list of (tick, round of the stopping rule, convergence report)
         self._reports: dict[tuple[int, AgentId], list[tuple[int, int, Any]]] = defaultdict(list)
 
     def _check(self, agent: Agent, before: Position | None, where: str) -> None:
@@ -58,7 +58,7 @@ class FreeWatch(Watch):
         if say is None:
             return
         noted = self._reports[agent.epoch, agent.id]
-        # A new life that has forgotten its last ticks makes others of them.
+        # A restarted agent repeats the ticks it lost, possibly with different values. Discard the old ones.
         while noted and noted[-1][0] >= agent.round:
             noted.pop()
         tag = say.body[1][0]
@@ -76,7 +76,7 @@ class FreeWatch(Watch):
         self._early(agent.epoch, result.stopped, where)
 
     def _early(self, epoch: int, stopped: int, where: str) -> None:
-        """Whether the stop rests upon what it must."""
+        """Record a violation if the agents stopped before the stopping condition held."""
         stopping = self._rules.get("stopping", {})
         if self._windows:
             limit = stopping["tolerance"]
@@ -94,8 +94,8 @@ class FreeWatch(Watch):
                 apart = max(estimates) - min(estimates)
                 self.violate(f"{where}: early stop: in round {start} estimates were {apart:.3g} apart")
             return
-        # Counters over h hops, asked for a count of h + e + 1: announced in k = stopped - (h + e), by one
-        # that knew that all had been at rest from k - (h + e) to k - h.
+        # With h hops and e extra rounds, the counters must reach h + e + 1. The stop was therefore announced
+        # in round k = stopped - (h + e), and all agents must have been converged from k - (h + e) to k - h.
         first = stopped - 2 * (self._hops + self._extra)
         for round_ in range(first, first + self._extra + 1):
             late = [i for i in self._parts if not all(self._of(epoch, i, round_) or [False])]
@@ -108,7 +108,7 @@ class FreeWatch(Watch):
         return [report for _, tag, report in self._reports[epoch, agent] if tag == round_]
 
     def at_the_end(self, world: World) -> None:
-        """See ``Watch``."""
+        """Run the common final checks and verify the workload's guarantees."""
         super().at_the_end(world)
         for broken in self._promises(self._parts, {i: a.result for i, a in world.agents.items()}, []):
             self.violate(f"at the end: {broken}")

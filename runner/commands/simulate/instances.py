@@ -1,7 +1,7 @@
-"""What is simulated: small pools of graphs and of workloads on them, each with its run in lockstep.
+"""Pools of graphs and workloads to simulate, each with a fault-free reference run.
 
-Families say how they are drawn (``Mechanism.workloads``). A pool is small so that the reference of an instance
-is computed once and met by many seeds.
+Mechanisms define how to sample workloads (``Mechanism.workloads``). The pools are small so that many seeds
+can reuse each reference run.
 """
 
 from __future__ import annotations
@@ -30,24 +30,24 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import Say
 
 RUN = "sim"
-# Instances of one workload on one topology.
+# Number of instances per workload and topology.
 POOL = 6
-# Virtual seconds after which a free run is given up in which nothing goes wrong.
+# Virtual seconds after which a fault-free asynchronous run is abandoned.
 CALM_LIMIT = 1000.0
 
 
 @dataclass(frozen=True)
 class Reference:
-    """How the instance ends in lockstep; if agents run freely, how it ends when nothing goes wrong.
+    """The outcome of an instance without faults, computed in lockstep unless it is asynchronous.
 
     Attributes:
-        results: agent -> its result; empty if the run failed.
-        rounds: until then; in free mode the ticks of the agent that had most.
-        words: agent -> a hash of what it says, round by round; comparable within this process. Empty in free
-            mode, where it depends on timing.
-        broken: promises that not even this run keeps.
-        diameter: of the graph.
-        seconds: free mode: virtual time until then.
+        results: each agent's result; empty if the run failed.
+        rounds: the number of rounds, or the largest tick count in asynchronous mode.
+        words: a hash of each agent's messages in each round, valid only within this process. Empty in
+            asynchronous mode, where messages depend on timing.
+        broken: the guarantees that even this fault-free run violates.
+        diameter: the graph's diameter.
+        seconds: the virtual duration of an asynchronous run.
     """
 
     results: Mapping[AgentId, Any]
@@ -60,13 +60,13 @@ class Reference:
 
 @dataclass
 class SimulationInstance:
-    """Parts, and the protocol that they play.
+    """A set of agent configurations and the protocol that the agents run.
 
     Attributes:
-        name: tells it from every other one.
-        parts: agent -> its part.
-        workload: what it was drawn from, and what its results promise.
-        protocol: (part, snapshot or None) -> generator.
+        name: a unique name.
+        parts: each agent's configuration.
+        workload: the workload that the instance was sampled from, which defines its guarantees.
+        protocol: a generator function that takes a configuration and an optional snapshot.
     """
 
     name: str
@@ -78,22 +78,22 @@ class SimulationInstance:
 
     @property
     def promises(self) -> simulated_run.Check:
-        """(parts, results, records) -> broken promises, in words."""
+        """A function of (configurations, results, records) that describes any violated guarantees."""
         return self.workload.promises or simulated_run.lawful
 
     @property
     def free(self) -> bool:
-        """Whether its agents run freely."""
+        """Whether the agents run asynchronously."""
         return any(part.free for part in self.parts.values())
 
     def reference(self) -> Reference:
-        """The run in lockstep, or a calm one in free mode; computed once."""
+        """Return the fault-free reference run, computing it on first use."""
         if self._reference is None:
             self._reference = self._when_calm() if self.free else self._in_lockstep()
         return self._reference
 
     def words(self, epoch: int) -> Mapping[AgentId, list[int]]:
-        """What agents say in lockstep in a later epoch, hashed; computed once."""
+        """Return the hashes of the agents' lockstep messages in a later epoch. The result is cached."""
         if epoch not in self._words:
             parts = {i: replace(part, epoch=epoch) for i, part in self.parts.items()}
             self._words[epoch] = replace(self, parts=parts, _reference=None, _words={}).reference().words
@@ -114,7 +114,7 @@ class SimulationInstance:
             end = lockstep.run(protocols, hears, observe)
             broken = list(self.promises(self.parts, end.results, records))
             results, rounds = end.results, end.rounds
-        except Exception as error:  # of a protocol that is wrong without any network: a finding
+        except Exception as error:  # a protocol that fails without a network is reported as a violation
             results, rounds = {}, len(records)
             broken = [f"{type(error).__name__}: {error}"]
         return Reference(results, rounds, words, broken, simulated_run.diameter(self.parts))
@@ -134,7 +134,7 @@ class SimulationInstance:
 
 
 def hash_of(say: Say) -> int:
-    """Of everything that others can hear of it."""
+    """Hash the transmitted fields of a message."""
     return hash(codec.pack((say.kind, say.body, dict(say.to))))
 
 
@@ -177,37 +177,39 @@ TOPOLOGIES: dict[str, Callable[[random.Random], nx.DiGraph]] = {
 
 @cache
 def known(*, free: bool = False) -> Mapping[str, Workload]:
-    """The workloads of all families, by name."""
+    """Return the workloads of all mechanisms, by name."""
     every = {name: plugins.family(name).workloads() for name in sorted(plugins.names())}
     mode = "free" if free else "rounds"
     return {name: found[mode] for name, found in every.items() if mode in found}
 
 
-# A ring of a hundred takes thousands of ticks: half a minute for each of these.
+# The ring of 100 is omitted: an asynchronous run on it takes thousands of ticks, or half a minute.
 FREE_TOPOLOGIES = ("tree-31", "er-31", "small", "small-directed")
 
 DIRECTED = ("small-directed",)
 
 
 def ranked(seed: int, names: Iterable[str]) -> list[str]:
-    """In the order in which a seed prefers them: a new name takes its fair share of the seeds, and leaves all
-    others as they were."""
+    """Order names pseudo-randomly for a seed, by rendezvous hashing.
+
+    Adding a name gives it an equal share of the seeds without changing the choice for any other seed.
+    """
     return sorted(names, key=lambda name: hashlib.sha256(f"{seed} {name}".encode()).digest(), reverse=True)
 
 
 def pick(seed: int, names: Iterable[str]) -> str:
-    """The one that a seed prefers."""
+    """Return the name that ranks first for this seed."""
     return ranked(seed, names)[0]
 
 
 def workloads(topology: str, *, free: bool = False) -> list[str]:
-    """The workloads that can be drawn for a topology, by name."""
+    """Return the names of the workloads that support a topology."""
     return [name for name, one in known(free=free).items() if one.directed or topology not in DIRECTED]
 
 
 @lru_cache(maxsize=512)
 def instance(topology: str, workload: str, number: int, free: bool = False) -> SimulationInstance:
-    """One of the pool; the same for the same arguments."""
+    """Build an instance of the pool, deterministically from the arguments."""
     rng = random.Random(f"instance {topology} {workload} {number}{' free' if free else ''}")
     chosen = known(free=free)[workload]
     graph = chosen.graph(TOPOLOGIES[topology](rng))

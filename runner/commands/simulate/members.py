@@ -1,5 +1,8 @@
-"""Watches a world in which agents leave, die for good and join late: every result must be right for those
-with whom it was found, and in the end these must be all that are left and connected."""
+"""Check invariants in runs where agents leave, die permanently or join late.
+
+Each result must be correct for the agents that computed it. In the end, these must be all the remaining
+agents of a connected component.
+"""
 
 from __future__ import annotations
 
@@ -25,11 +28,11 @@ if TYPE_CHECKING:
 
 
 class MembersWatch(Watch):
-    """Holds every result against the run in lockstep of those that played that epoch together.
+    """A ``Watch`` that compares each result with a lockstep run of the agent's component.
 
-    In rounds mode the result of an agent, and the round in which it stops, must be those of the sequential
-    simulation of its component, bit for bit, in every epoch that it finishes, and what that result promises
-    must hold. In free mode, where bits depend on timing, the promises must hold at the end. See ``Watch``.
+    In rounds mode, an agent's result and stop round must match the lockstep run bit for bit in every epoch
+    that it finishes, and the result must meet its guarantees. Asynchronous results depend on timing, so only
+    the guarantees are checked, at the end.
     """
 
     expected_drops = frozenset(
@@ -42,14 +45,14 @@ class MembersWatch(Watch):
             self.expected_drops = self.expected_drops | {"body"}
         self._instance = case.instance
         self._free = case.instance.free
-        # epoch -> agent -> whom it plays with
+        # epoch -> agent -> the neighbours that the agent counts as present
         self._peers: dict[int, dict[AgentId, tuple[AgentId, ...]]] = {}
         self._references: dict[tuple[Any, ...], SimulationInstance] = {}
-        self._accounts: dict[AgentId, dict[str, Any]] = {}  # of those that have come to an end
+        self._accounts: dict[AgentId, dict[str, Any]] = {}  # final reports of the finished agents
         self._forgot: set[AgentId] = set() if case.store in EXACT else set(case.instance.parts)
 
     def happened(self, now: float, what: str) -> None:
-        """See ``Watch``."""
+        """Trace a fault event and note agents that lose their state."""
         super().happened(now, what)
         kind, name, *_ = *what.split(" "), ""
         if kind == "amnesia":
@@ -57,7 +60,7 @@ class MembersWatch(Watch):
 
     def _check(self, agent: Agent, before: Position | None, where: str) -> None:
         if not agent.conversation.finished:
-            self._accounts.pop(agent.id, None)  # it plays again
+            self._accounts.pop(agent.id, None)  # the agent is running again, so its report is outdated
         if agent.state is JOINING or agent.conversation.saying is None:
             return
         noted = self._peers.setdefault(agent.epoch, {})
@@ -65,14 +68,14 @@ class MembersWatch(Watch):
         if peers != agent.peers:
             if agent.id not in self._forgot:
                 self.violate(f"{where}: its peers changed from {peers} to {agent.peers} within one epoch")
-            noted[agent.id] = agent.peers  # it was told of an epoch that a life of it had been in before
+            noted[agent.id] = agent.peers  # after losing state, the agent rejoined the same epoch
         if before is not None and before[1] == agent.incarnation and before[2] > agent.epoch:
             self.violate(f"{where}: was in epoch {before[2]} before")
 
     def _result(self, agent: Agent, where: str) -> None:
         self._accounts[agent.id] = describe(agent)
         if self._free:
-            return  # at the end
+            return  # asynchronous results are checked in at_the_end
         reference = self._of(self._together(agent, where)).reference()
         if not reference.results:
             why, stranded = reference.broken[0], agent.conversation.stranded
@@ -91,7 +94,7 @@ class MembersWatch(Watch):
             self.violate(f"{where}: its result is {agent.result}, in lockstep {expected}")
 
     def _together(self, agent: Agent, where: str) -> dict[AgentId, AgentConfig]:
-        """The parts of all that play this epoch with an agent, by whom each of them counts present."""
+        """Return the configurations of the agent's component in this epoch, following each member's peers."""
         noted = self._peers.get(agent.epoch, {})
         group: dict[AgentId, AgentConfig] = {}
         fringe = [agent.id]
@@ -120,7 +123,7 @@ class MembersWatch(Watch):
         return self._references[key]
 
     def whole(self, world: World) -> bool:
-        """Whether all have left, each with all of its neighbours that are still there."""
+        """Return whether all agents have finished, each counting all its surviving neighbours as present."""
         return world.all_gone() and all(
             j in world.lost or j in agent.peers
             for i, agent in world.agents.items()
@@ -128,7 +131,7 @@ class MembersWatch(Watch):
         )
 
     def at_the_end(self, world: World) -> None:
-        """See ``Watch``."""
+        """Check that all agents finished and that their final reports are consistent."""
         for name, agent in world.agents.items():
             if odd := set(agent.rejected) - self.expected_drops:
                 self.violate(f"agent {name} dropped messages as {', '.join(sorted(odd))}")
@@ -153,19 +156,19 @@ class MembersWatch(Watch):
                 self.violate(f"at the end: {len(stranded)} of {len(agents)} agents have no result")
             return
         if set().union(*(agent.peers for agent in agents.values())) - set(agents):
-            return  # some of them are gone: nobody knows what they came to
+            return  # some participants are gone, so their results cannot be checked
         for broken in self._instance.promises(parts, {i: a.result for i, a in agents.items()}, []):
             self.violate(f"at the end, in the component of {', '.join(agents)}: {broken}")
 
 
 def among(part: AgentConfig, peers: tuple[AgentId, ...]) -> AgentConfig:
-    """An agent's part as it is when it plays with these."""
+    """Return an agent's configuration with its neighbours restricted to ``peers``."""
     absent = tuple(j for j in sorted({*part.hears, *part.heard_by}) if j not in peers)
     return replace(part, hears=peers, heard_by=peers, absent=absent)
 
 
 def components(world: World) -> Iterable[list[AgentId]]:
-    """The agents that are there, by who counts whom present."""
+    """Yield the connected components of the remaining agents, according to their lists of peers."""
     agents, seen = world.agents, set[str]()
     for start in agents:
         if start in seen:

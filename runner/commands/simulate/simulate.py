@@ -1,4 +1,4 @@
-"""``vicinal simulate``: seeds through random networks and storms, in virtual time; safety and liveness."""
+"""Run simulation cases in virtual time and check safety and liveness."""
 
 from __future__ import annotations
 
@@ -29,27 +29,28 @@ if TYPE_CHECKING:
     from vicinal.topologies import LoadedScenario
 
 
-# Where nothing gets lost, such a part of the messages may be copies, and one a link.
+# Without message loss, retransmissions may be at most this fraction of all messages, plus one per link.
 COPIES = 0.02
 
 
 @dataclass(frozen=True)
 class SeedResult:
-    """How one seed went.
+    """The result of simulating one seed.
 
     Attributes:
         seed: the seed.
-        instance: what was played.
-        violations: what did not hold, in words; empty if all is well.
-        drawn: everything drawn from the seed, as text.
-        trace: hash of the trace.
-        ended: virtual seconds until all had left, or until the run was given up.
-        quiet: when the faults ceased; bound: when all must have left.
-        rounds: of the reference.
-        steps: deliveries and ticks.
-        epochs: computations begun anew because something was forgotten.
-        faults: events that struck, by kind.
-        seconds: CPU time it took, the reference excluded.
+        instance: the instance's name.
+        violations: descriptions of the violated invariants; empty on success.
+        drawn: the case's parameters, as text.
+        trace: the hash of the trace.
+        ended: the virtual time at which all agents had left or the run was abandoned.
+        quiet: the virtual time at which the faults ceased.
+        bound: the virtual time by which all agents had to leave.
+        rounds: the number of rounds in the reference run.
+        steps: the number of deliveries and ticks.
+        epochs: the number of times the computation restarted.
+        faults: the number of fault events of each kind.
+        seconds: the CPU time used, excluding the reference run.
     """
 
     seed: int
@@ -73,11 +74,11 @@ def simulate(
     make_agent: Callable[..., Agent] = Agent,
     trace: Callable[[str], None] | None = None,
 ) -> SeedResult:
-    """Run one case and judge it. Never raises for what the run does: that is a violation.
+    """Run and check one case. Exceptions raised during the run are reported as violations.
 
     Args:
-        case: of ``cases.draw``.
-        make_agent: the driver.
+        case: a case from ``cases.draw``.
+        make_agent: the driver class or factory.
         trace: called with every line of the trace.
     """
     reference = case.instance.reference()
@@ -88,9 +89,9 @@ def simulate(
     bound, ended, epochs = case.bound(), 0.0, 0
     stores = Stores(case.store, case.seed)
     collecting = gc.isenabled()
-    gc.disable()  # a run makes millions of small objects and hardly any cycle
+    gc.disable()  # a run allocates millions of small objects but few reference cycles
     try:
-        if reference.results:  # otherwise there is nothing to compare with
+        if reference.results:  # a failed reference run leaves nothing to compare with
             world = _world(case, watch, stores, make_agent)
             try:
                 world.start(case.events)
@@ -102,8 +103,8 @@ def simulate(
                 if case.lossless:
                     _few_copies(world, watch)
                 if isinstance(watch, MembersWatch) and not watch.whole(world):
-                    # They have ended in parts, each rightly. Now that nothing is amiss any more they must
-                    # come together.
+                    # The agents finished correctly in separate components. Now that the faults have ceased,
+                    # the components must merge.
                     world.run(bound, partial(watch.whole, world))
                     watch.at_the_end(world)
             except Stalled as error:
@@ -112,7 +113,7 @@ def simulate(
                 pass
             ended, epochs = world.network.now, max((a.epoch for a in world.agents.values()), default=0)
     except Exception as error:
-        # Whatever it is, it has escaped from an agent: that is a finding, and the next seed goes on.
+        # Report any exception from an agent as a violation, so that the remaining seeds still run.
         last = traceback.extract_tb(error.__traceback__)[-1]
         watch.violations.append(f"uncaught: {type(error).__name__}: {error} ({last.filename}:{last.lineno})")
     finally:
@@ -164,7 +165,7 @@ def _world(case: SimulationCase, watch: Watch, stores: Stores, make_agent: Calla
 
 
 def _few_copies(world: World, watch: Watch) -> None:
-    """Slowness is no loss: copies would make a slow machine slower."""
+    """Check that agents do not mistake slowness for loss, since retransmissions add to the load."""
     sent, copies = (
         sum(getattr(a.traffic, what) for a in world.agents.values()) for what in ("sent", "resent")
     )
@@ -174,7 +175,7 @@ def _few_copies(world: World, watch: Watch) -> None:
 
 
 def _before_the_end(world: World, reference: Reference) -> bool:
-    """Whether nobody can finish before an agent that forgets now has opened a new epoch."""
+    """Return whether an agent that loses its state now can open a new epoch before any agent finishes."""
     newest = max((a.epoch for a in world.agents.values()), default=0)
     front = max((a.round for a in world.agents.values() if a.epoch == newest), default=0)
     return front + reference.diameter + 2 < reference.rounds
@@ -182,7 +183,7 @@ def _before_the_end(world: World, reference: Reference) -> bool:
 
 @dataclass
 class Tally:
-    """Verdicts added up."""
+    """Totals over the simulated seeds."""
 
     seeds: int = 0
     failed: list[SeedResult] = field(default_factory=list)
@@ -197,7 +198,7 @@ class Tally:
     faults: Counter[str] = field(default_factory=Counter)
 
     def add(self, verdict: SeedResult) -> None:
-        """Count one more."""
+        """Add one seed's result to the totals."""
         self.seeds += 1
         if verdict.violations:
             self.failed.append(verdict)
@@ -212,7 +213,7 @@ class Tally:
         self.faults.update(verdict.faults)
 
     def as_dict(self) -> dict[str, Any]:
-        """JSON-able data."""
+        """Return JSON-serialisable data."""
         return {
             **asdict(self),
             "failed": [asdict(v) for v in sorted(self.failed, key=lambda v: v.seed)],
@@ -222,14 +223,14 @@ class Tally:
 
 
 def run_seed(seed: int, scenarios: Sequence[LoadedScenario] = ()) -> SeedResult:
-    """Draw and simulate one seed."""
+    """Generate and simulate the case for one seed."""
     return simulate(draw(seed, scenarios))
 
 
 def sweep(
     seeds: Iterable[int], jobs: int = 1, scenarios: Sequence[LoadedScenario] = ()
 ) -> Iterator[SeedResult]:
-    """Simulate many seeds, in ``jobs`` processes; verdicts come as they are ready."""
+    """Simulate seeds in ``jobs`` processes, yielding results in order of completion."""
     work = partial(run_seed, scenarios=scenarios)
     if jobs == 1:
         yield from map(work, seeds)

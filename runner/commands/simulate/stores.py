@@ -1,4 +1,4 @@
-"""What agents of a simulation remember with: stores that keep their promise, and stores that break it."""
+"""Reliable and deliberately faulty state stores for simulated agents."""
 
 from __future__ import annotations
 
@@ -15,34 +15,34 @@ from vicinal.node.driver.store import DiskStore, MemoryStore, Store, StoredState
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-# exact: what was durable is there after a crash. The others give back less, and the agent must notice.
+# Store kinds that keep all written state across a crash. The others lose some, which the agent must detect.
 EXACT = ("memory", "disk")
 KINDS = (*EXACT, "torn", "full", "none")
 
 
 class TornStore(MemoryStore):
-    """Loses the newest entries of its log in a crash, as a disk does that was not synced."""
+    """A store that loses its newest log entries in a crash, like an unsynced disk."""
 
     def __init__(self, seed: str) -> None:
         super().__init__()
         self._rng = random.Random(seed)
 
     def load(self) -> tuple[int, StoredState | None]:
-        """See ``Store``; what was lost is lost for good."""
+        """Permanently drop up to three log entries, then load the state."""
         if self.saved is not None and (lost := self._rng.randint(0, 3)):
             del self.saved.log[-lost:]
         return super().load()
 
 
 class FullStore(MemoryStore):
-    """Takes so many entries and no more, as a disk does that is full."""
+    """A store that accepts a limited number of entries, like a disk that fills up."""
 
     def __init__(self, room: int) -> None:
         super().__init__()
         self._room = room
 
     def append(self, heard: Sequence[bytes]) -> None:
-        """See ``Store``."""
+        """Append an entry, or raise ``OSError`` if the store is full."""
         if not self._room:
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
         self._room -= 1
@@ -50,13 +50,13 @@ class FullStore(MemoryStore):
 
 
 class Stores:
-    """Makes the stores of one run, and cleans up behind them.
+    """A factory for the stores of one run, which also removes their files.
 
     Args:
         kind: one of ``KINDS``.
-        seed: of what is lost.
+        seed: the seed that determines which entries are lost.
     Attributes:
-        make: agent -> a new store; None for agents that remember nothing.
+        make: a function that creates a store for an agent, or None if agents have no stores.
     """
 
     def __init__(self, kind: str, seed: int) -> None:
@@ -79,6 +79,6 @@ class Stores:
                 return MemoryStore()
 
     def close(self) -> None:
-        """Remove what is on the disk."""
+        """Remove the files of the disk stores."""
         if self._directory is not None:
             shutil.rmtree(self._directory, ignore_errors=True)

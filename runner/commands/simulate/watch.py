@@ -1,7 +1,7 @@
-"""Watches a world: hashes its trace, and checks after every step what must hold then.
+"""Hash the trace of a simulated run and check invariants after every step.
 
-``RoundsWatch`` holds every word against the run in lockstep; ``vicinal.runner.commands.simulate.free`` does
-what can be done where words depend on timing.
+``RoundsWatch`` compares every message with the lockstep run. Asynchronous runs are checked by
+``vicinal.runner.commands.simulate.free``.
 """
 
 from __future__ import annotations
@@ -24,30 +24,29 @@ if TYPE_CHECKING:
     from vicinal.runner.virtual.world import World
 
 _TIME = struct.Struct("<d")
-# Enough to see what is wrong; a broken run would go on for ever.
+# Abort after this many violations, since a broken run might never end.
 ENOUGH = 5
 
 Position = tuple[str, int, int, int]  # state, incarnation, epoch, round
 
 
 class Violated(Exception):
-    """A run has broken so many invariants that there is no point in going on."""
+    """Raised to abort a run that has reached the maximum number of violations."""
 
 
 class Watch(abc.ABC):
-    """One run under observation.
+    """Base class for the invariant checkers of a simulated run.
 
     Args:
-        case: what is run.
-        trace: called with every line of the trace; None if nobody reads it.
-
+        case: the case being simulated.
+        trace: an optional function to call with every line of the trace.
     Attributes:
-        violations: what did not hold, in words.
-        steps: how many deliveries and ticks there were.
-        finished_at: when the first agent had its result; None before.
+        violations: descriptions of the violated invariants.
+        steps: the number of deliveries and ticks so far.
+        finished_at: the time at which the first agent had a result, or None until then.
     """
 
-    # What an honest network under faults makes agents drop. Anything else is a mistake of ours.
+    # Reasons for dropping a message that faults can cause among honest agents. Any other reason is a bug.
     expected_drops: frozenset[str]
 
     def __init__(self, case: SimulationCase, trace: Callable[[str], None] | None = None) -> None:
@@ -61,23 +60,23 @@ class Watch(abc.ABC):
         self._at: dict[AgentId, Position] = {}
 
     def attach(self, world: World) -> None:
-        """The world to be watched."""
+        """Set the simulated world to check."""
         self._world = world
 
     def digest(self) -> str:
-        """sha256 of everything that was delivered, and of every change of state, in order."""
+        """Return the SHA-256 hash of all deliveries and state changes, in order."""
         return self._hash.hexdigest()
 
-    # -- what the world tells ------------------------------------------------------------------------
+    # -- Callbacks of the Watcher protocol --
 
     def delivered(self, now: float, dst: AgentId, topic: str, payload: bytes) -> None:
-        """See ``vicinal.runner.virtual.simulated_agent.Watcher``. The topic names the sender."""
+        """Add a delivered message to the trace. The topic identifies the sender."""
         self._hash.update(b"%b%b>%b%b" % (_TIME.pack(now), topic.encode(), dst.encode(), payload))
         if self._trace is not None:
             self._trace(f"{now:.6f} {topic} > {dst} {payload.hex()}")
 
     def stepped(self, now: float, agent: Agent) -> None:
-        """See ``vicinal.runner.virtual.simulated_agent.Watcher``."""
+        """Count an agent's step. If its state changed, trace the change and check the invariants."""
         self.steps += 1
         at = (agent.state, agent.incarnation, agent.epoch, agent.round)
         before = self._at.get(agent.id)
@@ -96,32 +95,32 @@ class Watch(abc.ABC):
                 self.finished_at = now
 
     def happened(self, now: float, what: str) -> None:
-        """See ``vicinal.runner.virtual.simulated_agent.Watcher``."""
+        """Add a fault event to the trace."""
         self._hash.update(f"{now!r} {what}".encode())
         if self._trace is not None:
             self._trace(f"{now:.6f} {what}")
         kind, _, rest = what.partition(" ")
         if kind == "amnesia" or (kind == "crash" and self._forgetful):
-            self._at.pop(rest.split(" ")[0], None)  # its next life owes nothing to this one
+            self._at.pop(rest.split(" ")[0], None)  # after state loss, the agent may go back in rounds
 
-    # -- what must hold ------------------------------------------------------------------------------
+    # -- Invariants --
 
     def violate(self, text: str) -> None:
-        """Note that something did not hold."""
+        """Record a violation, and abort the run if there are too many."""
         self.violations.append(text)
         if len(self.violations) >= ENOUGH:
             raise Violated
 
     @abc.abstractmethod
     def _check(self, agent: Agent, before: Position | None, where: str) -> None:
-        """After every change of an agent's state, life, epoch or round."""
+        """Check the invariants after a change of an agent's state, incarnation, epoch or round."""
 
     @abc.abstractmethod
     def _result(self, agent: Agent, where: str) -> None:
-        """An agent has its result."""
+        """Check the result of an agent that has finished."""
 
     def at_the_end(self, world: World) -> None:
-        """What must hold when every agent has left."""
+        """Check the invariants that must hold once every agent has left."""
         epochs = {agent.epoch for agent in world.agents.values()}
         if len(epochs) != 1:
             self.violate(f"the agents stopped in epochs {sorted(epochs)}")
@@ -131,7 +130,7 @@ class Watch(abc.ABC):
 
 
 class RoundsWatch(Watch):
-    """Holds every word of every agent against the run in lockstep. See ``Watch``."""
+    """A ``Watch`` that compares every agent's messages and result with the lockstep run."""
 
     expected_drops = frozenset({"duplicate", "stale-epoch", "stale-incarnation", "unannounced-life", "ahead"})
 
@@ -163,13 +162,13 @@ class RoundsWatch(Watch):
     def _due(self, agent: Agent, said: int) -> bool:
         if said == self._reference.words[agent.id][agent.round]:
             return True
-        # In a later epoch sealed messages have other nonces.
+        # Commitments use different nonces in each epoch, so compare with that epoch's reference.
         return agent.epoch > 0 and said == self._instance.words(agent.epoch)[agent.id][agent.round]
 
     def _near(self, agent: Agent, where: str) -> None:
         assert self._world is not None
         if not self._exact:
-            return  # who has lost a part of its memory is behind until it opens a new epoch
+            return  # an agent that lost some state lags behind until it opens a new epoch
         for j in self._peers[agent.id]:
             life = self._world.lives.get(j)
             if life is None or life.agent.state is JOINING or life.agent.epoch != agent.epoch:
@@ -185,7 +184,7 @@ class RoundsWatch(Watch):
             self.violate(f"{where}: its result is {agent.result}, in lockstep {expected}")
 
     def at_the_end(self, world: World) -> None:
-        """See ``Watch``."""
+        """Run the common final checks and verify that all agents stopped in the same round."""
         super().at_the_end(world)
         rounds = {agent.round for agent in world.agents.values()}
         if len(rounds) != 1:
@@ -193,5 +192,5 @@ class RoundsWatch(Watch):
 
 
 def same_bits(value: Any) -> str:
-    """A text that is equal for equal bits: ``repr`` of a float is exact, and tells -0.0 from 0.0."""
+    """Return a string for bitwise comparison: a float's ``repr`` is exact and distinguishes -0.0."""
     return repr(value)

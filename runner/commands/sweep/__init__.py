@@ -1,1 +1,1 @@
-"""``vicinal sweep``: a grid of parameters and seeds, played over processes, resumable."""
+"""``vicinal sweep``: run a resumable grid of parameters and seeds in parallel."""

@@ -47,7 +47,7 @@ def default_directory(
         try:
             stored = _read_manifest(manifest)
         except UserError:
-            continue  # an unreadable neighbour must not keep a new sweep from starting
+            continue  # another sweep's unreadable manifest must not block this one
         former_name = name_of(loaded, {**current, "scenario": stored["text"]}, grid, seeds)
         if manifest.parent.name == former_name and _same_scenario(manifest.parent, stored, plan, loaded):
             return manifest.parent

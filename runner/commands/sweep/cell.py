@@ -1,4 +1,4 @@
-"""One run of a sweep: from a cell of the grid to a row of the result."""
+"""Run one cell of a sweep's grid and turn its result into a table row."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 Row = dict[str, Any]
 
-# metric -> what it is. Each is a column of the result, null where a run has no such thing.
+# The metrics and their descriptions. Each is a result column, null for runs to which it does not apply.
 METRICS = {
     "rounds": "all rounds, including discovery and agreement",
     "play_rounds": "rounds of the mechanism itself, as in the result of a run",
@@ -51,13 +51,13 @@ COLUMNS = ("kept", "verdict", "error", "hash")
 
 @dataclass(frozen=True, slots=True)
 class SweepPlan:
-    """What is the same for all cells; travels to other processes.
+    """The settings shared by all cells, which are sent to the worker processes.
 
     Attributes:
         source: the scenario's path or name.
-        overrides: of all cells.
-        lockstep: whether to play without a network.
-        defaults: the edition of the default settings of a stored sweep; None: that of the scenario.
+        overrides: the ``--set`` overrides, applied to every cell.
+        lockstep: whether to run without a network.
+        defaults: the edition of the default settings of a stored sweep, or None to use the scenario's.
         counts_steps: whether ``play_rounds`` holds the steps of a network mechanism, as in version 0.1.
     """
 
@@ -74,13 +74,13 @@ class SweepPlan:
 
 
 def work(plan: SweepPlan, cell: Cell, stopped: Callable[[], bool] = lambda: False) -> Row:
-    """Play a cell. Never raises for what a run does: that is its ``error``.
+    """Run one cell. An exception from the run is stored in the row's ``error`` column.
 
     Returns:
-        ``METRICS``, ``kept`` (the promise; None if it failed), ``verdict``, ``error`` and the scenario's
-        ``hash``.
+        The ``METRICS``, ``kept`` (whether all checks passed; None after an error), ``verdict``, ``error`` and
+            the scenario's ``hash``.
     Raises:
-        Interrupted: if ``stopped()``.
+        Interrupted: if ``stopped()`` becomes true.
     """
     row: Row = {**dict.fromkeys(METRICS), **dict.fromkeys(COLUMNS)}
     began = time.process_time()
@@ -94,7 +94,7 @@ def work(plan: SweepPlan, cell: Cell, stopped: Callable[[], bool] = lambda: Fals
     except Interrupted:
         raise
     except Exception as error:
-        # Of this cell only, whatever it is; the others go on.
+        # Record any error in this cell's row, so that the other cells still run.
         name = "" if isinstance(error, UserError) else f"{type(error).__name__}: "
         row["error"] = f"{name}{error}"
     row["cpu_seconds"] = time.process_time() - began
@@ -102,7 +102,7 @@ def work(plan: SweepPlan, cell: Cell, stopped: Callable[[], bool] = lambda: Fals
 
 
 def _play(plan: SweepPlan, loaded: Any, stopped: Callable[[], bool]) -> Result:
-    # Every message carries the run's id: one as long as that of `vicinal run`, so that bytes compare.
+    # Every message contains the run id. Match the id length of `vicinal run` to get the same byte counts.
     spec, run = loaded.spec, f"{loaded.spec.name[:32]}-00000000-000000-0000"
     roll = MembershipLog()
     parts = {i: replace(part, record_every=0) for i, part in loaded.parts(run).items()}
@@ -154,7 +154,7 @@ def _measured(result: Result) -> Row:
 
 
 def _off(result: Result) -> float | None:
-    """How far the first quantity is from what it should be."""
+    """Return the error of the result's first quantity, or None if there is none."""
     return next((quantity.off for quantity in result.quantities), None)
 
 

@@ -31,7 +31,7 @@ EXAMPLES = """examples:
       --seeds 0-9 --lockstep --jobs 2 --metric play_rounds --metric messages
   vicinal sweep consensus-ratio-er-31 --seeds 0-99 --interval bootstrap --out averages
 """
-# What is shown unless somebody says otherwise.
+# The metrics shown if no --metric is given.
 METRICS = ("rounds", "messages", "distance")
 MOST_JOBS = 256
 MOST_METRICS = 6
@@ -42,7 +42,7 @@ ALIKE = (
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """The arguments of ``vicinal sweep``, but for the scenario's."""
+    """Add the options of ``vicinal sweep``, except the common scenario arguments."""
     parser.add_argument(
         "--grid",
         action="append",
@@ -83,10 +83,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def main(arguments: argparse.Namespace) -> int:
-    """Play what is left of the grid, print, draw; 1 if a run failed, else 0.
+    """Run the unfinished cells, then print and plot the summary. Return 1 if a run failed, otherwise 0.
 
     Raises:
-        UserError: for a grid, seeds, metrics or a folder that cannot be had.
+        UserError: if the grid, seeds, metrics or directory are invalid.
     """
     from rich.console import Console
 
@@ -145,13 +145,13 @@ def main(arguments: argparse.Namespace) -> int:
 
 
 def metrics_of(arguments: argparse.Namespace, measures: Mapping[str, str]) -> tuple[str, ...]:
-    """What is to be shown.
+    """Validate ``--metric`` and ``--interval``, and return the metrics to show.
 
     Args:
-        arguments: of the command line.
-        measures: what the mechanism measures beside what all do.
+        arguments: the parsed command line.
+        measures: the mechanism's additional metrics.
     Raises:
-        UserError: for a metric or an interval that is none, with the nearest name.
+        UserError: if a metric or interval is unknown. The message suggests the nearest name.
     """
     from vicinal.interface.nearest import did_you_mean
     from vicinal.runner.commands.sweep.cell import METRICS as EVERYWHERE
@@ -172,10 +172,10 @@ def metrics_of(arguments: argparse.Namespace, measures: Mapping[str, str]) -> tu
 
 
 def jobs_of(arguments: argparse.Namespace) -> int:
-    """How many processes.
+    """Return the number of worker processes.
 
     Raises:
-        UserError: if there cannot be so many.
+        UserError: if ``--jobs`` is out of range.
     """
     if arguments.jobs is None:
         return min(MOST_JOBS, len(os.sched_getaffinity(0)))
@@ -187,7 +187,7 @@ def jobs_of(arguments: argparse.Namespace) -> int:
 def _play(
     plan: Any, left: Sequence[Any], jobs: int, journal: FinishedCells, errors: Console, *, quiet: bool
 ) -> None:
-    """Play what is left, keeping each run as it ends."""
+    """Run the remaining cells, saving each row as soon as it is ready."""
     from vicinal.runner.commands.sweep.pool import play_all
     from vicinal.runner.show.count import ProgressCounter
 
@@ -210,7 +210,7 @@ def _report(
     drawn: bool,
     alike: bool,
 ) -> int:
-    """Sum up, draw, print; the exit code."""
+    """Write, plot and print the summary, and return the exit code."""
     from rich.console import Console
 
     from vicinal.runner.commands.sweep import figure
@@ -248,7 +248,7 @@ def show(
     rows: Sequence[dict[str, Any]],
     console: Console,
 ) -> None:
-    """Print the table, the errors, and where everything is."""
+    """Print the summary table, the errors and the path of the result file."""
     from vicinal.runner.show.table import titled
 
     table = titled(f"{plain['scenario']}: means, 95 % intervals ({plain['interval']})", console)
@@ -275,14 +275,16 @@ def show(
 
 
 def _short(keys: Sequence[str]) -> list[str]:
-    """The last parts of keys, if they tell them apart."""
+    """Shorten dotted keys to their last component, unless that makes them ambiguous."""
     last = [key.rpartition(".")[2] for key in keys]
     return last if len(set(last)) == len(last) else list(keys)
 
 
 def interval_text(found: Any) -> str:
-    """``mean ± half``, the mean with both ends where the interval is lopsided, alone where all runs have the
-    same; ``-`` without a number."""
+    """Format an estimate as ``mean ± half-width``, or ``mean [low, high]`` if it is asymmetric.
+
+    Return only the mean if all runs agree, and ``-`` if there is no value.
+    """
     if found.mean is None:
         return "-"
     if found.low is None or not found.deviation:

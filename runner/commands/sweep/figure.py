@@ -1,4 +1,4 @@
-"""Metrics over the first parameter of a sweep, with their confidence intervals."""
+"""Plot a sweep's metrics against its first parameter, with confidence intervals."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
     from vicinal.runner.commands.sweep.statistics import Estimate
 
-# Values that span more than this are drawn on a logarithmic axis.
+# Use a logarithmic axis if the largest value exceeds the smallest by more than this factor.
 WIDE = 20.0
 MOST_LINES = len(PALETTE)
 
@@ -25,15 +25,15 @@ def draw(
     interval: str,
     path: Path,
 ) -> None:
-    """Draw a panel for each metric: its mean over the first key, a line for every choice of the others.
+    """Plot each metric's mean against the first key, with one line per combination of the other keys.
 
     Args:
-        name: the scenario's.
-        summary: of ``statistics.summarise``.
-        keys: the grid's; without any there is one point.
-        metrics: at least one.
-        interval: which confidence interval the bars are.
-        path: the suffix chooses the format.
+        name: the scenario's name.
+        summary: the result of ``statistics.summarise``.
+        keys: the grid's keys. If empty, each panel has a single point.
+        metrics: one or more metrics, each plotted in its own panel.
+        interval: the kind of confidence interval that the error bars show.
+        path: the output file, whose suffix selects the format.
     Raises:
         PlotUnavailable: if matplotlib is not installed.
         OSError: if the file cannot be written.
@@ -77,7 +77,7 @@ def draw(
                 loc="lower left", bbox_to_anchor=(0.0, 1.0), ncols=3, frameon=False, borderaxespad=0.1
             )
             for text in legend.get_texts():
-                text.set_parse_math(False)  # a value may hold a $
+                text.set_parse_math(False)  # a $ in a value must not start a formula
         if len(lines) > MOST_LINES:
             bottom.annotate(
                 f"the first {MOST_LINES} of {len(lines)} combinations",
@@ -97,7 +97,7 @@ def _line(
     places: Sequence[Any],
     numeric: bool,
 ) -> bool:
-    """Draw one line; whether there was anything to draw."""
+    """Plot one line, and return whether it has any points."""
     x, y, below, above = [], [], [], []
     for entry in entries:
         found: Estimate = entry["metrics"][metric]

@@ -1,8 +1,8 @@
-"""What a sweep has done so far, on disk: killed at any instant, it goes on where it was.
+"""Store a sweep's progress on disk, so that it can resume after being killed at any time.
 
-``sweep.json`` says what is swept, and ``cells.jsonl`` holds a line for every finished cell, on the disk
-before the next one is waited for. A line that was being written when the process died is not complete and is
-dropped; its cell is played again. ``sweep.parquet`` is made of the lines, complete or not there.
+``sweep.json`` describes the sweep. ``cells.jsonl`` has one line per finished cell, synced before the next
+result is awaited. An incomplete last line is discarded and its cell runs again. ``sweep.parquet`` is built
+from these lines and written atomically.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ _COUNTS = ("rounds", "play_rounds", "messages", "bytes", "published", "retransmi
 
 
 def identity(plan: SweepPlan, loaded: LoadedScenario) -> dict[str, Any]:
-    """What must be equal for cells to be comparable: not the grid and the seeds, which may grow."""
+    """Return the settings that must match for a sweep to resume. The grid and the seeds may change."""
     modules = {path.name: _digest(path.read_bytes()) for path in loaded.own_modules}
     content = (json.loads if loaded.path.suffix.lower() == ".json" else tomllib.loads)(loaded.text)
     content.pop("title", None)
@@ -55,8 +55,8 @@ def identity(plan: SweepPlan, loaded: LoadedScenario) -> dict[str, Any]:
 
 
 def name_of(loaded: LoadedScenario, what: Mapping[str, Any], grid: Grid, seeds: Sequence[int]) -> str:
-    """A directory's name that the same command finds again, in every version that goes on with its files."""
-    # 0.1.0, whose files are of format 1, has named them after its own number.
+    """Return a default directory name that depends on the command but not on vicinal's version."""
+    # Version 0.1.0 included its version number in the hash. Keep that value to find its directories.
     named = {key: value for key, value in what.items() if key in _COMPARED} | {"version": "0.1.0"}
     content = json.dumps([named, grid, list(seeds)], sort_keys=True)
     return f"sweep-{loaded.spec.name}-{_digest(content.encode())[:8]}"
@@ -86,11 +86,11 @@ def _read_cells(lines: Iterable[bytes], path: Path) -> tuple[dict[Cell, Row], in
     done, length = {}, 0
     for number, line in enumerate(lines, 1):
         if not line.endswith(b"\n"):
-            break  # cut off by the end of its process
+            break  # the process was killed while writing this line
         try:
             entry = json.loads(line)
             cell = Cell(tuple((k, v) for k, v in entry["cell"]), entry["seed"])
-            # In format 1 a table overwrote an earlier axis inside it. Such a run is played again.
+            # In format 1, an axis that set a whole table overwrote earlier axes inside it. Rerun such cells.
             pairs = itertools.combinations((str(key) for key, _ in cell.values), 2)
             if "format" in entry or not any(key.startswith(f"{later}.") for key, later in pairs):
                 done[cell] = dict(entry["row"])
@@ -104,14 +104,14 @@ def _read_cells(lines: Iterable[bytes], path: Path) -> tuple[dict[Cell, Row], in
 
 
 class FinishedCells:
-    """The state of one sweep; a context manager that holds the directory against a second sweep.
+    """The stored progress of a sweep. As a context manager, it locks the directory.
 
     Args:
-        directory: made if it is not there.
-        what: of ``identity``.
-        grid, seeds: what is asked for now; for whoever reads ``sweep.json``.
+        directory: the sweep's directory, created if necessary.
+        what: the result of ``identity``.
+        grid, seeds: the current request, written to ``sweep.json`` for information only.
     Raises:
-        UserError: if the directory holds something else, or another sweep works in it.
+        UserError: if the directory has unrelated contents or another sweep is using it.
     """
 
     def __init__(self, directory: Path, what: Mapping[str, Any], grid: Grid, seeds: Sequence[int]) -> None:
@@ -175,7 +175,7 @@ class FinishedCells:
         self._file.truncate(length)
 
     def add(self, cell: Cell, row: Row) -> None:
-        """Keep a finished cell: on the disk when this returns."""
+        """Append a finished cell and sync it to disk."""
         entry = {
             "format": FORMAT,
             "cell": [list(pair) for pair in cell.values],
@@ -188,15 +188,17 @@ class FinishedCells:
         self.done[cell] = row
 
     def rows(self, cells: Sequence[Cell], grid: Grid) -> Iterator[Row]:
-        """One row for each of the cells that are done, in their order."""
+        """Yield a row for each finished cell, in the order of ``cells``."""
         values = typed(grid)
         for number, cell in enumerate(cells):
             if (row := self.done.get(cell)) is not None:
                 yield {"cell": number, **{k: values[k][v] for k, v in cell.values}, "seed": cell.seed, **row}
 
     def write(self, cells: Sequence[Cell], grid: Grid) -> Path:
-        """Make ``sweep.parquet``: a row a run, parameters, seed, ``METRICS`` and those of the
-        mechanism, kept, verdict, error, hash."""
+        """Write ``sweep.parquet`` with one row per run, and return its path.
+
+        The columns are the parameters, the seed, ``METRICS``, the mechanism's own metrics and ``COLUMNS``.
+        """
         import pyarrow as pa
         import pyarrow.parquet as pq
 

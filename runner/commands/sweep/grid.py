@@ -1,4 +1,4 @@
-"""What a sweep plays: values of scenario keys times seeds, checked before anything runs."""
+"""Parse and validate a sweep's grid of scenario values and seeds."""
 
 from __future__ import annotations
 
@@ -18,11 +18,11 @@ if TYPE_CHECKING:
 
     from vicinal.topologies import LoadedScenario
 
-# More runs than anybody waits for are a typing error.
+# A request for more runs than this is probably a typing error.
 MOST_CELLS = 1_000_000
-# Combinations tried before a value is said to fit none of the others.
+# Number of combinations to try before rejecting a value as invalid in all of them.
 TRIES = 64
-FEW = 8  # of them are looked at for what the seeds change
+FEW = 8  # number of combinations examined to decide whether the seed matters
 
 Grid = dict[str, tuple[str, ...]]  # key -> its values, as text
 
@@ -32,8 +32,8 @@ class Cell:
     """One run of a sweep.
 
     Attributes:
-        values: (key, value as text), in the order of the grid.
-        seed: the scenario's.
+        values: (key, value as text) pairs, in the order of the grid.
+        seed: the scenario's seed.
     """
 
     values: tuple[tuple[str, str], ...]
@@ -41,7 +41,7 @@ class Cell:
 
     @property
     def overrides(self) -> tuple[str, ...]:
-        """As ``load_scenario`` takes them. A table comes before its keys, so it cannot overwrite them."""
+        """The overrides for ``load_scenario``. A table precedes its keys, so it cannot overwrite them."""
         ordered = sorted(self.values, key=lambda pair: pair[0].count("."))
         return tuple(f"{key}={value}" for key, value in ordered)
 
@@ -57,13 +57,13 @@ def _overwritten(overrides: Sequence[str], grid: Grid) -> Iterator[str]:
 
 
 def read_grid(options: Sequence[str], source: str | None = None, overrides: Sequence[str] = ()) -> Grid:
-    """Read ``key=v1,v2,...`` options. Commas inside brackets, braces and quotes belong to a value.
+    """Parse ``key=v1,v2,...`` options. Commas inside brackets, braces and quotes belong to a value.
 
     Args:
-        options: as given.
-        source, overrides: the scenario, whose own classes may have keys of their own.
+        options: the values of ``--grid``.
+        source, overrides: the scenario, whose custom classes may define additional keys.
     Raises:
-        UserError: naming the option that cannot be read, or the key that is none, with the nearest one.
+        UserError: if an option is malformed or a key is unknown. The message suggests the nearest key.
     """
     grid: Grid = {}
     known = known_keys()
@@ -86,22 +86,22 @@ def read_grid(options: Sequence[str], source: str | None = None, overrides: Sequ
 
 
 def known_keys() -> set[str]:
-    """``section.key`` of every section of the file format, in whatever form, and the sections themselves."""
+    """Return all section names and ``section.key`` names of the scenario format."""
     return {*dotted_keys(), *Scenario.model_fields}
 
 
 def own_keys(source: str, overrides: Sequence[str]) -> set[str]:
-    """Likewise of the scenario's environment and mechanism, which may be classes beside it."""
+    """Return the dotted keys of the scenario's environment and mechanism, which may be custom classes."""
     try:
         spec = load_scenario(source, overrides).spec
     except ScenarioError:
-        return set()  # which is said when it is checked
+        return set()  # check() reports the error later
     sections = {"environment": type(spec.environment), "mechanism": type(spec.mechanism)}
     return {f"{name}.{key}" for name, model in sections.items() for key in keys_of(model)}
 
 
 def _split(text: str) -> list[str]:
-    """At the commas outside brackets and quotes."""
+    """Split text at the commas outside brackets and quotes."""
     parts, depth, quote, start = [], 0, "", 0
     for k, letter in enumerate(text):
         if quote:
@@ -119,12 +119,12 @@ def _split(text: str) -> list[str]:
 
 
 def combinations(grid: Grid) -> list[tuple[tuple[str, str], ...]]:
-    """Every choice of one value a key; the last key varies fastest."""
+    """Return all combinations of one value per key. The last key varies fastest."""
     return [tuple(zip(grid, values, strict=True)) for values in itertools.product(*grid.values())]
 
 
 def cells(grid: Grid, seeds: Sequence[int]) -> list[Cell]:
-    """All runs: combination by combination, seeds ascending.
+    """Return all cells, ordered by combination and then by seed.
 
     Raises:
         UserError: if there are too many.
@@ -138,14 +138,14 @@ def cells(grid: Grid, seeds: Sequence[int]) -> list[Cell]:
 
 
 def check(source: str, overrides: Sequence[str], grid: Grid, seed: int) -> LoadedScenario:
-    """Whether every value of the grid fits some combination of the others; what does not is a mistake.
+    """Check that each grid value is valid in at least one combination.
 
-    Combinations that cannot be are no mistake: they are found when it is their turn, and recorded.
+    Individual invalid combinations are allowed. Their errors are recorded when the sweep reaches them.
 
     Returns:
-        A combination that can be.
+        The scenario of one valid combination.
     Raises:
-        UserError: with what the scenario says about a value that never fits.
+        UserError: with the scenario's error, if a value is invalid in every combination tried.
     """
     good: LoadedScenario | None = None
     tried: dict[tuple[tuple[str, str], ...], LoadedScenario | str] = {}
@@ -166,15 +166,16 @@ def check(source: str, overrides: Sequence[str], grid: Grid, seed: int) -> Loade
 
 
 def seeds_matter(source: str, overrides: Sequence[str], grid: Grid, seeds: Sequence[int]) -> bool:
-    """Whether another seed is another scenario, for some combination: another graph, others' utilities, other
-    faults. Where it is not, runs over seeds are one run several times.
+    """Return whether the seed changes the graph, utilities or faults for some combination.
+
+    If it does not, all seeds repeat the same run.
     """
     for combination in combinations(grid)[:FEW]:
         found = [_load(source, overrides, Cell(combination, seed)) for seed in seeds[:2]]
         drawn = []
         for loaded in found:
             if isinstance(loaded, str) or loaded.spec.faults is not None:
-                return True  # what cannot be loaded is said when it is its turn
+                return True  # faults depend on the seed; load errors are reported when the cell runs
             drawn.append({**loaded.resolved(), "seed": None})
         if drawn[0] != drawn[-1]:
             return True
@@ -182,7 +183,7 @@ def seeds_matter(source: str, overrides: Sequence[str], grid: Grid, seeds: Seque
 
 
 def _with(grid: Mapping[str, tuple[str, ...]], key: str, value: str) -> Iterator[tuple[tuple[str, str], ...]]:
-    """Every combination with this value."""
+    """Yield every combination in which ``key`` has this value."""
     own = [(value,) if k == key else values for k, values in grid.items()]
     for values in itertools.product(*own):
         yield tuple(zip(grid, values, strict=True))
@@ -196,7 +197,7 @@ def _load(source: str, overrides: Sequence[str], cell: Cell) -> LoadedScenario |
 
 
 def typed(grid: Grid) -> dict[str, dict[str, float | int | str]]:
-    """Key -> value as text -> what stands for it in a table: numbers if all of a key's are, else text."""
+    """Map each key's values from text to table entries: numbers if all are numeric, otherwise strings."""
     table: dict[str, dict[str, float | int | str]] = {}
     for key, values in grid.items():
         parsed = [parse_value(value) for value in values]

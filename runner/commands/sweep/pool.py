@@ -1,4 +1,4 @@
-"""Cells over processes. Rows come as they are ready; a killed process takes its cell along, not the sweep."""
+"""Run sweep cells in a process pool that survives killed workers."""
 
 from __future__ import annotations
 
@@ -19,22 +19,22 @@ if TYPE_CHECKING:
     from vicinal.runner.commands.sweep.cell import Row, SweepPlan
     from vicinal.runner.commands.sweep.grid import Cell
 
-# Cells handed out beyond those that are being played, so that no process waits for its next one.
+# Extra cells queued per worker, so that no worker waits for its next cell.
 AHEAD = 1
 
 _stop: Any = None
 
 
 def play_all(plan: SweepPlan, cells: Iterable[Cell], jobs: int) -> Iterator[tuple[Cell, Row]]:
-    """Play every cell; yields each with its row as it ends.
+    """Run every cell, yielding (cell, row) pairs in order of completion.
 
-    A process that is killed (by the system, for memory, say) breaks the pool: the cells it may have held are
-    played again one at a time, and the one that kills its process again has that as its error.
+    A killed worker (out of memory, for example) breaks the pool. The pending cells are then retried one at a
+    time, and a cell whose worker is killed again is recorded as an error.
 
     Args:
-        plan: what is the same for all.
-        cells: in the order in which they are begun.
-        jobs: processes; 1 plays in this one.
+        plan: the settings shared by all cells.
+        cells: the cells, in the order in which to start them.
+        jobs: the number of processes. With 1, cells run in the current process.
     """
     if jobs == 1:
         for cell in cells:
@@ -57,8 +57,10 @@ def play_all(plan: SweepPlan, cells: Iterable[Cell], jobs: int) -> Iterator[tupl
 def _pool(
     plan: SweepPlan, left: Iterator[Cell], jobs: int, lost: list[Cell]
 ) -> Generator[tuple[Cell, Row], None, bool]:
-    """Play what is left in one pool; whether it came to the end. If the pool breaks, ``lost`` gets the cells
-    that it held."""
+    """Run the remaining cells in one pool, and return whether all of them finished.
+
+    If the pool breaks, its pending cells are appended to ``lost``.
+    """
     context = multiprocessing.get_context("spawn")
     stop = context.Event()
     executor = ProcessPoolExecutor(jobs, context, _begin, (stop,))
@@ -79,7 +81,7 @@ def _pool(
                 del waiting[future]
                 yield cell, row
     except BrokenProcessPool:
-        # Some may have ended just before.
+        # Some cells may have finished just before the pool broke.
         for future, cell in waiting.items():
             if future.done() and future.exception() is None:
                 yield cell, future.result()
@@ -87,7 +89,7 @@ def _pool(
                 lost.append(cell)
         return False
     finally:
-        # Also on Ctrl-C, and if whoever takes the rows fails: nobody plays on for minutes.
+        # Stop running cells promptly, including after Ctrl-C or an error in the consumer.
         stop.set()
         executor.shutdown(cancel_futures=True)
 
@@ -102,7 +104,7 @@ def _work(plan: SweepPlan, cell: Cell) -> Row:
     try:
         return work(plan, cell, _stop.is_set)
     except Interrupted:
-        return _killed()  # nobody waits for it any more
+        return _killed()  # the pool is shutting down, so this row is discarded
 
 
 def _killed() -> Row:

@@ -20,12 +20,13 @@ RESAMPLES = 10_000
 
 @dataclass(frozen=True, slots=True)
 class Estimate:
-    """A mean over runs.
+    """The mean of a metric over runs, with its confidence interval.
 
     Attributes:
-        runs: how many have the number.
-        mean, deviation: their mean and standard deviation (n - 1); None without runs, the latter with one.
-        low, high: 95 % confidence interval of the mean; None with fewer than two runs.
+        runs: the number of runs that have the metric.
+        mean: the sample mean, or None without runs.
+        deviation: the sample standard deviation (divisor n - 1), or None with fewer than two runs.
+        low, high: the 95 % confidence interval of the mean, or None with fewer than two runs.
     """
 
     runs: int
@@ -36,15 +37,15 @@ class Estimate:
 
 
 def estimate(values: Sequence[float], interval: str = "student") -> Estimate:
-    """The mean and its interval.
+    """Compute the mean and its 95 % confidence interval.
 
     Args:
-        values: one a run.
-        interval: ``student``: mean -+ t s / sqrt(n), exact if values are normal. ``bootstrap``: between the
-            2.5 and the 97.5 percentile of the means of 10,000 resamples, drawn from a fixed seed; for values
-            that are far from normal, and too narrow for few runs.
+        values: one value per run.
+        interval: ``student`` gives mean -+ t s / sqrt(n), which is exact for normal values. ``bootstrap``
+            gives the 2.5 and 97.5 percentiles of the means of 10,000 resamples with a fixed seed; it suits
+            non-normal values but is too narrow for few runs.
     Raises:
-        ValueError: for another interval.
+        ValueError: if ``interval`` is unknown.
     """
     if interval not in INTERVALS:
         raise ValueError(f"unknown interval {interval!r}; expected {' or '.join(INTERVALS)}")
@@ -65,7 +66,7 @@ def estimate(values: Sequence[float], interval: str = "student") -> Estimate:
 
 def _resampled(x: Vector) -> Vector:
     rng = np.random.default_rng(0)
-    # In slices: 10,000 resamples of 10,000 runs would not fit.
+    # Resample in batches, since 10,000 resamples of 10,000 runs would need too much memory.
     most = max(1, 2_000_000 // len(x))
     means = [
         x[rng.integers(len(x), size=(min(most, RESAMPLES - k), len(x)))].mean(axis=1)
@@ -75,11 +76,11 @@ def _resampled(x: Vector) -> Vector:
 
 
 def student(freedom: int, level: float = LEVEL) -> float:
-    """The t with P(|T| <= t) = level for Student's T with so many degrees of freedom.
+    """Return t such that P(|T| <= t) = level, for Student's T with ``freedom`` degrees of freedom.
 
     With t = sqrt(freedom) tan a the density is cos(a)^(freedom-1), up to a factor; its integral is bisected.
     """
-    # The bulk lies within a few 1/sqrt(freedom); beyond ten of these nothing of a double is left.
+    # Beyond an angle of 10 / sqrt(freedom), the remaining mass is below double precision.
     top = min(math.pi / 2, 10.0 / math.sqrt(freedom)) if freedom > 50 else math.pi / 2
     whole = _integral(freedom, top)
     low, high = 0.0, top
@@ -96,7 +97,7 @@ _NODES, _WEIGHTS = np.polynomial.legendre.leggauss(64)
 
 
 def _integral(freedom: int, end: float) -> float:
-    """Of cos(a)^(freedom-1) from 0 to ``end``."""
+    """Integrate cos(a)^(freedom-1) from 0 to ``end``."""
     angles = 0.5 * end * (_NODES + 1.0)
     return float(0.5 * end * (_WEIGHTS * np.cos(angles) ** (freedom - 1)).sum())
 
@@ -104,16 +105,16 @@ def _integral(freedom: int, end: float) -> float:
 def summarise(
     rows: Sequence[dict[str, Any]], keys: Sequence[str], metrics: Sequence[str], interval: str
 ) -> list[dict[str, Any]]:
-    """One entry for every combination of parameters, in the order in which they come.
+    """Summarise the rows by combination of parameters, in order of first appearance.
 
     Args:
-        rows: of the result.
-        keys: the grid's.
-        metrics: what to estimate.
-        interval: of ``INTERVALS``.
+        rows: the sweep's rows.
+        keys: the grid's keys.
+        metrics: the metrics to estimate.
+        interval: one of ``INTERVALS``.
     Returns:
-        ``parameters``; ``runs``, ``failed`` (with an error), ``broken`` (promise not kept); ``metrics``: name
-        -> ``Estimate``, over the runs that did not fail.
+        For each combination: ``parameters``, the counts ``runs``, ``failed`` (raised an error) and ``broken``
+            (failed a check), and ``metrics``, an ``Estimate`` per metric over the runs without an error.
     """
     groups: dict[tuple[Any, ...], list[dict[str, Any]]] = {}
     for row in rows:

@@ -1,1 +1,1 @@
-"""A run whose agents play on the machines of an existing Dask scheduler: ``vicinal run --workers``."""
+"""``vicinal run --workers``: run agents on the workers of an existing Dask scheduler."""

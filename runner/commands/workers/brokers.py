@@ -1,4 +1,4 @@
-"""The broker of a run on workers: somebody else's, one on this machine, or a server on each machine."""
+"""Set up the broker for a run on Dask workers: external, local, or one server per machine."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
     from vicinal.runner.commands.workers.scheduler import Scheduler
 
-# What --listen takes for a server on each machine.
+# The value of --listen that starts a broker server on each worker machine.
 WORKERS = "workers"
 HERE = "127.0.0.1"
 _DAYS = 365
@@ -35,15 +35,15 @@ _DAYS = 365
 
 @dataclass(frozen=True, slots=True)
 class BrokerEndpoints:
-    """A broker, and how it is reached from where.
+    """A broker's addresses, as seen from this machine and from the workers.
 
     Attributes:
-        address: from this machine, without a user unless it is somebody else's.
-        own: whether it knows the users of this run.
-        files: certificates that agents need, by the names that ``place`` says.
-        servers: machine -> host and port of its own server; none unless there are several.
-        errands: futures of what workers carry out for it.
-        embedded: the one on this machine, if it is ours.
+        address: the address from this machine. It includes credentials only for an external broker.
+        own: whether vicinal started the broker with this run's users.
+        files: the certificates that agents need, under the file names that ``place`` uses.
+        servers: the host and port of each machine's server; empty unless the broker is a cluster.
+        errands: the futures of the worker tasks that run the servers.
+        embedded: the embedded broker on this machine, if any.
     """
 
     address: Address
@@ -54,7 +54,10 @@ class BrokerEndpoints:
     embedded: EmbeddedBroker | None = None
 
     def place(self, machine: str) -> dict[str, Any]:
-        """An ``Address.place`` for agents on a machine: their own server first, files by their names."""
+        """Return the ``Address.place`` for agents on a machine, preferring that machine's server.
+
+        Certificates are given by their names in ``files``.
+        """
         place = self.address.place()
         names = {key: f"{key}.pem" for key in ("ca", "cert", "key") if place[key] is not None}
         host, port = self.servers.get(machine, (self.address.host, self.address.port))
@@ -63,7 +66,7 @@ class BrokerEndpoints:
 
 
 def somebody_elses(address: Address) -> BrokerEndpoints:
-    """A broker that others keep, over TLS with copies of the user's files."""
+    """Return the endpoints of an external broker, with copies of the user's TLS files."""
     paths = {key: getattr(address, key) for key in ("ca", "cert", "key")}
     try:
         files = {f"{key}.pem": Path(path).read_bytes() for key, path in paths.items() if path is not None}
@@ -75,10 +78,10 @@ def somebody_elses(address: Address) -> BrokerEndpoints:
 async def embedded(
     stack: AsyncExitStack, run: str, grants: Sequence[access.Grant], listen: str, server: Any, port: int
 ) -> BrokerEndpoints:
-    """One on this machine; over TLS unless nobody else can reach it.
+    """Start a broker on this machine. It uses TLS unless it listens on loopback.
 
     Raises:
-        UserError: if it cannot listen there.
+        UserError: if the broker cannot listen on the given address.
     """
     identity, files = None, {}
     if not _is_loopback(listen):
@@ -103,17 +106,17 @@ async def on_machines(
     *,
     restart: bool,
 ) -> BrokerEndpoints:
-    """A server on each machine, as one broker.
+    """Start a broker cluster with one server on each worker machine.
 
     Args:
-        stack: takes what is to be cleared away here.
-        run: its id.
-        grants: the users.
-        machines: address of each -> a worker there, which is to start the server.
-        scheduler: whose workers these are.
-        restart: whether a server that was killed is started again.
+        stack: receives the clean-up callbacks.
+        run: the run's id.
+        grants: the broker's users.
+        machines: for each machine's address, the worker that starts its server.
+        scheduler: the workers' scheduler.
+        restart: whether to restart a killed server.
     Raises:
-        UserError: if a server cannot be started, or reached from here.
+        UserError: if a server cannot be started, or cannot be reached from this machine.
     """
     ports = {}
     for machine, worker in machines.items():
@@ -149,10 +152,10 @@ async def on_machines(
 
 
 async def _until_ready(address: Address, serving: Any) -> None:
-    """Connect to a server, over and over, until it accepts it.
+    """Retry connecting to a server until it accepts a connection.
 
     Raises:
-        UserError: if it ends before, or does not for long.
+        UserError: if the server exits or the start timeout expires.
     """
     deadline, said = time.monotonic() + START_TIMEOUT, ""
     while time.monotonic() < deadline:
@@ -173,7 +176,7 @@ async def _until_ready(address: Address, serving: Any) -> None:
 
 
 def _kept(stack: AsyncExitStack, certificate: bytes) -> str:
-    """A file with it, for connections from this machine."""
+    """Write a CA certificate to a temporary file for local connections, and return its path."""
     path = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="vicinal-"))) / CA
     path.write_bytes(certificate)
     return str(path)

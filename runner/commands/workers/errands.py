@@ -1,8 +1,8 @@
-"""What runs on a worker's machine: a process that carries agents, or one server of the broker.
+"""Dask tasks that run an agent process or a broker server on a worker's machine.
 
-Dask cannot interrupt a task that has begun. These look now and then whether they are still wanted: until the
-command says that the run is over, or the scheduler withdraws the task because the command has gone, or the
-worker leaves. They take no slot from other tasks. A worker that dies takes its processes with it.
+Dask cannot interrupt a running task, so these tasks poll for a reason to stop: the command has ended the run,
+the scheduler has cancelled the task because the command is gone, or the worker is closing. They occupy no
+task slot. If a worker dies, its processes end too.
 """
 
 from __future__ import annotations
@@ -34,23 +34,23 @@ if TYPE_CHECKING:
     from vicinal.broker.access import Grant
 
 LOOK_EVERY = 0.25
-# How long a broker may take to accept a connection, and agents to say goodbye.
+# Timeouts in seconds for connecting to the broker and for the agents' orderly shutdown.
 REACH, GOODBYE = 10.0, 5.0
 CA = "ca.pem"
-_QUOTED = 500  # characters of what a process has said last
+_QUOTED = 500  # number of trailing characters of a process's stderr to include in an error
 
-# Of this worker: run -> how many of its errands are under way, and the runs that are over.
+# State of this worker: the number of active tasks per run, and the runs that have ended.
 _under_way: Counter[str] = Counter()
 _over: set[str] = set()
 
 
 @dataclass(frozen=True, slots=True)
 class TaskExit:
-    """How an errand ended that was still wanted.
+    """The exit status of a worker task that ended prematurely.
 
     Attributes:
-        code: of a process; negative for a signal, by which it can be started again.
-        said: why, in words.
+        code: the process's exit code. It is negative after a signal, in which case a restart is allowed.
+        said: a description of the cause.
     """
 
     code: int
@@ -58,18 +58,18 @@ class TaskExit:
 
 
 def pack(message: Mapping[str, Any]) -> bytes:
-    """A start message on its way: of 1,000 agents it is a tenth as large."""
+    """Compress a start message for transfer. With 1,000 agents it shrinks to a tenth."""
     return zlib.compress(json.dumps(message).encode(), 1)
 
 
 def play(run: str, message: bytes, files: Mapping[str, bytes], durable: bool) -> TaskExit | None:
-    """Carry agents in a process, until they are wanted no more.
+    """Run agents in a subprocess until the run ends or the task is cancelled.
 
     Args:
-        run: its id.
-        message: the start message, packed. Its paths of certificates are names in ``files``.
-        files: certificates and modules of the user's.
-        durable: whether each agent gets a store, which a later process on this machine finds.
+        run: the run's id.
+        message: the compressed start message. Its certificate paths are keys of ``files``.
+        files: the certificates and the user's modules, by file name.
+        durable: whether each agent gets a store that a later process on this machine can reopen.
     """
     from distributed import get_worker
 
@@ -96,10 +96,10 @@ def play(run: str, message: bytes, files: Mapping[str, bytes], durable: bool) ->
                 stdout=subprocess.DEVNULL,
                 stderr=said,
                 cwd=folder,
-                start_new_session=True,  # Ctrl-C in the terminal of a worker is for the worker
+                start_new_session=True,  # Ctrl-C in the worker's terminal must reach only the worker
             )
             assert process.stdin is not None
-            # Without an end of its standard input that is open the process ends at once.
+            # The agent process exits as soon as its standard input is closed.
             with contextlib.suppress(BrokenPipeError), process.stdin:
                 process.stdin.write(json.dumps(start).encode() + b"\n")
                 process.stdin.flush()
@@ -125,15 +125,15 @@ def serve(
     papers: tuple[bytes, ...] | None,
     restart: bool,
 ) -> TaskExit | None:
-    """Be one server of the broker, until it is wanted no more.
+    """Run one server of the broker cluster until the run ends or the task is cancelled.
 
     Args:
-        run: its id.
-        grants: the users.
-        host, port: where clients reach it.
-        member: which server it is.
-        papers: its certificate, its key and the certificate that signed them; None: it speaks no TLS.
-        restart: whether it is started again when it was killed.
+        run: the run's id.
+        grants: the broker's users.
+        host, port: the address for client connections.
+        member: the server's cluster configuration.
+        papers: the server's certificate, its key and the CA certificate, or None to disable TLS.
+        restart: whether to restart the server if it is killed.
     """
     with _errand(run) as wanted, tempfile.TemporaryDirectory(prefix="vicinal-") as name:
         open_files.allow(len(grants), 1)
@@ -160,10 +160,10 @@ async def _serve(broker: EmbeddedBroker, wanted: Callable[[], bool], restart: bo
 
 
 def free_ports(host: str, count: int) -> list[int]:
-    """Ports that nobody listens on here.
+    """Return ``count`` unused TCP ports on this machine.
 
     Raises:
-        OSError: if the address is none of this machine's.
+        OSError: if ``host`` is not an address of this machine.
     """
     with contextlib.ExitStack() as stack:
         family = socket.AF_INET6 if ":" in host else socket.AF_INET
@@ -174,9 +174,9 @@ def free_ports(host: str, count: int) -> list[int]:
 
 
 async def end(run: str, dask_worker: Any) -> None:
-    """End what runs here of a run, and wait for it; its stores go, too. Dask gives the worker."""
+    """Stop a run's tasks on this worker, wait, and delete its stores. Dask supplies ``dask_worker``."""
     _over.add(run)
-    while _under_way[run]:  # noqa: ASYNC110  # of other threads, which look as often
+    while _under_way[run]:  # noqa: ASYNC110  # the tasks run in other threads, so poll
         await asyncio.sleep(LOOK_EVERY / 5)
     del _under_way[run]
     await asyncio.to_thread(shutil.rmtree, _stores(run, dask_worker), ignore_errors=True)
@@ -184,7 +184,7 @@ async def end(run: str, dask_worker: Any) -> None:
 
 @contextlib.contextmanager
 def _errand(run: str) -> Iterator[Callable[[], bool]]:
-    """Leave the slot to other tasks; whether this one is still wanted."""
+    """Release the task's Dask slot, and yield a function that returns whether to keep running."""
     from distributed import Status, get_worker, secede
 
     worker = get_worker()
@@ -204,8 +204,11 @@ def _errand(run: str) -> Iterator[Callable[[], bool]]:
 
 
 def _first(stores: Path) -> bool:
-    """Whether this errand was not begun before: Dask begins it again where a worker comes back under the
-    address of one that died, and does not say so; its agents are in a later life then."""
+    """Return whether this is the task's first execution.
+
+    Dask silently reruns a task if a worker restarts at the same address. The agents must then start as a new
+    incarnation.
+    """
     from distributed import get_worker
 
     try:
@@ -216,12 +219,12 @@ def _first(stores: Path) -> bool:
 
 
 def _stores(run: str, worker: Any) -> Path:
-    """Beside the folders of all workers of this machine: one that takes the place of another finds them."""
+    """Return the run's store directory, next to the workers' own so that a replacement worker finds it."""
     return Path(worker.local_directory).parent / f"vicinal-{run}"
 
 
 def _made(folder: Path, *, new: bool = False) -> Path:
-    folder.parent.parent.mkdir(mode=0o700, exist_ok=True)  # the only mode that counts
+    folder.parent.parent.mkdir(mode=0o700, exist_ok=True)  # this mode protects all subdirectories
     folder.mkdir(parents=True, exist_ok=not new)
     return folder
 
@@ -232,11 +235,11 @@ def _agents(start: Mapping[str, Any]) -> list[str]:
 
 def _lay(folder: Path, files: Mapping[str, bytes]) -> None:
     for name, content in files.items():
-        (folder / name).write_bytes(content)  # the folder is its owner's alone
+        (folder / name).write_bytes(content)  # only the owner can access the directory
 
 
 def _unreachable(place: Mapping[str, Any]) -> str:
-    """Why no server of the broker can be reached from here; "" if one can."""
+    """Return an error message if no broker server is reachable from here, otherwise an empty string."""
     said = ""
     for host, port in [(place["host"], place["port"]), *place.get("others", ())]:
         try:

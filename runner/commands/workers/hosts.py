@@ -1,4 +1,4 @@
-"""The processes that carry the agents, each on a worker: placed, watched, and placed again when lost."""
+"""Start agent processes on Dask workers, monitor them, and restart those that are lost."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ LOOK_EVERY = 0.5
 
 @dataclass(slots=True)
 class _HostPlacement:
-    """Where a host is: the worker, which life it is, and the future of its end."""
+    """A host's worker, its incarnation number, and the future of its task."""
 
     worker: str
     life: int
@@ -33,17 +33,17 @@ class _HostPlacement:
 
 
 class WorkerHosts:
-    """The hosts of one run.
+    """The supervisor of a run's hosts (agent processes) on Dask workers.
 
     Args:
-        scheduler: whose workers carry them.
-        run: its id.
-        shares: host -> its agents.
-        message_for: gives the start message of a host, called with (host, life, machine).
-        files: that its process needs.
+        scheduler: the workers' scheduler.
+        run: the run's id.
+        shares: the agents of each host.
+        message_for: a function that returns the start message for (host, incarnation, machine).
+        files: the files that each host needs.
         durable: whether agents have stores.
-        restart: whether one that was killed, or lost with its worker, is started again.
-        warn: called with what the user should know.
+        restart: whether to restart a host that is killed or loses its worker.
+        warn: called with each warning.
     """
 
     def __init__(
@@ -64,13 +64,13 @@ class WorkerHosts:
         self._seats: list[_HostPlacement] = []
 
     async def keep(self, workers: Sequence[str], run_dir: Path) -> None:
-        """Place every host, and see to it that it stays somewhere, for ever.
+        """Start every host and keep it running until this coroutine is cancelled.
 
         Args:
-            workers: of each host.
-            run_dir: where absences are written down.
+            workers: the initial worker of each host.
+            run_dir: the run directory, in which outages are logged.
         Raises:
-            RunFailed: if one has ended that is not to be started again, or the scheduler has gone.
+            RunFailed: if a host ends and may not be restarted, or the scheduler is unreachable.
         """
         journal = Journal(run_dir, self._warn)
         self._seats = [self._placed(host, worker, 0) for host, worker in enumerate(workers)]
@@ -84,11 +84,11 @@ class WorkerHosts:
                     ended = await seat.ending
                 else:
                     continue
-                if there:  # one may be on its way
+                if there:  # with no workers left, wait for one to join
                     self._again(host, seat, ended, list(there), journal)
 
     async def end(self) -> None:
-        """End them all."""
+        """Stop all hosts."""
         await self._scheduler.end(self._run, [seat.ending for seat in self._seats], errands.end)
 
     def _again(
@@ -110,8 +110,7 @@ class WorkerHosts:
         journal.note("back", f"{names} started again", share)
 
     def _next(self, seat: _HostPlacement, there: list[str]) -> str:
-        """On the same machine if there is a worker left, where its agents find their stores; else on the one
-        that has least to carry."""
+        """Choose the least loaded worker, preferring the host's previous machine, which has its stores."""
         carried = Counter(other.worker for other in self._seats)
         before = machine(seat.worker)
         return min(there, key=lambda worker: (machine(worker) != before, carried[worker], worker))

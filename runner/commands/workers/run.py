@@ -1,7 +1,7 @@
-"""Play a scenario on the workers of a Dask scheduler, record and judge it here.
+"""Run a scenario on Dask workers, and record and evaluate it locally.
 
-The agents' processes are those of a compose project: nobody tells them when to stop, and they publish what
-came of them. This end hears it, as ``vicinal record`` does.
+As in a Compose project, the agents stop by themselves and publish their final reports. This process collects
+the reports as ``vicinal record`` does.
 """
 
 from __future__ import annotations
@@ -45,17 +45,17 @@ if TYPE_CHECKING:
 async def run_on_workers(
     loaded: LoadedScenario, url: str, listen: str | None, options: api.Options
 ) -> Result:
-    """Run a scenario on the machines of a scheduler; cancelling it ends everything that was placed.
+    """Run a scenario on a scheduler's workers. Cancellation stops all remote processes.
 
     Args:
         loaded: the scenario.
-        url: of the scheduler, ``dask://HOST:PORT``.
-        listen: address of this machine for the embedded broker; "workers": a server on each of their
-            machines. None: nobody else reaches it.
-        options: as for every run.
+        url: the scheduler's address, ``dask://HOST:PORT``.
+        listen: a local address for the embedded broker, "workers" for a server on each worker machine, or
+            None for loopback.
+        options: the common run options.
     Raises:
-        UserError: something asked for cannot be done.
-        RunFailed: the run did not come to its end.
+        UserError: if the options are invalid or the workers cannot be used.
+        RunFailed: if the run does not finish.
     """
     address = _checked(loaded, listen, options)
     run = directory.new_run_id(str(loaded.spec.name))
@@ -65,7 +65,7 @@ async def run_on_workers(
         if not there:
             raise UserError(f"--workers {url}: the scheduler has no workers; start some with `dask worker`")
         await scheduler.check(list(there))
-        # Neighbouring hosts stand on the same machine.
+        # Sort by machine so that consecutive hosts share a machine.
         threads = [worker for worker in sorted(there, key=machine) for _ in range(there[worker])]
         count = options.hosts or min(len(threads), len(loaded.agents))
         shares = distribute(loaded.agents, count, loaded.graph)
@@ -93,7 +93,7 @@ async def run_on_workers(
         )
         stack.push_async_callback(hosts.end)
         seats = [threads[host * len(threads) // count] for host in range(count)]
-        # The one user of somebody else's broker may write, and is not to be found in a file.
+        # An external broker's single user has write access, so do not store its password for the page.
         onlookers = ("recorder", "judge", "observer") if reached.own else ("recorder", "judge")
         access_of = {name: credentials(grants[name], reached.address, reached.own) for name in onlookers}
         return await observe.observe(
@@ -117,10 +117,10 @@ async def run_on_workers(
 
 
 def _checked(loaded: LoadedScenario, listen: str | None, options: api.Options) -> Address | None:
-    """The broker that is asked for; None: the embedded one.
+    """Validate the options. Return the external broker's address, or None for the embedded broker.
 
     Raises:
-        UserError: if what is asked for does not go together.
+        UserError: if the options are incompatible.
     """
     if loaded.spec.faults is not None:
         raise UserError("[faults]: fault injection is not supported with --workers; remove the section")
@@ -142,7 +142,7 @@ async def _broker(
     scheduler: Scheduler,
     workers: Mapping[str, int],
 ) -> BrokerEndpoints:
-    """What was asked for, there before any agent is."""
+    """Start the requested broker, or test the external one, before any agent starts."""
     spec = loaded.spec.broker
     if address is not None:
         try:
@@ -166,7 +166,7 @@ def _grants(
     *,
     shared: bool,
 ) -> dict[str, access.Grant]:
-    """The users of the broker by name: as in every run, but agents may report over it, and a judge hears."""
+    """Return the usual broker users by name, with permission to publish reports, plus a judge user."""
     grants = grants_of(run, parts, shares, shared, parties)
     reports = (
         {f"host-{host}": share for host, share in enumerate(shares)}
@@ -192,7 +192,7 @@ def _message(
     life: int,
     machine: str,
 ) -> dict[str, Any]:
-    """What a host is told in its so-manieth life, on this machine. Paths and stores it finds by itself."""
+    """Build the start message for one incarnation of a host. The worker fills in paths and stores."""
     share, user = shares[host], f"host-{host}"
     shared = credentials(grants[user], reached.address, reached.own) if user in grants else None
     own = {
@@ -210,7 +210,7 @@ def _message(
         stores={},
         sync=loaded.spec.recovery.durable == "round",
         import_path=[],
-        patient=True,  # it has been reached from there; a connection that fails now is a machine that is busy
+        patient=True,  # reachability is tested first, so a failed connection means a busy machine
     )
     party = {"party": parties[host].start} if parties is not None else {}
     return {**message, **party, "life": life, "watched": True}
@@ -224,7 +224,7 @@ async def _beside(
     options: api.Options,
     run_dir: Path,
 ) -> None:
-    """Keep the agents' processes, and the broker if it is here, until the run is over."""
+    """Supervise the agent processes, and the local broker if any, until the run ends."""
     tasks = [asyncio.create_task(hosts.keep(workers, run_dir), name="hosts")]
     if reached.embedded is not None:
         journal, revive = Journal(run_dir, options.warn), loaded.spec.recovery.restart

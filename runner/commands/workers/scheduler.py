@@ -1,4 +1,4 @@
-"""An existing Dask scheduler and the workers that it has, in the few words that a run needs."""
+"""A minimal client for an existing Dask scheduler and its workers."""
 
 from __future__ import annotations
 
@@ -18,18 +18,18 @@ if TYPE_CHECKING:
 
 SCHEMES = {"dask": "tcp", "dask+tls": "tls"}
 PORT = 8786
-# How long a scheduler may take to answer, and workers to end what they carry.
+# Timeouts in seconds for a scheduler's reply and for workers to stop their tasks.
 ANSWER, ENDING = 5.0, 20.0
 
 
 class Scheduler:
-    """A connection to a scheduler; an async context manager.
+    """A connection to a Dask scheduler, used as an async context manager.
 
     Args:
-        url: ``dask://HOST[:PORT]``, or ``dask+tls://`` with the certificates of Dask's own configuration.
-        warn: called with what the user should know.
+        url: ``dask://HOST[:PORT]``, or ``dask+tls://`` to use the certificates in Dask's configuration.
+        warn: called with each warning.
     Raises:
-        UserError: if it is no such URL, or the package ``distributed`` is not installed.
+        UserError: if the URL is invalid or the package ``distributed`` is not installed.
     """
 
     def __init__(self, url: str, warn: Callable[[str], None]) -> None:
@@ -44,7 +44,7 @@ class Scheduler:
             import distributed
         except ImportError:
             raise UserError("--workers needs the package distributed: pip install 'vicinal[dask]'") from None
-        # What it logs besides is said here, in one line.
+        # Silence Dask's logging. This class reports each failure in one line.
         for name in ("distributed", "distributed.client"):
             logging.getLogger(name).setLevel(logging.CRITICAL)
         self._distributed: Any = distributed
@@ -57,10 +57,10 @@ class Scheduler:
             self._address, asynchronous=True, set_as_default=False, timeout=ANSWER, name="vicinal"
         )
         try:
-            with warnings.catch_warnings(action="ignore"):  # of versions, of which one matters here
-                async with asyncio.timeout(2 * ANSWER):  # what is no scheduler may never answer
+            with warnings.catch_warnings(action="ignore"):  # Dask's version warnings; see check()
+                async with asyncio.timeout(2 * ANSWER):  # a service other than Dask may never reply
                     await client
-        except (OSError, TimeoutError, ValueError, TypeError) as error:  # the last without certificates
+        except (OSError, TimeoutError, ValueError, TypeError) as error:  # TypeError: no certificates
             await client.close(timeout=0.1)
             raise UserError(
                 f"--workers {self.url}: no Dask scheduler answers there ({_line(error)}); check the "
@@ -75,10 +75,10 @@ class Scheduler:
         await self._client.close(timeout=ANSWER)
 
     async def workers(self) -> dict[str, int]:
-        """The workers that are there: address -> how many threads each offers.
+        """Return the number of threads of each connected worker, by address.
 
         Raises:
-            RunFailed: if the scheduler has gone.
+            RunFailed: if the scheduler is unreachable.
         """
         try:
             async with asyncio.timeout(ANSWER):
@@ -90,10 +90,10 @@ class Scheduler:
         return found
 
     async def check(self, workers: Sequence[str]) -> None:
-        """See whether workers have this version of the package.
+        """Check that the workers have the same version of vicinal as this process.
 
         Raises:
-            UserError: naming one that has not.
+            UserError: if a worker lacks vicinal or has another version.
         """
         mine = version("vicinal")
         for worker, found in (
@@ -106,22 +106,22 @@ class Scheduler:
                 )
 
     async def each(self, function: Callable[..., Any], *arguments: Any, workers: Sequence[str]) -> Any:
-        """What a function gives on each of these workers, at once: worker -> its value, or its error."""
+        """Call a function on these workers concurrently. Return each worker's value or exception."""
         return await self._client.run(function, *arguments, workers=list(workers), on_error="return")
 
     def place(self, worker: str, name: str, function: Callable[..., Any], *arguments: Any) -> Any:
-        """Have one worker carry out an errand; the future of its value, which stays open if it is lost."""
+        """Submit a task to one worker and return its future, which stays pending if the worker is lost."""
         return self._client.submit(
             function, *arguments, key=name, workers=[worker], allow_other_workers=False, pure=False
         )
 
     async def end(self, run: str, errands: Sequence[Any], function: Callable[..., Any]) -> None:
-        """Withdraw errands and wait until the workers have ended them.
+        """Cancel tasks and wait until the workers have stopped them.
 
         Args:
-            run: whose errands these are.
-            errands: futures.
-            function: ends what a worker has of a run.
+            run: the id of the run that the tasks belong to.
+            errands: the tasks' futures.
+            function: called on each worker to clean up the run.
         """
         try:
             async with asyncio.timeout(ENDING):
@@ -138,7 +138,7 @@ class Scheduler:
 
 
 def machine(worker: str) -> str:
-    """The address by which the other workers know a worker's machine."""
+    """Return the host name or IP address in a worker's address."""
     return urlsplit(worker).hostname or worker
 
 
