@@ -1,4 +1,4 @@
-"""Small forgeries of a run directory, each in one place; and a copy of a directory to forge."""
+"""Helpers that copy a run directory and tamper with individual values in it."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ if TYPE_CHECKING:
 
 
 def copied(directory: Path, to: Path) -> Path:
-    """A run directory to be forged."""
+    """Copy a run directory so that a test can modify it."""
     shutil.copytree(directory, to)
     return to
 
 
 def accounts(directory: Path, change: Callable[[dict[str, dict[str, Any]]], None]) -> None:
-    """Forge what agents have reported."""
+    """Apply ``change`` to the agents' stored final reports."""
     path = directory / "accounts.jsonl"
     every = {account["agent"]: account for account in map(json.loads, path.read_text().splitlines())}
     change(every)
@@ -32,11 +32,12 @@ def accounts(directory: Path, change: Callable[[dict[str, dict[str, Any]]], None
 def measurement(
     directory: Path, name: str, change: Callable[[list[int]], dict[tuple[int, str], float]]
 ) -> None:
-    """Forge numbers of the record.
+    """Alter values in the stored telemetry.
 
     Args:
-        name: of the measurement.
-        change: gets the rounds in which it was made, ascending; returns (round, agent) -> what to add.
+        name: the measurement's name.
+        change: takes the sorted rounds of the measurement and returns the offset to add for each (round,
+            agent).
     """
     path = directory / "telemetry.parquet"
     table = pq.read_table(path)
@@ -53,7 +54,7 @@ def measurement(
 
 
 def value(directory: Path, name: str, round_: int, agent: str) -> float:
-    """A number of the record."""
+    """Return one value from the stored telemetry."""
     table = pq.read_table(directory / "telemetry.parquet").to_pylist()
     (found,) = [r["value"] for r in table if (r["name"], r["round"], r["agent"]) == (name, round_, agent)]
     return float(found)

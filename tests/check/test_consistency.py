@@ -1,4 +1,4 @@
-"""The lines of ``vicinal check`` that apply to every mechanism."""
+"""Test the checks of ``vicinal check`` that apply to every mechanism."""
 
 from __future__ import annotations
 

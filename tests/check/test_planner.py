@@ -1,4 +1,4 @@
-"""The second account of the optimum, and how exact it says that it is."""
+"""Test the independent convex program for the optimum, and its error bounds."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def numbers(rng, k, low, high):
 
 
 def drawn(seed, agents, goods):
-    """Utilities of all families in turn."""
+    """Return random utility specifications, cycling through the utility families."""
     rng = np.random.default_rng(seed)
     specs = {}
     for n in range(agents):
@@ -99,7 +99,7 @@ def test_the_bound_on_the_distance_to_the_optimum_is_one(seed, size):
     ids=lambda spec: f"{spec['family']}-{spec.get('alpha', '')}",
 )
 def test_a_link_is_shared_where_slopes_are_equal(spec):
-    """Against a logarithm of known slope: at the optimum of one link both slopes are its price."""
+    """When two agents share a link optimally, their marginal values per unit of capacity are equal."""
     other = {"family": "log", "w": 2.0, "s": 1.0}
     link = LinkConstraint("l", 3.0, {"a": 1.0, "b": 2.0})
     sides = {

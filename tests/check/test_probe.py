@@ -1,4 +1,4 @@
-"""``--probe`` passes at a broker that enforces the graph, and fails at one that lets something by."""
+"""Test that ``--probe`` passes if the broker enforces the graph and fails on excess permissions."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def users(loaded):
 
 
 async def probed(loaded, agents, leak=None):
-    """Probe a broker whose permissions are those of the graph but for ``leak``, which changes one grant."""
+    """Probe a broker with the graph's permissions. ``leak`` optionally modifies the grant of agent a00."""
     witness = access.recorder_grant(RUN)
     grants = [leak(user.grant) if leak and i == "a00" else user.grant for i, user in agents.items()]
     async with EmbeddedBroker([*grants, witness]) as broker:
@@ -56,7 +56,8 @@ LEAKS = {
 async def test_whatever_a_broker_lets_by_is_named(ring, leak):
     more, complaint = LEAKS[leak]
     if leak == "reads what is private":
-        # The first neighbour of a01 is a00 itself; of a03, whom a00 does not hear, it is a02.
+        # The probe sends direct messages only to an agent's first neighbour. For a01 that is a00 itself, so
+        # leak the messages from a03 to a02 instead.
         more = {"subscribe": (topics.to(RUN, "a03", "a02"),)}
 
     def leaky(grant):

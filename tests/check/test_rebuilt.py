@@ -1,4 +1,4 @@
-"""Everybody's side found anew, and the search for deviations."""
+"""Test the central reconstruction of each agent's contract, and the search for profitable deviations."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def test_the_nash_message_is_everybodys_best_response_and_gives_the_optimum(case
 
 
 def test_the_search_alone_comes_near_to_the_best_response(case):
-    """From a message that is wrong in its demand, without being told the best response."""
+    """Start the search from a message with a wrong demand, without the closed-form best response."""
     rebuilt, nash, _ = case
     agent = sorted(nash)[1]
     contract, view = rebuilt.contracts[agent], rebuilt.view(agent, nash)

@@ -1,4 +1,4 @@
-"""Each line of ``vicinal check`` passes on what was recorded, and fails, alone, on a matching forgery."""
+"""Test that each check passes on a genuine run, and that tampering fails exactly the matching checks."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ KINDS = {
 
 @pytest.fixture(scope="module")
 def recorded(tmp_path_factory):
-    """Runs, each played once."""
+    """Return a function that runs a scenario once and caches its run directory."""
     made = {}
 
     def of(name, overrides=()):
@@ -53,7 +53,7 @@ def recorded(tmp_path_factory):
 
 @pytest.fixture
 def main_job(recorded, tmp_path):
-    """A copy of the record of the main job, to be forged."""
+    """Return a copy of a recorded binary-tree-31 run to tamper with."""
     return tampering.copied(recorded("binary-tree-31"), tmp_path / "forged")
 
 
@@ -78,13 +78,13 @@ def test_what_the_run_says_of_itself_is_not_believed(main_job):
 
 
 def softest(evidence):
-    """Two agents whose utilities are the least curved."""
+    """Return the two agents whose utilities have the least curvature."""
     curved = {i: build(u).curvature[1].max() for i, u in evidence.loaded.utilities.items()}
     return sorted(curved, key=curved.__getitem__)[:2]
 
 
 def test_a_trade_at_the_market_price_fails_efficiency(main_job):
-    """Nobody loses more than the square of what is traded, and what is handed out is the same in sum."""
+    """A small trade keeps the total allocation and changes payoffs only to second order."""
     one, other = softest(gather(main_job))
 
     def trade(accounts):
@@ -99,7 +99,7 @@ def test_a_trade_at_the_market_price_fails_efficiency(main_job):
 
 def test_a_proxy_that_nobody_reads_fails_the_nash_message_alone(main_job):
     def repeat_wrongly(accounts):
-        # A leaf of the tree: on no shortest way, so only its own tax tells, by the square.
+        # No shortest path uses a leaf's proxy, so the error affects only its own tax, quadratically.
         accounts["a30"]["result"]["message"][1][0] += 2e-5
 
     tampering.accounts(main_job, repeat_wrongly)
@@ -253,7 +253,7 @@ def test_money_that_vanishes_from_a_network_fails_taxes_alone(corn):
 
 
 def test_a_tax_that_is_off_by_a_tenth_of_the_accuracy_fails_taxes_and_the_payoff(corn):
-    # Accounts are settled to rounding, whatever the accuracy of allocations (1e-6 here), and so are payoffs.
+    # Taxes and payoffs must be exact up to rounding, regardless of the allocation tolerance (1e-6 here).
     def overcharge(accounts):
         accounts["a1"]["result"]["tax"] += 1e-7
 

@@ -1,4 +1,4 @@
-"""Projects written for the tests, and one of them carried out."""
+"""Fixtures that generate Compose projects and run one of them without Docker."""
 
 from __future__ import annotations
 
@@ -23,12 +23,12 @@ TREE = DEMOS / "tree-7" / "scenario.toml"
 
 @pytest.fixture
 def compose(tmp_path: Path) -> Callable[..., Project]:
-    """Write the tree of seven, or another scenario, as a project below ``tmp_path``."""
+    """Return a function that writes a project in ``tmp_path``, by default for the tree-7 demo."""
 
     def written(
         *overrides: str, out: str = "project", scenario: Path | None = None, **wishes: object
     ) -> Project:
-        # The demo is started again if killed, which is one of the ways in which projects differ.
+        # The demo enables restarts. Disable them so that tests can cover both settings.
         loaded = (
             load_scenario(TREE, ("recovery.restart=false", *overrides))
             if scenario is None
@@ -41,7 +41,7 @@ def compose(tmp_path: Path) -> Callable[..., Project]:
 
 @pytest.fixture(scope="package")
 def mosquitto() -> None:
-    """Skips where there is none, or not the client that its health check asks with."""
+    """Skip the test unless Mosquitto and mosquitto_sub, which its health check uses, are installed."""
     try:
         find_server("mosquitto")
     except BrokerError as error:
@@ -52,9 +52,9 @@ def mosquitto() -> None:
 
 @pytest.fixture(scope="package")
 def judged(mosquitto: None, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Deployment]:
-    """The tree of seven after its run: the recorder has judged it and exited; broker and agents stay.
+    """Yield the tree-7 demo after the recorder has exited, with the broker and agents still running.
 
-    Guests are let in with a password, and a page shows the run; nothing else differs from the demo.
+    Unlike the demo, this project has a guest password and a web page.
     """
     loaded = load_scenario(TREE, ["record.plot=false"])
     folder = tmp_path_factory.mktemp("compose")
@@ -66,11 +66,11 @@ def judged(mosquitto: None, tmp_path_factory: pytest.TempPathFactory) -> Iterato
         yield deployment
         deployment.stop()
         codes = {service: process.returncode for service, process in deployment.processes.items()}
-        assert set(codes.values()) == {0}, codes  # told to end, everybody ends in order
+        assert set(codes.values()) == {0}, codes  # every service exits cleanly on SIGTERM
 
 
 @pytest.fixture(scope="package")
 def emptied(judged: Deployment) -> Deployment:
-    """The same once the agents have been told to end: the broker alone, for tests who connect as agents."""
+    """Return the finished deployment with its agents stopped, so that tests can connect as agents."""
     judged.stop(*(service for service in judged.processes if service.startswith("agent-")))
     return judged

@@ -1,7 +1,7 @@
-"""A compose project carried out without Docker: each service's own command, as a process with its own files.
+"""Run a Compose project without Docker, starting each service's command as a local process.
 
-Every process finds in a folder of its own what its container would find in /run/secrets, and nothing else.
-Paths, ports and the broker's name are rewritten; commands, configuration and contents are as generated.
+Each process gets a directory with exactly the secrets that its container would have. Only paths, ports and
+host names are rewritten; commands and configuration are otherwise used as generated.
 """
 
 from __future__ import annotations
@@ -24,17 +24,17 @@ from vicinal.broker.embedded import find_server
 if TYPE_CHECKING:
     from vicinal.runner.commands.compose.project import Project
 
-# After so long nothing will come any more: ten times what a loaded machine takes.
+# Timeout in seconds, ten times the duration on a loaded machine.
 WAIT = 60.0
 
 
 class Deployment:
-    """A project and its processes.
+    """A Compose project whose services run as local processes.
 
     Attributes:
-        document: the compose file, read back.
-        ports: the broker's ports, as in the file -> here.
-        processes: service -> its process.
+        document: the parsed compose file.
+        ports: the local port that replaces each port in the file.
+        processes: each service's process.
     """
 
     def __init__(self, project: Project) -> None:
@@ -42,7 +42,7 @@ class Deployment:
         self.document: dict[str, Any] = yaml.safe_load((project.out / "compose.yaml").read_text())
         self.ports = {port: _free_port() for port in (8883, 8884, 8885, 8886, 8230)}
         self.processes: dict[str, subprocess.Popen[str]] = {}
-        # Not pytest's own folder: the broker runs as somebody who may not look into that.
+        # Avoid pytest's temporary directory, which the broker's user cannot access.
         self.root = Path(tempfile.mkdtemp(prefix="vicinal-deployment-"))
         self.root.chmod(0o755)
 
@@ -55,10 +55,10 @@ class Deployment:
         finally:
             shutil.rmtree(self.root)
 
-    # -- what Docker would do --------------------------------------------------------------------------
+    # -- Emulation of Docker commands --
 
     def up(self, service: str) -> subprocess.Popen[str]:
-        """Start a service; a second time if it has ended."""
+        """Start a service, or restart it if it has ended."""
         definition, folder = self.document["services"][service], self.folder(service)
         if service == "broker":
             config = folder / "mosquitto.conf"
@@ -79,7 +79,8 @@ class Deployment:
                 stdout=out,
                 stderr=err,
                 cwd=folder,
-                # The interpreter of these tests may be where only root may look; the broker's binary is not.
+                # Only the broker drops privileges, since the Python interpreter may be accessible only to
+                # root.
                 **(self._as_owner() if service == "broker" else {}),
             )
         return self.processes[service]
@@ -97,7 +98,7 @@ class Deployment:
             time.sleep(0.05)
 
     def all_up(self) -> None:
-        """Start everything in the order that ``depends_on`` asks for."""
+        """Start all services in the order that ``depends_on`` requires."""
         waiting = dict(self.document["services"])
         while waiting:
             ready = [s for s, d in waiting.items() if not set(d.get("depends_on", ())) & set(waiting)]
@@ -107,13 +108,13 @@ class Deployment:
                 self.up(service)
 
     def exit_code_from(self, service: str, within: float = WAIT) -> int:
-        """Wait for one service, then end the others; its exit code."""
+        """Wait for one service to exit, stop the others, and return its exit code."""
         code = self.processes[service].wait(within)
         self.stop()
         return code
 
     def stop(self, *services: str) -> None:
-        """SIGTERM to these or to all, SIGKILL to whom it does not end."""
+        """Send SIGTERM to the given services (default: all), and SIGKILL to any that do not exit."""
         told = [self.processes[service] for service in services or self.processes]
         living = [process for process in told if process.poll() is None]
         for process in living:
@@ -125,10 +126,10 @@ class Deployment:
                 process.kill()
                 process.wait()
 
-    # -- what a container would see --------------------------------------------------------------------
+    # -- Emulation of a container's file system --
 
     def folder(self, service: str) -> Path:
-        """A service's own file system: ``secrets`` and ``tmp``."""
+        """Return a service's private directory, creating it with its secrets on first use."""
         folder = self.root / service
         if not folder.exists():
             (folder / "tmp").mkdir(parents=True)
@@ -146,7 +147,7 @@ class Deployment:
         return folder
 
     def rewritten(self, service: str, text: str) -> str:
-        """The same, for here."""
+        """Replace container paths, host names and ports in ``text`` with their local equivalents."""
         folder = self.root / service
         for there, here in (
             ("/run/secrets", str(folder / "secrets")),
@@ -165,11 +166,11 @@ class Deployment:
         return str(self.project.out / "runs") if text == "/runs" else text
 
     def err(self, service: str) -> str:
-        """What a service has said on standard error."""
+        """Return a service's standard error so far."""
         return (self.folder(service) / "err").read_text()
 
     def out(self, service: str) -> str:
-        """What a service has said on standard output."""
+        """Return a service's standard output so far."""
         return (self.folder(service) / "out").read_text()
 
     def _as_owner(self) -> dict[str, Any]:

@@ -1,4 +1,4 @@
-"""Connections to a deployment's broker, with the credentials of its files."""
+"""Test clients that connect to a deployment's broker with its generated credentials."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 def address_of(deployment: Deployment, service: str, user: str | None = None) -> Address:
-    """Where and as whom a service connects; of the recorder's two users, ``user``."""
+    """Return the broker address with a service's credentials. ``user`` selects one of the recorder's."""
     access = json.loads((deployment.project.out / "secrets" / f"{service}.json").read_text())
     credentials = access["agents"][0]["access"] if user is None else access[user]
     address = Address.at(access["broker"], credentials["user"], credentials["password"])
@@ -27,18 +27,18 @@ def address_of(deployment: Deployment, service: str, user: str | None = None) ->
 
 
 def guest_of(deployment: Deployment) -> Address:
-    """Where and as whom a guest connects."""
+    """Return the guest listener's address with the guest's credentials."""
     password = (deployment.project.out / "secrets" / "guest-password").read_text()
     address = address_of(deployment, "recorder", "judge")
     return replace(address, port=deployment.ports[8884], user="guest", password=password)
 
 
 class Someone:
-    """A connection, and what reaches it.
+    """An MQTT test client that stores the messages it receives.
 
     Attributes:
-        heard: topic -> the newest payload.
-        lost: why the connection was lost, if it was.
+        heard: the latest payload of each topic.
+        lost: the reasons for any connection losses.
     """
 
     def __init__(self, address: Address, client_id: str | None = None) -> None:
@@ -60,7 +60,7 @@ class Someone:
         self._changed.set()
 
     async def until(self, condition: Callable[[], Any], within: float = WAIT) -> None:
-        """Wait until the condition on what was heard holds."""
+        """Wait until ``condition`` holds, testing it after each received message."""
         async with asyncio.timeout(within):
             while not condition():
                 self._changed.clear()

@@ -1,4 +1,4 @@
-"""An authority of one's own: what it signs is accepted for its names and its days, by a real handshake."""
+"""Test the names and validity periods of generated certificates with real TLS handshakes."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ DAY = datetime.timedelta(days=1)
 
 
 class Files:
-    """PEM files of a test."""
+    """A helper that writes PEM files into a test's directory."""
 
     def __init__(self, folder):
         self.folder = folder
@@ -36,7 +36,7 @@ def files(tmp_path):
 
 
 def handshake(server, client, name):
-    """Shake hands in memory, in both directions; raises what the client or the server raises."""
+    """Perform a TLS handshake in memory, propagating errors from the client or the server."""
     to_server, to_client = ssl.MemoryBIO(), ssl.MemoryBIO()
     here = client.wrap_bio(to_client, to_server, server_hostname=name)
     there = server.wrap_bio(to_server, to_client, server_side=True)
@@ -131,7 +131,7 @@ def test_the_days_of_a_certificate_are_read_as_openssl_reads_them(files, year):
     assert read == (x509.not_valid_before_utc, x509.not_valid_after_utc)
 
 
-# --- files that cannot be used: one line, before anything is connected --------------------------------
+# -- Unusable files give a one-line error before any connection is made --
 
 
 @pytest.fixture

@@ -1,4 +1,4 @@
-"""Deployments on a real Kubernetes cluster, which `make test-kubernetes` makes for them."""
+"""Test deployments on the temporary Kubernetes cluster that `make test-kubernetes` starts."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from vicinal.topologies import load_scenario
 pytestmark = [
     pytest.mark.kubernetes,
     pytest.mark.timeout(2 * WAIT),
-    # Never on whichever cluster kubectl happens to be set to.
+    # Never run against the developer's current kubectl context.
     pytest.mark.skipif("VICINAL_CLUSTER" not in os.environ, reason="needs the cluster of docker/cluster.sh"),
 ]
 WITH_CHART = pytest.mark.skipif(
@@ -51,7 +51,7 @@ def left(namespace):
 
 @pytest.fixture
 def lab(tmp_path, monkeypatch):
-    """A namespace that exists, and a user who has no rights but those that a test gives there."""
+    """Create a namespace, and make kubectl act as a user with only the rights that the test grants."""
     name = f"lab-{uuid.uuid4().hex[:8]}"
     kubectl(name, "create", "namespace", name)
     config = yaml.safe_load(Path(os.environ["KUBECONFIG"]).read_text())
@@ -86,7 +86,7 @@ def play(tmp_path):
 
 
 def hold(made):
-    """The last agent stays in a round until /tmp/round in its pod says another."""
+    """Block the last agent at a fixed round until the test raises the limit in the pod's /tmp/round."""
     part, agents = made.out / "secrets" / "agent-a06.json", made.out / "agents.yaml"
     part.chmod(0o600)
     part.write_text(
@@ -112,7 +112,7 @@ def wait_for_play(played):
 
 
 def signal_child(namespace, pod, name):
-    """Signal what the first process of a pod has started."""
+    """Send a signal to the children of a pod's first process."""
     child = "$(grep -l '^PPid:.1$' /proc/*/status | cut -d/ -f3)"
     kubectl(namespace, "exec", pod, "--", "sh", "-c", f"kill -{name} {child}")
 
@@ -129,8 +129,8 @@ def test_pods_of_an_agent_and_of_the_broker_are_lost_and_the_result_is_the_same(
     wait_for_play(played)
     agents = kubectl(own, "get", "pods", "-l", "job-name=agents", "-o", "name")
     server = kubectl(own, "get", "pods", "-l", f"app.kubernetes.io/component={broker}", "-o", "name")[0]
-    signal_child(own, agents[2], "KILL")  # its pod starts it again
-    signal_child(own, "job/recorder", "STOP")  # what writes the record finds the new broker last
+    signal_child(own, agents[2], "KILL")  # the pod restarts the agent process
+    signal_child(own, "job/recorder", "STOP")  # make the recorder reconnect last
     kubectl(own, "delete", "--grace-period=1", agents[1], server)
     kubectl(own, "exec", agents[6], "--", "sh", "-c", "echo inf >/tmp/next; mv /tmp/next /tmp/round")
     until(lambda: "stopping: 7 agents" in (played.out / "result").read_text(), played.process)

@@ -1,4 +1,4 @@
-"""A generated project for real but for Docker: Debian's Mosquitto, each container's command a process."""
+"""Test a generated project with a real Mosquitto, running each container's command as a process."""
 
 from __future__ import annotations
 
@@ -34,14 +34,14 @@ def topic_of(agent, channel, run_id):
 
 @pytest.fixture(scope="module")
 def recorded(judged):
-    """The run directory."""
+    """Return the run directory that the recorder wrote."""
     (run_dir,) = (judged.project.out / "runs").iterdir()
     return run_dir
 
 
 @pytest.fixture(scope="module")
 def virtual(tmp_path_factory):
-    """The same scenario in virtual time; its run directory."""
+    """Run the demo scenario in virtual time and return its run directory."""
     out = tmp_path_factory.mktemp("virtual") / "run"
     run(TREE, virtual=True, plot=False, out=out)
     return out
@@ -111,7 +111,7 @@ def test_the_broker_finds_nothing_wrong_with_its_files(judged):
         assert word not in said
 
 
-# --- the graph, enforced: in the binary tree a01 hears a00, a03 and a04, and nobody else ------------------
+# -- The broker enforces the graph, in which a01's only neighbours are a00, a03 and a04 --
 
 
 @pytest.mark.parametrize("channel", CHANNELS)
@@ -133,7 +133,7 @@ async def test_wildcards_bring_an_agent_nothing_of_strangers(emptied, wildcard):
 
 
 async def reaches_the_recorder_only(emptied, speaker, topic, asked):
-    """What ``speaker`` says on ``topic`` reaches the recorder, and not a01, who asks for it."""
+    """Assert that a message on ``topic`` reaches the recorder but not a01, which subscribes to it."""
     run_id = emptied.project.run
     own = topics.status(run_id, "a01")
     async with (
@@ -145,7 +145,7 @@ async def reaches_the_recorder_only(emptied, speaker, topic, asked):
         await spy.transport.subscribe([asked, own])
         speaking.transport.publish(topic, b"secret")
         await witness.until_heard(topic, b"secret")
-        # The broker has delivered it by now, and this comes behind it on the same connection.
+        # The broker has routed the secret by now, so a leaked copy would arrive before this marker.
         spy.transport.publish(own, b"mark")
         await spy.until_heard(own, b"mark")
         assert topic not in spy.heard
@@ -180,7 +180,8 @@ async def test_whoever_hears_all_agents_may_say_nothing(emptied, mute, witness):
         await hearing.transport.subscribe([forged, genuine])
         await silent.transport.subscribe([genuine])
         silent.transport.publish(forged, b"forged")
-        await silent.transport.subscribe([forged])  # acknowledged: the broker has read what came before
+        # the acknowledgement shows that the broker has processed the forged message
+        await silent.transport.subscribe([forged])
         agent.transport.publish(genuine, b"genuine")
         await hearing.until_heard(genuine, b"genuine")
         assert hearing.heard.get(forged) != b"forged"

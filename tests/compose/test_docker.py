@@ -1,4 +1,4 @@
-"""The demo on a real Docker engine, from images that `make images` has built: `make test-docker`."""
+"""Test the demo on a real Docker engine (`make test-docker`), with the images from `make images`."""
 
 from __future__ import annotations
 
@@ -23,11 +23,11 @@ from vicinal.runner.commands.compose.project import ComposeOptions, write
 from vicinal.runner.record import events as journal
 from vicinal.topologies import load_scenario
 
-# After so long nothing will come any more: ten times what a loaded machine takes.
+# Timeout in seconds, ten times the duration on a loaded machine.
 WAIT = 240.0
-# Names folders that containers see as they are here, separated by colons: see .ci/docker.
+# Environment variable with colon-separated directories to mount into every container. See .ci/docker.
 MOUNTS = "VICINAL_TESTS_MOUNTS"
-# A round in which all agents play; the run has 88.
+# A round in the middle of the demo's run, when all agents are running the mechanism.
 IN_PLAY = 40
 
 pytestmark = [pytest.mark.docker, pytest.mark.timeout(2 * WAIT)]
@@ -40,7 +40,7 @@ def docker(*words):
 
 
 def until(condition, of):
-    """Wait for a state of a process that is still there."""
+    """Wait until ``condition`` holds, and fail if the process ``of`` exits first."""
     deadline = time.monotonic() + WAIT
     while not condition():
         assert of.poll() is None, "it has ended"
@@ -50,7 +50,7 @@ def until(condition, of):
 
 @pytest.fixture(scope="module")
 def engine():
-    """Skips where there is none, or not what the demos need of it."""
+    """Skip the test unless Docker, Compose and the vicinal images are available."""
     if shutil.which("docker") is None:
         pytest.skip("no docker on PATH")
     images = [f"vicinal-{kind}:{version('vicinal')}" for kind in ("agent", "recorder")]
@@ -65,7 +65,7 @@ def engine():
 
 
 class Played:
-    """A demo's script under way, as a project of its own at the engine."""
+    """A running play.sh script with a unique Compose project name."""
 
     def __init__(self, project):
         self.out = project.out
@@ -77,8 +77,8 @@ class Played:
                 stdout=result,
                 stderr=said,
                 env=self.environment,
-                # As from a terminal, whose Ctrl-C reaches all that the script has started. What a shell
-                # starts in the background ignores it, and so would all that these tests start.
+                # Emulate a terminal, where Ctrl-C reaches the whole process group. Reset SIGINT, because
+                # tests started in the background of a shell inherit it as ignored.
                 start_new_session=True,
                 preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),
             )
@@ -95,7 +95,7 @@ class Played:
         return {"project": self.environment["COMPOSE_PROJECT_NAME"], "service": service}
 
     def left(self):
-        """What of it is still at the engine."""
+        """List the project's remaining containers, networks and volumes."""
         mine = f"label=com.docker.compose.project={self.environment['COMPOSE_PROJECT_NAME']}"
         return [
             docker(*words, "--quiet", "--filter", mine)
@@ -105,7 +105,7 @@ class Played:
 
 @pytest.fixture
 def play(engine, tmp_path):
-    """Play the tree of seven; ``change`` is called with the project before that."""
+    """Yield a function that starts the tree-7 demo after applying ``change`` to the project."""
     played = []
 
     def started(change=lambda project: None, overrides=()):
@@ -126,12 +126,12 @@ def play(engine, tmp_path):
 
 
 def override(project, **services):
-    """What `docker compose` reads beside the compose file."""
+    """Write compose.override.yaml with the given service settings."""
     (project.out / "compose.override.yaml").write_text(yaml.safe_dump({"services": services}))
 
 
 def see(project, folders):
-    """Let every container see these folders of this machine."""
+    """Mount these local directories read-only into every container."""
     beside = project.out / "compose.override.yaml"
     changed = yaml.safe_load(beside.read_text())["services"] if beside.exists() else {}
     for service in yaml.safe_load((project.out / "compose.yaml").read_text())["services"]:
@@ -144,7 +144,7 @@ def test_a_killed_agent_comes_back_and_the_result_is_the_same(play, tmp_path):
     gate = tmp_path / "gate"
 
     def hold(project):
-        """One agent stays in a round, so that the run lasts until another has been killed."""
+        """Block one agent at a fixed round, so that the run lasts until another has been killed."""
         gate.mkdir()
         shutil.copy(held.__file__, gate / "held.py")
         (gate / "round").write_text(str(IN_PLAY))
@@ -158,7 +158,7 @@ def test_a_killed_agent_comes_back_and_the_result_is_the_same(play, tmp_path):
     played = play(hold)
     until(lambda: "\nrunning: 7 agents" in played.said, played.process)
     agent = played.container("agent-a01")
-    # All that runs in there but for its init, which then ends as if it had been killed itself.
+    # Kill every process in the container except init, which then exits as if it had been killed.
     subprocess.run(["docker", "exec", agent, "sh", "-c", "kill -KILL -1"], capture_output=True, timeout=WAIT)
     until(lambda: docker("inspect", "--format", "{{.RestartCount}}", agent) == "1", played.process)
     (gate / "round").write_text(str(inf))
@@ -170,7 +170,7 @@ def test_a_killed_agent_comes_back_and_the_result_is_the_same(play, tmp_path):
     for key in ("allocation", "prices", "taxes", "play_rounds"):
         assert found[key] == json.loads(json.dumps(expected[key])), key
     assert found["restarts"] == 1
-    # The result alone, and where its record is on this machine.
+    # Standard output contains only the result, with the run directory's path outside the container.
     result = (played.out / "result").read_text()
     assert result.startswith("\ntree-7: network")
     assert result.splitlines()[-1] == f"record: {run_dir}"
@@ -179,7 +179,7 @@ def test_a_killed_agent_comes_back_and_the_result_is_the_same(play, tmp_path):
 
 def test_a_broker_that_a_fault_kills_comes_back_and_the_result_is_the_same(play, tmp_path):
     kinds = (
-        # The run lasts longer than that.
+        # The cut keeps the run going until the other faults have occurred.
         {"kind": "cut", "at": 0, "links": [["a03", "a01"]], "lasts": 6},
         {"kind": "broker-kill", "at": 2, "down": 1},
         {"kind": "crash", "at": 3.5, "agents": ["a01"]},

@@ -1,4 +1,4 @@
-"""Runs in containers that do not end well: who is to blame is named, with the exit codes of `vicinal run`."""
+"""Test that failed container runs name the cause and use the exit codes of `vicinal run`."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ pytestmark = [pytest.mark.mosquitto, pytest.mark.broker, pytest.mark.processes]
 
 @pytest.fixture
 def broker(mosquitto, compose):
-    """A tree of three whose broker runs, and nothing else."""
+    """Yield a three-agent deployment in which only the broker is running."""
     overrides = ("topology.agents=3", "record.every=0", "recovery.restart=true")
     with Deployment(compose(*overrides)) as deployment:
         deployment.up("broker")
@@ -32,7 +32,7 @@ def broker(mosquitto, compose):
 
 @pytest.fixture
 def deployment(broker):
-    """The same with a recorder that listens."""
+    """Return the three-agent deployment with the broker and the recorder running."""
     broker.up("recorder")
     broker.healthy("recorder")
     return broker
@@ -46,12 +46,12 @@ def until(condition):
 
 
 def witness(deployment):
-    """A connection of the user who may read everything, and does not judge this run."""
+    """Return a client for the recorder's user, which may read all topics and is unused in this run."""
     return Someone(address_of(deployment, "recorder", "recorder"))
 
 
 async def test_an_agent_that_cannot_go_on_ends_the_run(deployment):
-    """One agent's rules are others: who notices first says so, and the run has failed for everybody."""
+    """If one agent has different rules, the first process to notice reports it and the run fails."""
     file = deployment.folder("agent-a02") / "secrets" / "part.json"
     start = json.loads(file.read_text())
     start["agents"][0]["part"]["contract"]["capacities"] = [8.0]
@@ -59,7 +59,7 @@ async def test_an_agent_that_cannot_go_on_ends_the_run(deployment):
     file.write_text(json.dumps(start))
     deployment.up("agent-a00")
     async with witness(deployment) as reader:
-        # It has said by what rules it plays, before there is anybody with whom it would not go on.
+        # Wait until a00 has published the digest of its rules before starting the mismatched agent.
         said = topics.status(deployment.project.run, "a00")
         await reader.transport.subscribe([said])
         await reader.until(lambda: said in reader.heard)
@@ -69,20 +69,20 @@ async def test_an_agent_that_cannot_go_on_ends_the_run(deployment):
     assert "uses rules that differ" in deployment.err("recorder").splitlines()[-1]
     (run_dir,) = (deployment.project.out / "runs").iterdir()
     assert "uses rules that differ" in json.loads((run_dir / "failed.json").read_text())["error"]
-    # The agent itself has left with a code that Docker shows, and one line.
+    # The mismatched agent also exits with code 1 and prints an error.
     failed = deployment.processes["agent-a02"]
     assert failed.wait(WAIT) == 1
     assert deployment.err("agent-a02").startswith("vicinal agent: agent a02: neighbour ")
 
 
 async def test_a_killed_agent_is_named_when_docker_ends_the_others(deployment):
-    agent = deployment.up("agent-a01")  # alone it waits for its neighbours
+    agent = deployment.up("agent-a01")  # the agent waits, since its neighbours never start
     until(lambda: "as agent-a01" in deployment.err("broker"))
     async with witness(deployment) as reader:
         will = topics.status(deployment.project.run, "a01")
         await reader.transport.subscribe([will])
         agent.kill()
-        # Who subscribed first is told first: when the will is heard here, the recorder has it.
+        # The broker delivers in subscription order, so the recorder gets the last will before this client.
         await reader.until(lambda: will in reader.heard and status.read(reader.heard[will]).state == DOWN)
     recorder = deployment.processes["recorder"]
     recorder.send_signal(signal.SIGTERM)
@@ -110,7 +110,7 @@ async def test_an_agent_that_was_killed_and_has_forgotten_all_finds_the_others_t
         deployment.up("agent-a01")
         await judge.until(lambda: result() and result()["incarnation"] > first["incarnation"], WAIT)
         second = result()
-    assert second["epoch"] > first["epoch"]  # all of them have started again
+    assert second["epoch"] > first["epoch"]  # all agents restarted the computation
     assert second["result"] == first["result"]
 
 

@@ -1,4 +1,4 @@
-"""The faults of a scenario in containers: the recorder makes them, and the answer stays the same."""
+"""Test that faults injected by the recorder of a Compose project do not change the result."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ DURABLE = (SMALL, "recovery.restart=true", "recovery.durable=snapshot", "record.
 @pytest.mark.processes
 def test_messages_are_lost_and_agents_are_killed_stand_still_and_forget(mosquitto, compose, tmp_path):
     kinds = (
-        # The run takes longer than all of it: nothing passes from a01 before the end.
+        # Cutting off a01 keeps the run going until the other faults have occurred.
         {"kind": "cut", "at": 0, "links": [["a01", "a00"]], "lasts": 1.2},
         {"kind": "crash", "at": 0.2, "agents": ["a01"], "down": 0.3},
         {"kind": "amnesia", "at": 0.4, "agents": ["a02"], "down": 0.1},

@@ -1,4 +1,4 @@
-"""`vicinal run` over a generated Mosquitto: with a password, with a certificate, and what does not fit."""
+"""Test `vicinal run` as a guest of a generated Mosquitto, with valid and invalid credentials."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ clients = pytest.mark.parametrize("client", ["gmqtt", "aiomqtt"])
 
 @pytest.fixture
 def vicinal_run(tmp_path, capsys):
-    """Run three agents in one process; exit code and what was said on standard error."""
+    """Return a function that runs three agents and returns the exit code and standard error."""
 
     def call(*arguments):
         settings = ("star-9", "--set=topology.agents=3", "--hosts=1", "--quiet", "--set=record.plot=false")
@@ -39,7 +39,7 @@ def vicinal_run(tmp_path, capsys):
 
 @pytest.fixture
 def refused(tmp_path, vicinal_run, monkeypatch):
-    """The one line with which a run is refused, before there is any process of an agent."""
+    """Return a function that asserts a run is refused before any agent starts, and returns the error."""
 
     async def start(self):
         raise AssertionError("a process was started")
@@ -143,7 +143,7 @@ def test_faults_of_messages_cannot_be_made_inside_tls(emptied, vicinal_run):
 
 @contextlib.contextmanager
 def broker_of(project, **changed):
-    """The broker of a project; ``changed``: contents of secrets that are to be others."""
+    """Start a project's broker and yield the options to connect. ``changed`` replaces PEM files."""
     for name, content in changed.items():
         file = project.out / "secrets" / f"{name.replace('_', '-')}.pem"
         file.unlink()
@@ -178,7 +178,7 @@ def test_a_run_with_a_client_certificate_and_with_those_that_do_not_fit(
     shown = ("--cert", project.out / "secrets/guest.pem", "--key", project.out / "secrets/guest-key.pem")
     with broker_of(project) as asked:
         with monkeypatch.context() as patched:
-            patched.chdir(project.out)  # agents stand elsewhere, and find the files all the same
+            patched.chdir(project.out)  # relative paths must work although agents run in another directory
             relative = [str(word).removeprefix(f"{project.out}/") for word in (*asked, *shown)]
             assert relative[3::2] == ["secrets/ca.pem", "secrets/guest.pem", "secrets/guest-key.pem"]
             assert vicinal_run(*relative) == (0, "")

@@ -1,4 +1,4 @@
-"""What `vicinal deploy kubernetes` writes: valid by Kubernetes' schemas, each pod with its own part alone."""
+"""Test that generated manifests match the Kubernetes schemas and isolate each pod's configuration."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ KINDS = {
 
 
 def written(tmp_path, overrides=(), **wishes):
-    """(what was written, its kustomization, its objects by kind and name)."""
+    """Write a deployment. Return it with its kustomization and its objects by (kind, name)."""
     made = write(load_scenario(str(TREE), overrides), DeployOptions(tmp_path / "out", **wishes), pytest.fail)
     first = yaml.safe_load((made.out / project.FIRST).read_text())
     objects = [
@@ -61,7 +61,7 @@ def test_every_object_is_valid_and_refers_to_what_is_there(tmp_path, overrides, 
 
 
 def test_each_pod_sees_its_own_part_alone(tmp_path, monkeypatch):
-    monkeypatch.setattr(project, "SECRET_LIMIT", 8_000)  # parts of one Secret do for so small a network
+    monkeypatch.setattr(project, "SECRET_LIMIT", 8_000)  # force this small network into several Secrets
     made, first, objects = written(tmp_path)
     shares = [entry for entry in first["secretGenerator"] if entry["name"].startswith("parts-")]
     assert len(shares) > 1

@@ -1,4 +1,4 @@
-"""The script that plays a project, where something that it needs is missing: one line, nothing is started."""
+"""Test that play.sh prints one line and starts nothing if Docker or Compose is missing or too old."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import pytest
 
 from vicinal.runner.commands.compose import project
 
-# Stands in for Docker's own command: what is asked for -> what it does.
+# A mock docker command with configurable replies to the version queries.
 DOCKER = """#!/bin/sh
 case "$*" in
 version) {engine} ;;

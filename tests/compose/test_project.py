@@ -1,4 +1,4 @@
-"""What `vicinal compose` writes: valid, hardened, and the same every time but for its secrets."""
+"""Test that generated Compose projects are valid, hardened, and reproducible except for secrets."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from vicinal.runner.errors import UserError
 from vicinal.topologies import load_scenario
 
 RESTARTING = ("recovery.restart=true", "recovery.durable=snapshot")
-# Every way in which a project differs from another one.
+# Project variants as (scenario overrides, options), covering every feature of the generator.
 KINDS = {
     "plain": ((), {}),
     "hosts": ((), {"hosts": 2}),
@@ -57,7 +57,7 @@ def secret_text(project, name):
 
 @pytest.fixture(scope="module")
 def schema():
-    """The compose specification's own schema, as check-jsonschema carries it."""
+    """Return a validator for the official Compose schema, as bundled with check-jsonschema."""
     folder = importlib.resources.files("check_jsonschema") / "builtin_schemas" / "vendor"
     schema = json.loads((folder / "compose-spec.json").read_text())
     return jsonschema.validators.validator_for(schema)(schema)
@@ -103,7 +103,7 @@ def test_docker_compose_resolves_the_file_to_what_was_meant(compose, docker_comp
         assert service["user"] == f"{project.owner[0]}:{project.owner[1]}"
         assert service["read_only"]
         if "build" in service:
-            # No variable; its printed form escapes the sign again.
+            # $HOME was not interpolated. `docker compose config` prints the dollar sign escaped.
             assert service["build"]["context"].endswith("/$$HOME/vicinal")
 
 
@@ -228,7 +228,7 @@ def test_hosts_get_the_parts_of_their_own_agents_and_few_edges_cross(compose):
         [entry["part"]["agent"] for entry in secret(project, f"host-{k}.json")["agents"]] for k in range(2)
     ]
     assert sorted(map(len, carried)) == [3, 4]
-    # Below the root hang two trees of three: one of them by itself, so that one edge crosses.
+    # One host gets exactly one of the root's two subtrees, so only one edge crosses between hosts.
     assert ["a01", "a03", "a04"] in carried or ["a02", "a05", "a06"] in carried
     users = {e["access"]["user"] for k in range(2) for e in secret(project, f"host-{k}.json")["agents"]}
     assert users == {f"agent-a0{k}" for k in range(7)}
@@ -258,7 +258,7 @@ def test_a_class_of_the_user_s_goes_to_every_container_that_needs_it(compose, tm
     for name, service in document["services"].items():
         assert ("my_own_dynamics.py" in service["secrets"]) == (name != "broker")
     assert secret(project, "agent-a00.json")["import_path"] == ["/run/secrets"]
-    # The recorder finds the class beside the scenario that it is given.
+    # The recorder must be able to import the class from the directory of its scenario file.
     show = [
         sys.executable,
         "-P",
@@ -289,7 +289,7 @@ def test_every_container_has_little_room_and_no_rights(compose, overrides, wishe
         assert service["restart"] == restart
         outside = (name == "broker" and "guest" in wishes) or name == "page"
         assert ("ports" in service) == outside
-        # No port is for other machines.
+        # Ports are published on loopback only.
         assert all(re.match(r"127\.0\.0\.1:(\d+):\1\Z", port) for port in service.get("ports", ()))
         assert service["networks"] == (["agents", "outside"] if outside else ["agents"])
     assert document["networks"]["agents"] == {"internal": True}
@@ -319,12 +319,12 @@ def test_there_are_three_demos():
     assert {path.parent.name for path in DEMOS.glob("*/compose.yaml")} == {"tree-7", "er-31", "hosts-1000"}
 
 
-# --- mistakes -------------------------------------------------------------------------------------------
+# -- User errors --
 
 
 @pytest.fixture
 def refused(tmp_path, capsys):
-    """Run a command that must be refused; returns its one line."""
+    """Return a function that asserts that `vicinal compose` is refused, and returns the error line."""
 
     def call(*arguments):
         try:

@@ -1,4 +1,4 @@
-"""An agent's process that starts from a file: what it refuses, what it imports, how it leaves."""
+"""Test the input validation, imports and shutdown of an agent process started from a file."""
 
 from __future__ import annotations
 
@@ -57,12 +57,12 @@ def grants():
     return {agent: access.reporting(grant, RUN, [agent]) for agent, grant in made.items()}
 
 
-# --- what cannot be started -----------------------------------------------------------------------------
+# -- Invalid configurations --
 
 
 @pytest.fixture
 def refused(tmp_path, capsys):
-    """Start with this text as the part file; returns its one line."""
+    """Return a function that starts an agent from an invalid file and returns the error line."""
 
     def call(text=None, *options):
         file = tmp_path / "part.json"
@@ -140,13 +140,13 @@ async def test_agents_that_were_handed_their_part_end_with_whoever_did(grants):
     assert await asyncio.wait_for(process.wait(), WAIT) == 1
 
 
-# --- what its image needs -------------------------------------------------------------------------------
+# -- Contents of the agent image --
 
 
 def test_the_agent_s_requirements_are_what_it_imports_and_the_project_s_own():
-    """`docker/requirements-agent.txt` has the packages that a playing agent imports, and no others.
+    """`docker/requirements-agent.txt` lists exactly the packages that a running agent imports.
 
-    Some only when they are needed: for assignments, and for the taxes of a linear program.
+    Some are imported on demand, for assignment problems and for taxes computed by a linear program.
     """
     listed = {
         Requirement(line).name
@@ -179,7 +179,7 @@ print(*{name.partition('.')[0] for name in set(sys.modules) - before} - set(sys.
     )
     packages = importlib.metadata.packages_distributions()
     imported = {name for name in done.stdout.split() if name in packages} - {"vicinal"}
-    # paho comes with aiomqtt; uvloop is imported when the loop starts; SciPy does without charset_normalizer.
+    # paho comes with aiomqtt, uvloop is imported when the loop starts, and charset_normalizer is optional.
     assert imported - {"paho", "typing_extensions", "charset_normalizer"} == listed - {"uvloop"}
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
     extras = project["optional-dependencies"]
@@ -227,13 +227,16 @@ def test_the_images_are_pinned_and_do_not_run_as_root():
 
 
 def into_the_build(path):
-    """Whether Docker hands this file to a build: the last pattern counts that fits it or a folder of its."""
+    """Return whether a file is in Docker's build context.
+
+    The last .dockerignore pattern that matches the file or one of its parents decides.
+    """
     taken = True
     for line in (ROOT / ".dockerignore").read_text().splitlines():
         pattern = line.removeprefix("!").strip("/")
         if not pattern or pattern.startswith("#"):
             continue
-        # `*` stays within a folder's name, `**/` is any folders.
+        # `*` matches within one path component, and `**/` matches any number of directories.
         words = re.escape(pattern).replace(r"\*\*/", "(?:.*/)?").replace(r"\*", "[^/]*")
         if re.fullmatch(f"{words}(?:/.*)?", path):
             taken = line.startswith("!")
@@ -262,7 +265,7 @@ def test_nothing_else_gets_into_the_build(name):
     assert not into_the_build(name)
 
 
-# --- a run of three, without a runner ---------------------------------------------------------------------
+# -- Three agents without a runner --
 
 
 async def started(folder, name, start, *options):
@@ -282,14 +285,14 @@ async def test_agents_leave_by_themselves_and_leave_their_results_behind(tmp_pat
     def receive(topic, payload):
         agent = topics.Topic.parse(topic).src
         what, content = report.read(payload, agent)
-        assert what == "result"  # what is retained; progress is not
+        assert what == "result"  # the broker retains results but not progress reports
         results[agent] = content
         if len(results) == 3:
             complete.set()
 
     async with EmbeddedBroker([*grants.values(), judge]) as broker:
         place = broker.address.place()
-        # Two in one process, one alone: the same program.
+        # The same program runs two agents in one process and one agent in another.
         shares = [STAR.agents[:2], STAR.agents[2:]]
         alive = tmp_path / "alive"
         processes = [
@@ -303,7 +306,7 @@ async def test_agents_leave_by_themselves_and_leave_their_results_behind(tmp_pat
                 if process.returncode is None:
                     process.kill()
                     await process.wait()
-        # Whoever comes after the end still finds what came of it.
+        # A client that connects after the run still receives the retained results.
         address = replace(broker.address, user=judge.user, password=judge.password)
         transport = make_transport("gmqtt", address, "judge", receive)
         await transport.open()

@@ -1,4 +1,4 @@
-"""A judge that nobody talks to: what it makes of reports and statuses, and that nothing upsets it."""
+"""Test how ``ReportCollector`` handles reports, statuses and malformed messages."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ RESULT = {
 
 
 class Heard:
-    """A watch and what it told."""
+    """A ``ReportCollector`` together with a log of its callbacks."""
 
     def __init__(self):
         self.progress, self.warnings, self.ended = {}, [], 0
@@ -79,8 +79,8 @@ def test_the_run_ends_with_the_last_result_and_once(heard):
     for agent in AGENTS:
         assert not heard.ended
         heard.report(agent, "result")
-        heard.report(HUB, "result")  # said again, as agents do
-    assert heard.ended == 1 + 1  # the hub's copy comes after the end, too
+        heard.report(HUB, "result")  # agents retransmit their results
+    assert heard.ended == 1 + 1  # the hub's duplicate triggers the callback again
     assert heard.watch.missing == []
     assert heard.watch.failure is None
 
@@ -198,7 +198,7 @@ values = st.recursive(
 
 @given(st.sampled_from(["progress", "result", "failed"]), st.data())
 def test_what_is_read_can_be_shown(what, data):
-    """Whatever replaces one fact of a report: it is refused, or the display can take it."""
+    """A report with one arbitrary field is either rejected or safe to display."""
     whole = {"progress": PROGRESS, "result": RESULT, "failed": {"error": "x"}}[what]
     name = data.draw(st.sampled_from(sorted(whole)))
     try:

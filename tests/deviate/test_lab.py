@@ -1,4 +1,4 @@
-"""What deviators gain and lose, held against closed forms, the planner, and what Nash equilibria promise."""
+"""Compare deviators' gains with closed forms, the planner's solution and the Nash property."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from vicinal.runner.commands.deviate.play import ExperimentSetup
 from vicinal.topologies import load_scenario
 
 SMALL = ["topology.agents=7"]
-# A scenario of every kind, small, and an agent of it.
+# A small case for each mechanism, as (scenario, overrides, deviating agent).
 PLACES = {
     "private": ("star-9", [], "a02"),
     "public": ("public-tree-31", SMALL, "a01"),
@@ -48,7 +48,7 @@ def paid(payoff, strategy):
 
 
 def held(place):
-    """The honest run of a place and its agent against the others' last messages."""
+    """Return a case's honest result and the deviator's payoff function with the others fixed."""
     agent = PLACES[place][2]
     ended, found = lab.honestly(stage(place), (agent,))
     return ended, found[agent]
@@ -83,7 +83,7 @@ def test_at_the_honest_size_nothing_is_gained_or_lost(place, name):
 
 @pytest.mark.parametrize("shift", [-1.0, 0.25, 2.0])
 def test_a_shifted_quadratic_loses_its_closed_form_against_held_prices(shift):
-    # Against a price that it cannot move the liar buys shift / (2 |theta|) too much.
+    # At a fixed price, the deviator buys shift / (2 |theta|) more than is optimal.
     (theta,) = stage("private").loaded.utilities["a02"]["theta"]
     _, of = held("private")
     lost = paid(of, build({"name": "shift", "size": shift, "seed": 0})) - paid(of, Strategy(0.0))
@@ -120,7 +120,7 @@ def test_who_commits_to_a_lie_gains_while_the_others_learn_and_not_while_they_ho
 def test_hiding_demand_on_corn_pays_without_a_mechanism_and_costs_at_its_equilibrium():
     report = tried("unicast", "exaggerate", 0.7, 1.0)
     lie, honest = report.points
-    # docs/deviate.md: 15.3 % and 1.1 %.
+    # These are the 15.3 % gain and the 1.1 % loss quoted in docs/deviate.md.
     assert lie.naive["a3"] / report.naive["a3"] == pytest.approx(0.153, abs=5e-4)
     assert lie.held["a3"] / report.honest.payoffs["a3"] == pytest.approx(-0.011, abs=5e-4)
     assert honest.naive["a3"] == honest.held["a3"] == 0.0
@@ -128,7 +128,8 @@ def test_hiding_demand_on_corn_pays_without_a_mechanism_and_costs_at_its_equilib
 
 @pytest.mark.parametrize(("strategy", "size"), [("exaggerate", 0.7), ("scale", 0.9), ("shift", -0.1)])
 def test_price_takers_who_pay_the_price_alone_are_moved_as_without_a_mechanism(strategy, size):
-    # With weak balance an agent pays x P and no more; those who learn take prices as in the naive iteration.
+    # With weak budget balance an agent pays only amount times price, and the learning agents take prices as
+    # given, exactly as in naive price iteration.
     report = tried("unicast, weak", strategy, size)
     lie = next(p for p in report.points if p.size == size)
     assert lie.learning.rest
@@ -138,7 +139,7 @@ def test_price_takers_who_pay_the_price_alone_are_moved_as_without_a_mechanism(s
 
 @pytest.mark.parametrize("part", [0.05, 0.5])
 def test_withheld_prices_cost_their_square(part):
-    # The own price enters the own tax by (p - pbar)^2 alone where no slack is left.
+    # On a saturated link, an agent's quoted price p affects its tax only through (p - pbar)^2.
     contracts = contracts_of(stage("unicast").loaded.game())
     price = solve(program(contracts), {i: c.valuation for i, c in contracts.items()}).prices["corn"]
     (lie,) = tried("unicast", "free-ride", part).points
@@ -160,7 +161,7 @@ def test_deviators_are_played_in_every_mechanism(place):
 def test_a_constant_allocation_is_what_the_others_learn_to_live_with():
     (point,) = tried("public", "constant", 0.8).points
     assert point.learning.rest
-    # A public good is the same for all, so one who will not move chooses for all.
+    # All agents get the same amount of a public good, so an agent that never adjusts determines it.
     for x in point.learning.allocation.values():
         assert x[0] == pytest.approx(0.8, rel=1e-5)
 

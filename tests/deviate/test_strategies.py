@@ -1,4 +1,4 @@
-"""Strategies by themselves: what they claim, ask for and repeat."""
+"""Unit tests of the utilities, demands and relayed values that deviation strategies report."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Drivers with known mistakes, each of which was made once in this kind of program."""
+"""Drivers with deliberate, realistic bugs that the simulator must detect."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from vicinal.node.driver.ticks import TickSynchroniser
 
 
 class OneRound(Agent):
-    """Keeps the newest round's messages only: a neighbour one round behind never gets what it lost."""
+    """A driver that keeps only the latest round, so it cannot retransmit to a lagging neighbour."""
 
     class Keeper(RoundSynchroniser):
         def _repeat(self, *what, **how):
@@ -25,9 +25,9 @@ class OneRound(Agent):
 
 
 class AcknowledgesReceipt(Agent):
-    """Takes delivery for acknowledgement: what a neighbour received and lost in a crash never comes again."""
+    """A driver that treats delivery as acknowledgement, so messages lost in a crash are not resent."""
 
-    delivered: set = set()  # noqa: RUF012 - of all agents of the run, like the wire
+    delivered: set = set()  # noqa: RUF012 - deliberately shared by all agents of the run
 
     class Keeper(RoundSynchroniser):
         def _repeat(self, *what, **how):
@@ -50,7 +50,7 @@ class AcknowledgesReceipt(Agent):
 
 
 class Around:
-    """A store that does something else than it is told, around one that does it."""
+    """A store wrapper that delegates every call. Subclasses override methods to add bugs."""
 
     def __init__(self, store):
         self.store = store
@@ -69,7 +69,7 @@ class Around:
 
 
 class ForgetsPrevious(Agent):
-    """Comes back with its newest words only, not with those of the round before."""
+    """A driver that restores its latest messages after a crash, but not those of the previous round."""
 
     class Store(Around):
         def load(self):
@@ -81,14 +81,14 @@ class ForgetsPrevious(Agent):
 
 
 class MixesEpochs(Agent):
-    """Takes the words of an older computation for this one's."""
+    """A driver that accepts messages from earlier epochs as current."""
 
     def receive(self, message):
         super().receive(replace(message, epoch=self.epoch) if message.epoch < self.epoch else message)
 
 
 class SpeaksFirst(Agent):
-    """Says what depends on a round before that round is durable."""
+    """A driver that sends messages before the state they depend on is durable."""
 
     class Store(Around):
         def __init__(self, store):
@@ -114,7 +114,7 @@ class SpeaksFirst(Agent):
 
 
 class GivesUp(Agent):
-    """Leaves as soon as it has its result, whoever may still need its last words."""
+    """A driver that leaves as soon as it has a result, although neighbours may need retransmissions."""
 
     def finish(self):
         super().finish()
@@ -123,7 +123,7 @@ class GivesUp(Agent):
 
 
 class Raises(Agent):
-    """Cannot bear a message of a round that is over."""
+    """A driver that raises an exception on a duplicate message."""
 
     def reject(self, kind):
         if kind == "duplicate":
@@ -132,7 +132,7 @@ class Raises(Agent):
 
 
 class Trusting(Agent):
-    """Runs freely and believes a neighbour that has come back, whatever it may have forgotten."""
+    """An asynchronous driver that does not notice when a restarted neighbour has lost state."""
 
     class Keeper(TickSynchroniser):
         def take(self, message):
@@ -143,7 +143,7 @@ class Trusting(Agent):
 
 
 class Silent(Agent):
-    """Runs freely and says nothing more once it has its result."""
+    """An asynchronous driver that stops retransmitting once it has a result."""
 
     class Keeper(TickSynchroniser):
         def again(self):
@@ -155,7 +155,7 @@ class Silent(Agent):
 
 
 class KeepsOldWords(Agent):
-    """Goes on without a neighbour in the epoch under way: the others still count on it there."""
+    """A driver that drops a neighbour without opening a new epoch, while others still count it."""
 
     def go_on_without(self, who):
         self.neighbours.drop(who, self.clock())
@@ -167,7 +167,7 @@ class KeepsOldWords(Agent):
 
 
 class ForgetsWhoDidNotJoin(Agent):
-    """Begins without somebody who has not come, and does not write that down: its next life counts on it."""
+    """A driver that starts without an absent neighbour but forgets that decision on restart."""
 
     dropping = False
 
@@ -182,7 +182,7 @@ class ForgetsWhoDidNotJoin(Agent):
 
 
 class NeverTakesBack(Agent):
-    """Takes a suspicion for the truth."""
+    """A driver that never readmits a falsely suspected neighbour."""
 
     class Membership(Membership):
         def admit(self, src, epoch):

@@ -1,4 +1,4 @@
-"""Draws that pinned seeds can rely on."""
+"""A fixture that keeps the cases of pinned seeds stable."""
 
 import pytest
 
@@ -9,7 +9,7 @@ DRAWN = {"consensus", "linear", "multicast", "private-goods", "public-goods", "s
 
 @pytest.fixture
 def steady_draws(monkeypatch):
-    """A seed draws the same, whichever families have come since."""
+    """Restrict sampling to a fixed set of mechanisms, so that new ones do not change a seed's case."""
     every = instances.known
 
     def known(*, free=False):

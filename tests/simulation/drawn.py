@@ -1,4 +1,4 @@
-"""Cases of some size only. Drawing one plays its instance in lockstep, which is what takes the time."""
+"""Select simulation cases by size, without computing the expensive reference runs of the others."""
 
 import contextlib
 from unittest import mock
@@ -12,7 +12,7 @@ class _Unwanted(Exception):
 
 
 def cases_of(seeds, agents, free=None):
-    """The cases of these seeds that have so many agents at most; if ``free`` is given, in that mode."""
+    """Yield the seeds' cases with at most ``agents`` agents. ``free`` optionally selects the mode."""
     played = SimulationInstance.reference
 
     def reference(instance):

@@ -1,4 +1,4 @@
-"""The simulator finds bugs: drivers and protocols with known mistakes fail, the right ones do not."""
+"""Test that the simulator fails drivers and protocols with known bugs, and passes the correct ones."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ SEEDS = 400
 
 
 def small_cases(first=0, free=False):
-    """Cases that take a few milliseconds, in the order of their seeds."""
+    """Return cases that take only a few milliseconds, in seed order."""
     cases = cases_of(range(first, first + (10 * SEEDS if free else SEEDS)), 10, free)
     return (case for case in cases if not case.members)
 
@@ -37,7 +37,7 @@ def first_failure(driver, first=0, free=False):
 
 
 @pytest.mark.parametrize(
-    ("driver", "first", "said"),  # where to begin, so that the search is short
+    ("driver", "first", "said"),  # `first` is a starting seed that keeps the search short
     [
         (bugs.OneRound, 13, "liveness: "),
         (bugs.AcknowledgesReceipt, 20, "liveness: "),
@@ -62,7 +62,7 @@ def test_a_driver_with_a_known_mistake_fails_on_some_seed_and_the_right_one_does
 def test_a_mistake_that_matters_in_one_round_only_fails_where_every_round_has_losses(driver, first, every):
     case = next(small_cases(first))
     names = sorted(case.instance.parts)
-    # Every crash comes right after a snapshot, and nobody stays to answer who has missed a goodbye.
+    # Either every crash directly follows a snapshot, or agents exit and cannot repeat a lost goodbye.
     crashes = [
         Crash(kind="crash", at=0.3 + every * k, agents=(names[k % len(names)],), down=0.01)
         for k in range(40 if every else 0)
@@ -88,7 +88,7 @@ def test_a_mistake_of_free_mode_fails_on_some_seed_and_the_right_driver_does_not
 
 
 def hasty(diameter, resume=None):
-    """Counters that stop as soon as one agent is satisfied."""
+    """Run a faulty stopping rule that stops as soon as one agent has converged."""
     stop, round_ = resume if resume is not None else (NEVER, 0)
     while True:
         heard = yield Say(stop, kind="hasty", report=stop if round_ > stop else None, snapshot=(stop, round_))
@@ -99,7 +99,7 @@ def hasty(diameter, resume=None):
 
 
 def nearsighted(diameter, resume=None):
-    """Counters that were given a diameter too small: agents stop in different rounds."""
+    """Run the stopping rule with too small a diameter, so that agents stop in different rounds."""
     from vicinal.node.consensus.counters import counters
 
     return counters(1, resume)

@@ -1,4 +1,4 @@
-"""What befalls deliveries and agents in the virtual network, fault by fault."""
+"""Test the effect of each kind of fault on messages and agents in the virtual network."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def test_rates_are_kept_and_cease():
     fate = FaultyLinks(Rates(loss=0.3, duplicate=0.2), until=10.0)
     sizes = [len(delays) for delays in many(fate)]
     assert 0.27 < sizes.count(0) / len(sizes) < 0.33
-    assert 0.12 < sizes.count(2) / len(sizes) < 0.16  # of those that are not lost
+    assert 0.12 < sizes.count(2) / len(sizes) < 0.16  # 20 % of the 70 % that are delivered
     assert {len(delays) for delays in many(fate, now=10.0)} == {1}
 
 
@@ -71,7 +71,7 @@ def test_a_partition_stops_what_passes_between_groups_and_nothing_within():
         False,
         True,
     ]
-    assert passes("a", "a")  # what an agent hears of itself passes no link
+    assert passes("a", "a")  # an agent's messages to itself cross no link
 
 
 def test_links_may_have_rates_of_their_own():
@@ -150,6 +150,6 @@ def test_an_agent_killed_after_the_end_leaves_although_nobody_is_left_to_greet_i
     world.run(100.0, lambda: any(agent.state == LINGERING for agent in world.agents.values()))
     world.kill(next(i for i, agent in world.agents.items() if agent.state == LINGERING), 30.0)
     world.run(100.0, lambda: all(agent.state == GONE for agent in world.agents.values()))
-    world.network.forget()  # the broker was restarted without its store: nobody's last status is retained
+    world.network.forget()  # emulate a broker restart that loses all retained statuses
     world.run(100.0)
     assert {i: a.result for i, a in world.agents.items()} == undisturbed()

@@ -1,5 +1,5 @@
-"""The ``[faults]`` section: what it accepts, what it says of mistakes, and the schedule it gives."""
-# ruff: noqa: E501 (tables with one mistake a line)
+"""Test the validation, error messages and event schedule of the ``[faults]`` section."""
+# ruff: noqa: E501 (the table has one error case per line)
 
 from __future__ import annotations
 
@@ -100,7 +100,7 @@ def test_a_storm_is_drawn_from_its_seed_and_from_nothing_else():
     assert events != schedule(faults.model_copy(update={"seed": 5}), AGENTS, EDGES)
     assert [e.at for e in events] == sorted(e.at for e in events)
     assert all(1.0 <= e.at <= 5.0 for e in events)
-    # A storm draws nobody's goodbye or late arrival.
+    # A random fault schedule contains no leave or join events.
     assert {kind: n for kind in EVENTS if (n := sum(e.kind == kind for e in events))} == {
         "crash": 3, "amnesia": 2, "pause": 2, "cut": 2, "partition": 2, "broker-kill": 1,
     }  # fmt: skip

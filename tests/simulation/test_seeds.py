@@ -1,4 +1,4 @@
-"""The simulator itself: a slice of its seeds, that it is deterministic, and what it says."""
+"""Test the simulator on a sample of seeds, including its determinism and its output."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def test_references_keep_their_own_promises(workload):
 
 
 def test_the_seeds_reach_every_topology_workload_store_and_kind_of_event(monkeypatch):
-    # How long an instance plays decides when faults strike, and not which are drawn.
+    # Stub the reference run: its length affects only the timing of faults, not their kinds.
     monkeypatch.setattr(SimulationInstance, "reference", lambda self: Reference({}, 100, {}, [], 1, 2.0))
     cases = [draw(seed) for seed in range(80)]
     assert {case.instance.name.split("/")[0] for case in cases} == set(TOPOLOGIES)

@@ -1,4 +1,4 @@
-"""``vicinal sweep`` as a user calls it: what is kept, what is played again, what is refused."""
+"""Test the output, resumption and errors of ``vicinal sweep`` through the command line."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ PAGE = (Path(__file__).parents[2] / "docs" / "sweep.md").read_text("utf-8")
 
 @pytest.fixture
 def played(monkeypatch):
-    """The cells that are played, in this process."""
+    """Return a list that collects the cells run in this process."""
     seen = []
 
     def counted(plan, cell, *rest):
@@ -37,13 +37,13 @@ def played(monkeypatch):
 
 @pytest.fixture(autouse=True)
 def _no_figure(monkeypatch, request):
-    """A figure takes a second; one test draws one."""
+    """Disable plotting, which takes a second, except in the tests of the figure."""
     if "figure" not in request.node.name:
         monkeypatch.setattr(figure, "draw", lambda *arguments: None)
 
 
 def called(capsys, *arguments):
-    """Exit code, standard output, standard error."""
+    """Run the command and return its exit code, standard output and standard error."""
     code = cli.main([str(a) for a in arguments])
     said = capsys.readouterr()
     return code, said.out, said.err
@@ -123,7 +123,7 @@ def test_a_table_does_not_overwrite_an_axis_inside_it(tmp_path, capsys, played):
     _, _, errors = called(capsys, *command)
     assert pq.read_table(tmp_path / "sweep.parquet")["agents"].to_pylist() == [4, 6]
     assert "--set topology.agents=7 has no effect" in errors
-    # Rows of format 1 had the table's value. They are played again, once.
+    # In format 1 the table overwrote the axis, so rows of that format are rerun, but only once.
     cells = tmp_path / "cells.jsonl"
     cells.write_text(cells.read_text().replace('"format": 2, ', ""))
     for _ in range(2):

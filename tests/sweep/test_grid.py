@@ -1,4 +1,4 @@
-"""Which runs a grid means, and what is no grid."""
+"""Test the parsing, expansion and validation of sweep grids."""
 
 from __future__ import annotations
 
@@ -74,7 +74,7 @@ def test_a_value_that_never_fits_is_a_mistake():
 
 
 def test_a_value_that_fits_some_of_the_others_is_none():
-    # Averages over ticks are refused in free mode, and Cournot's is the first of the grid that goes with it.
+    # Asynchronous mode rejects exponential averaging but accepts Cournot dynamics, so the grid is valid.
     grid = read_grid(["synchrony.mode=free,rounds", "learning.dynamics=exponential,cournot"])
     assert check("star-9", (), grid, 4).spec.seed == 4
 

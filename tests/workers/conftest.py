@@ -1,4 +1,4 @@
-"""A Dask scheduler with workers, in threads of this process."""
+"""Fixtures that run a Dask scheduler and workers in threads of the test process."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Any]:
-    """Three workers, each on an address of its own: three machines, as far as a run can tell."""
+    """Start three workers on different loopback addresses, so that they appear as three machines."""
     distributed = pytest.importorskip("distributed", reason="the extra `dask` is not installed")
     folder = tmp_path_factory.mktemp("workers")
     workers = {
@@ -35,5 +35,5 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Any]:
 
 @pytest.fixture(scope="module")
 def url(cluster: Any) -> str:
-    """What --workers takes."""
+    """Return the scheduler's URL for --workers."""
     return str(cluster.scheduler_address).replace("tcp", "dask")

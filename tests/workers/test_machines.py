@@ -1,4 +1,4 @@
-"""Runs over machines with addresses of their own, and a wire of 20 ms between them."""
+"""Test runs across emulated machines with separate addresses and 20 ms of latency."""
 
 from __future__ import annotations
 
@@ -41,21 +41,21 @@ def test_agents_of_two_machines_play_over_the_broker_of_a_third(tmp_path):
     assert {key: found[key] for key in SAME} == {key: expected[key] for key in SAME}
 
 
-# --- by make test-machines --------------------------------------------------------------------------------
+# -- Tests run by `make test-machines` --
 
 
 @pytest.fixture(scope="module")
 def expected():
-    """What comes of the tree in one process."""
+    """Return the reference result of binary-tree-31, computed in one process."""
     return run("binary-tree-31", overrides="record.plot=false", virtual=True).as_dict()
 
 
 def played(machines, pool, folder, strike):
-    """A run over a server on each machine that is struck while everybody plays; what it printed."""
+    """Run with a broker server per machine and call ``strike`` mid-run. Return the result and stderr."""
     arguments = "binary-tree-31", "--listen", "workers", "--set", "recovery.restart=true"
     process = vicinal(machines, pool, folder, *arguments)
     said = next(line for line in process.stderr if line.startswith("running"))
-    strike()  # 391 rounds of 40 ms are left
+    strike()  # hundreds of rounds of 40 ms remain at this point
     out, err = process.communicate()
     assert process.returncode == 0, said + err
     return json.loads(out), err
@@ -81,7 +81,7 @@ def test_a_machine_that_is_cut_off_for_a_while_goes_on_where_it_was(tmp_path, ex
 
         def cut():
             machines.away.add(3)
-            time.sleep(3.0)  # what is tested is how long
+            time.sleep(3.0)  # the duration of the outage is the subject of this test
             machines.away.clear()
 
         found, _ = played(machines, pool, tmp_path, cut)

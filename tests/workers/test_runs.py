@@ -1,4 +1,4 @@
-"""Agents on the workers of a Dask scheduler: the same result, whatever is lost."""
+"""Test that runs on Dask workers give the same result as local runs, even if a worker is lost."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ SAME = ("allocation", "prices", "taxes", "rounds", "messages")
 
 @pytest.fixture(scope="module")
 def expected():
-    """What comes of it in one process."""
+    """Return the reference result of star-9, computed in one process."""
     return api.run("star-9", overrides="record.plot=false", virtual=True).as_dict()
 
 
@@ -37,7 +37,7 @@ def elsewhere(tmp_path, monkeypatch):
 
 @pytest.fixture
 def gate(tmp_path, monkeypatch):
-    """Agents stay in their third round until a test writes a later one here."""
+    """Return a file that blocks agents at round 3 until the test writes a later round to it."""
     gate = tmp_path / "gate"
     gate.write_text("3")
     monkeypatch.setenv(held.GATE, str(gate))
@@ -66,7 +66,7 @@ async def test_agents_of_a_worker_that_is_lost_start_on_another(url, cluster, ex
 
     def warn(text):
         said.append(text)
-        gate.write_text("inf")  # nobody ends before one has been lost
+        gate.write_text("inf")  # let the agents finish only after a worker has been lost
 
     loaded = load_scenario("star-9", ["record.plot=false", "recovery.restart=true"])
     result = await placing.run_on_workers(loaded, url, None, api.Options(watch=watch, warn=warn))
@@ -85,7 +85,7 @@ async def test_a_run_that_is_called_off_leaves_nothing_on_the_workers(url, gate)
     running.cancel()
     with pytest.raises(asyncio.CancelledError):
         await running
-    assert sum(errands._under_way.values()) == 0  # each has waited for its process
+    assert sum(errands._under_way.values()) == 0  # every task has waited for its process to exit
     assert not [text for text in said if "left something behind" in text or "by themselves" in text]
 
 
@@ -96,7 +96,7 @@ def test_agents_that_are_killed_end_the_run_unless_they_may_start_again(url, cap
     assert said.startswith("vicinal: agent a00, a01, a02, a03 ...: it was killed; set recovery.restart")
 
 
-# --- mistakes: one line, with the next step ---------------------------------------------------------------
+# -- User errors give one line with a remedy --
 
 
 def refused(capsys, *arguments):
@@ -112,7 +112,7 @@ def refused(capsys, *arguments):
 def test_no_scheduler_at_the_address(capsys, monkeypatch):
     monkeypatch.setattr("vicinal.runner.commands.workers.scheduler.ANSWER", 0.3)
     with socket.socket() as free:
-        free.bind(("127.0.0.1", 0))  # and does not listen
+        free.bind(("127.0.0.1", 0))  # reserve the port without listening on it
         line = refused(capsys, "--workers", f"dask://127.0.0.1:{free.getsockname()[1]}")
     assert "no Dask scheduler answers there" in line
     assert "`dask scheduler`" in line
