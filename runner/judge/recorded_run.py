@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.runner import given
-from vicinal.runner.commands.check._components import find_components, restrict
 from vicinal.runner.errors import UserError
+from vicinal.runner.judge._split_runs import find_components, restrict
 from vicinal.runner.judge.facts import RunReports
 from vicinal.runner.judge.result import judge
 from vicinal.runner.record import accounts

@@ -23,7 +23,6 @@ from vicinal.interface.checks import (
     measured,
     unchecked,
 )
-from vicinal.runner.commands.check._components import judge_components
 from vicinal.runner.commands.check._consistency import (
     ACCOUNTS,
     MALFORMED,
@@ -33,6 +32,7 @@ from vicinal.runner.commands.check._consistency import (
     find_unusual_fields,
 )
 from vicinal.runner.errors import UserError
+from vicinal.runner.judge._split_runs import judge_components
 from vicinal.runner.judge.recorded_run import gather
 
 if TYPE_CHECKING:
