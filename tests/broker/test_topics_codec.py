@@ -100,8 +100,7 @@ def survives(payload: bytes) -> None:
     try:
         decode(payload)
     except Malformed as error:
-        # noqa: PT017 - decoding may succeed
-        assert error.kind in {"oversized", "undecodable", "header", "not-finite"}
+        assert error.kind in {"oversized", "undecodable", "header", "not-finite"}  # noqa: PT017
 
 
 @given(st.binary(max_size=200))

@@ -421,7 +421,7 @@ def test_too_few_agents_are_no_end_but_a_wait_for_others():
     net = Network(pair, protocol_of, faults={"event": [{"kind": "join", "at": 30.0, "agents": ["c"]}]})
     net.run_until(lambda: net.agents["a"].conversation.stranded is not None)
     assert net.agents["a"].conversation.stranded == (
-        "agent a: 2 left in its part of the network; the contract needs at least 3 agents"
+        "agent a: 2 left in its connected component; the contract needs at least 3 agents"
     )
     results = net.run(300.0)
     assert {result.agents for result in results.values()} == {3}

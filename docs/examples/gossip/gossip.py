@@ -1,8 +1,10 @@
-"""A protocol of one's own: everybody finds the oldest agent (docs/testing.md)."""
+"""An example protocol in which every agent learns which agent is the oldest (docs/testing.md)."""
 
 from dataclasses import dataclass
 
-from vicinal.node.protocol import Say
+from vicinal.mechanisms import Say, shapes
+
+AGE_AND_NAME = shapes.row(shapes.COUNT, shapes.ID)
 
 
 @dataclass
@@ -11,10 +13,10 @@ class Oldest:
     name: str
 
 
-def oldest(part, resume=None):
-    """Flood the largest (age, name); right after as many rounds as the graph is wide."""
-    best, k = resume if resume is not None else ((part.private["age"], part.agent), 0)
-    while k < part.rules["rounds"]:
-        heard = yield Say(best, kind="oldest", snapshot=(best, k))
+def oldest(config, resume=None):
+    """Flood the largest (age, name). The result is exact after as many rounds as the graph's diameter."""
+    best, k = resume if resume is not None else ((config.private["age"], config.agent), 0)
+    while k < config.rules["rounds"]:
+        heard = yield Say(best, kind="oldest", accepts=AGE_AND_NAME, snapshot=(best, k))
         best, k = max([best, *heard.messages.values()]), k + 1
     return Oldest(*best)

@@ -1,23 +1,23 @@
-"""The protocol in virtual time, under faults and over processes."""
+"""Test the example protocol in virtual time, under faults and over processes."""
 
 import pytest
 from gossip import Oldest, oldest
 
 RING = [("ann", "bob"), ("bob", "cyd"), ("cyd", "dan"), ("dan", "ann")]
-RULES = {
-    "contract": {"rounds": 2},
+INPUTS = {
+    "rules": {"rounds": 2},
     "private": {"ann": {"age": 31}, "bob": {"age": 77}, "cyd": {"age": 5}, "dan": {"age": 77}},
 }
 
 
-def test_everybody_knows_the_oldest(virtual_network):
-    net = virtual_network(RING, oldest, **RULES)
+def test_every_agent_finds_the_oldest(virtual_network):
+    net = virtual_network(RING, oldest, **INPUTS)
     assert all(result == Oldest(77, "dan") for result in net.run().values())
 
 
 @pytest.mark.parametrize("seed", range(5))
 def test_the_answer_survives_faults(virtual_network, seed):
-    net = virtual_network(RING, oldest, seed, {"loss": 0.3, "duplicate": 0.2, "delay": [0.0, 0.2]}, **RULES)
+    net = virtual_network(RING, oldest, seed, {"loss": 0.3, "duplicate": 0.2, "delay": [0.0, 0.2]}, **INPUTS)
     net.kill("cyd", down=0.5)
     net.run()
     net.assert_equals_lockstep()  # bit for bit
@@ -25,5 +25,5 @@ def test_the_answer_survives_faults(virtual_network, seed):
 
 @pytest.mark.asyncio
 async def test_over_processes(process_network):
-    reports = await process_network(RING, "gossip:oldest", **RULES)
+    reports = await process_network(RING, oldest, **INPUTS)
     assert reports["ann"]["result"] == {"age": 77, "name": "dan"}
