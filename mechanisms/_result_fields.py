@@ -30,7 +30,7 @@ class ExpectedField(NamedTuple):
 
 
 def compare_fields(results: Results, fields: Iterable[ExpectedField], flaw: str | None = None) -> Check:
-    """Return a law that fails, naming agent and field, if a result differs from its recomputed value."""
+    """Return a check that fails, naming agent and field, if a result differs from its recomputed value."""
     wrong = [
         one
         for one in fields

@@ -1,4 +1,4 @@
-"""Lies on networks: what one pays while all others keep the quotes with which an honest run ended."""
+"""Payoffs of unilateral deviations in network mechanisms, against the final quotes of an honest run."""
 
 from __future__ import annotations
 
@@ -23,28 +23,28 @@ if TYPE_CHECKING:
     from vicinal.interface.strategies import Strategy
     from vicinal.mechanisms.network.contracts.contract import NetworkContract, Quotes
 
-# Played this exactly, for the equilibrium to be one.
+# The honest run uses this tight tolerance, so that its final quotes are close to an exact equilibrium.
 ACCURACY = 1e-9
 
 
 class NetworkDeviations(DeviationModel):
-    """A price taker that announces something else.
+    """The deviation model of the network mechanisms, in which a price taker alters its quotes.
 
-    A lie about the utility is one about the demand at the equilibrium's price; its other quotes are the best
-    ones with that demand, but for prices that the strategy withholds.
+    A misreported utility changes the demand at the equilibrium price. The deviator quotes the best prices for
+    that demand, unless its strategy also alters them.
     """
 
     protocol = "vicinal.mechanisms.network.strategies:quoting"
-    # Agents are price takers by the rule, so taking prices is no lie.
+    # Honest agents already take prices, so "price-take" is not a deviation here.
     strategies: Mapping[str, type[Any]] = {n: kind for n, kind in STRATEGIES.items() if n != "price-take"}
 
     def stopping(self, rules: Rules) -> Rules:
-        """By small residuals: a proof of accuracy needs the honest word of all."""
+        """Return a stopping rule based on residuals, because the accuracy proof needs honest agents."""
         tolerance = min(ACCURACY, rules["stopping"]["tolerance"])
         return {**rules["stopping"], "rule": "observed", "tolerance": tolerance}
 
     def unilateral_payoffs(self, game: Game, results: Results, agents: Sequence[str]) -> Mapping[str, Payoff]:
-        """Every agent against the others' last quotes."""
+        """Return each agent's payoff function, with the other agents' final quotes fixed."""
         contracts = contracts_of(game)
         tables = gather({i: {n: tuple(q) for n, q in r["quotes"].items()} for i, r in results.items()})
         every = best_response.limits(contracts, tables)
@@ -65,7 +65,7 @@ class NetworkDeviations(DeviationModel):
         return {agent: held(agent) for agent in agents}
 
     def naive(self, game: Game, liars: Mapping[str, Any]) -> Mapping[str, float]:
-        """Payoffs in the naive dual price iteration of the slides, which is one of links."""
+        """Return the payoffs under the naive dual price iteration, or {} if that baseline does not apply."""
         from vicinal.mechanisms.network.judging import naive_prices
 
         modelled = tuple(STRATEGIES[name] for name in naive_prices.STRATEGIES)

@@ -1,4 +1,4 @@
-"""Links with capacities as an environment, and the three network mechanisms as families."""
+"""The unicast, multicast and linear mechanisms, as plugins for the runner."""
 
 from __future__ import annotations
 
@@ -25,16 +25,17 @@ if TYPE_CHECKING:
 
 
 class Unicast(Mechanism):
-    """What the three have in common; and the first of them."""
+    """The unicast mechanism, which is also the base class of the other two network mechanisms."""
 
     outcome = OutcomeSpec(payment=Column("tax", "taxes"), extra=(Column("price", "prices"),))
     name = "unicast"
     environments = ("network",)
     section: ClassVar[type[Section]] = NetworkMechanism
-    protocols: ClassVar[Mapping[str, str]] = {"rounds": ""}  # ``mechanisms.registry`` has it by name
+    # ``interface.registry`` looks the protocol up by the mechanism's name.
+    protocols: ClassVar[Mapping[str, str]] = {"rounds": ""}
     agreed = ("factor", "depth", "moves", "steps", "gap", "satisfied")
     diagnostics = frozenset({"depth", "moves", "steps", "gap", "proved"})
-    # Whoever is silent may still use its share.
+    # Only announced departures are supported, because a silent agent may still be using its share.
     leaving = frozenset({"leave"})
     deviations = NetworkDeviations()
     says = "the agent's demand and price quotes on each of its links, sent to the other members of that link"
@@ -48,7 +49,7 @@ class Unicast(Mechanism):
     rules = staticmethod(scenario.rules)
 
     def forecast(self, game: Game, *, thorough: bool = False) -> Precheck:
-        """Whether the equilibrium that is claimed is one: somebody may gain by leaving it, or lose in it."""
+        """Check before the run that no agent gains by deviating from the optimum or loses by taking part."""
         from vicinal.mechanisms.network.judging.equilibrium import found
 
         problem = found(game)
@@ -72,7 +73,7 @@ class Unicast(Mechanism):
     judge = later("vicinal.mechanisms.network.judging.judge:judge")
 
     def checks(self, found: Result) -> Iterator[Check]:
-        """As ``mechanisms.network.judging.promises``."""
+        """Yield the checks of the outcome and of the mechanism's guarantees."""
         from vicinal.mechanisms.network.judging import promises
 
         yield from promises.outcome(found)
@@ -81,20 +82,20 @@ class Unicast(Mechanism):
     verify = later("vicinal.mechanisms.network.judging.checking:_generate_lines")
 
     def upgraded(self, found: Mapping[str, Any]) -> dict[str, Any]:
-        """Rounds of play were worked out by whoever wanted to know."""
+        """Add ``play_rounds`` to a result stored by an older version."""
         from vicinal.mechanisms.network.judging.judge import play_rounds
 
         return {"play_rounds": play_rounds(found, int(found["diameter"])), **found}
 
     def counted(self, record: Record, found: Mapping[str, Any]) -> Record:
-        """Up to the step whose allocations are the outcome."""
+        """Return the record up to the step whose allocations are the outcome."""
         from vicinal.mechanisms.network.judging.record import last_step, to_outcome
 
         last = last_step(int(found["steps"]), int(found["stopped_unsatisfied"]))
         return to_outcome(record, last)
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
-        """Shares, prices and loads of links, taxes, and what is proved of the way."""
+        """Yield the quantities to plot: allocations, prices, taxes, residuals, loads and the duality gap."""
         from vicinal.mechanisms.network.judging import drawn
 
         yield _allocation(found.allocation, found.optimal_allocation)
@@ -129,11 +130,11 @@ class Unicast(Mechanism):
         )
 
     def target(self, game: Game) -> Quantity:
-        """The optimum."""
+        """Return the optimal allocation, to which the run should converge."""
         return _allocation({}, SharedLinks().optimum(game))
 
     def workloads(self) -> Mapping[str, Workload]:
-        """As ``mechanisms.network.simulated``."""
+        """Return the random workloads for ``vicinal simulate``."""
         from vicinal.mechanisms.network import simulated
 
         return simulated.workloads(self.name)
@@ -153,12 +154,12 @@ def _allocation(values: Amounts, targets: Amounts) -> Quantity:
 
 
 class Multicast(Unicast):
-    """Groups pay for a link together."""
+    """The multicast mechanism, in which the receivers of a stream share the cost of a link."""
 
     name = "multicast"
 
 
 class Linear(Unicast):
-    """Linear constraints, with public goods of groups."""
+    """The mechanism for general linear constraints and for public goods shared by groups."""
 
     name = "linear"

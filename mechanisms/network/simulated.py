@@ -1,4 +1,4 @@
-"""Network mechanisms for the simulator: random links on a graph, and what their results promise."""
+"""Random network problems for ``vicinal simulate``, and the invariants that their runs must satisfy."""
 
 from __future__ import annotations
 
@@ -25,22 +25,22 @@ if TYPE_CHECKING:
 
     from vicinal.node.protocol.part import AgentConfig, AgentId
 
-# Steps of play on 31 agents; on more there are two, or the storm's many deliveries would take all the time.
+# Step limits for 11 to 31 agents. Larger networks get two steps, because simulating their faults is slow.
 STEPS = (2, 3, 4, 5, 12)
 
 Told = dict[str, dict[str, Any]]
 
 
 def draw(mechanism: str, graph: nx.DiGraph, rng: random.Random) -> tuple[dict[str, Any], Told]:
-    """Rules and what every agent is told, for links of agents that are connected on the graph.
+    """Sample public rules and private inputs, with links whose members are connected in the graph.
 
-    On a directed graph everybody is on every link: parts of it need not be strongly connected.
+    In a directed graph all agents are on every link, because subgraphs need not be strongly connected.
     """
     agents = sorted(graph)
     both = all(graph.has_edge(j, i) for i, j in graph.edges)
     links: dict[str, dict[str, Any]] = {}
     uncovered = set(agents)
-    # Balance off the equilibrium needs five on every link.
+    # Balance "everywhere" needs five agents on every link.
     everywhere = mechanism == "linear" and len(agents) >= 5 and rng.random() < 0.25
     while uncovered or len(links) < 2:
         start = rng.choice(sorted(uncovered) or agents)
@@ -60,9 +60,9 @@ def draw(mechanism: str, graph: nx.DiGraph, rng: random.Random) -> tuple[dict[st
             k: tuple(i for n, i in enumerate(agents) if n % 2 == r) for r, k in enumerate(("even", "odd"))
         }
         if any(len({i in groups["even"] for i in link["coefficients"]}) < 2 for link in links.values()):
-            groups = {}  # some link would have one group only: everybody is a group of its own
+            groups = {}  # some link would have only one group, so give each agent its own group
     small = len(agents) <= 10
-    # With a price for each receiver on each link a step of Newton's takes seconds of 31 agents.
+    # Multicast has one price per receiver and link, so a Newton step takes seconds with 31 agents.
     newton = ("newton",) if small or mechanism != "multicast" else ()
     spec = NetworkMechanism(
         name=mechanism,  # type: ignore[arg-type]
@@ -77,7 +77,7 @@ def draw(mechanism: str, graph: nx.DiGraph, rng: random.Random) -> tuple[dict[st
         "eta": 0.02,
         "xi": 0.02,
         "zeta": 1.0,
-        # Sums need a way back on every edge.
+        # Convergecast needs edges in both directions.
         "exchange": "convergecast"
         if mechanism != "multicast" and both and not stepwise and len(links) % 2
         else "flood",
@@ -103,7 +103,7 @@ def draw(mechanism: str, graph: nx.DiGraph, rng: random.Random) -> tuple[dict[st
 
 
 def _relays(graph: nx.DiGraph, members: Sequence[AgentId]) -> list[AgentId]:
-    """A member without which those that are left, two at least, are not connected; or none."""
+    """Return a list with one member whose removal would disconnect the others, or an empty list."""
     for i in sorted(members):
         others = set(members) - {i}
         if len(others) > 1 and not nx.is_strongly_connected(graph.subgraph(others)):
@@ -112,7 +112,7 @@ def _relays(graph: nx.DiGraph, members: Sequence[AgentId]) -> list[AgentId]:
 
 
 def _pairs(graph: nx.DiGraph, links: Mapping[str, Mapping[str, Any]]) -> list[tuple[str, str]]:
-    """Neighbours that may share a public good: on every row of either of them there is somebody else."""
+    """Return the pairs of neighbours that can form a group, because each of their rows has another user."""
     rows = [set(link["coefficients"]) for link in links.values()]
     return [
         (i, j) for i, j in sorted(graph.edges) if i < j and all(row - {i, j} for row in rows if row & {i, j})
@@ -123,7 +123,7 @@ DRAWS = {name: partial(draw, name) for name in ("unicast", "multicast", "linear"
 
 
 def _ball(graph: nx.DiGraph, start: str, size: int, rng: random.Random) -> list[str]:
-    """A connected set of agents around one."""
+    """Return a random connected set of up to ``size`` agents that contains ``start``."""
     members, border = [start], sorted(graph.successors(start))
     while border and len(members) < size:
         members.append(border.pop(rng.randrange(len(border))))
@@ -139,7 +139,7 @@ def _valuation(family: str, rng: random.Random) -> dict[str, Any]:
 def promises(
     parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
 ) -> Iterator[str]:
-    """Capacities hold in every round and of what is in use; what is proved is so; all agree."""
+    """Yield violations of agreement, feasibility in every round, budget balance and the proved bounds."""
     rules = next(iter(parts.values())).contract
     contracts = {i: contract_of(i, rules, among(i, rules, part.private, parts)) for i, part in parts.items()}
     first = next(iter(results.values()))
@@ -158,7 +158,7 @@ def promises(
     yield from settles([result.tax for result in results.values()])
     yield from _balances(rules, results)
     if len(parts) > 31:
-        return  # the planner would take most of the time
+        return  # computing the optimum would dominate the simulation time
     optimum = solve(program(contracts), {i: c.valuation for i, c in contracts.items()})
     missing = optimum.welfare - math.fsum(c.valuation.value(amounts[i]) for i, c in contracts.items())
     if missing > first.gap + 1e-11 * abs(optimum.welfare):
@@ -173,13 +173,16 @@ def promises(
 
 
 def _balances(rules: Mapping[str, Any], results: Mapping[AgentId, Any]) -> Iterator[str]:
-    """With strong balance taxes add up to zero, even where play was cut short: prices are equal on a link."""
+    """Yield a violation if taxes do not sum to zero with strong balance.
+
+    This must hold even before convergence, because all members of a link quote the same price.
+    """
     if rules["balance"] == "weak":
         return
     if rules["balance"] == "equilibrium" and not results[min(results)].satisfied:
-        return  # there slack is charged for
+        return  # before convergence, slack penalties are charged and not refunded
     if rules["dynamics"]["rule"] == "strategic":
-        return  # everybody names prices of its own
+        return  # strategic agents quote different prices on the same link
     shares = {i: Share(result.allocation, result.tax) for i, result in results.items()}
     off = checks.imbalance(shares, {i: result.price for i, result in results.items()})
     if off > checks.BALANCED:
@@ -187,5 +190,5 @@ def _balances(rules: Mapping[str, Any], results: Mapping[AgentId, Any]) -> Itera
 
 
 def workloads(name: str) -> Mapping[str, Workload]:
-    """In rounds, which they keep."""
+    """Return the mechanism's only workload, which uses synchronous rounds."""
     return {"rounds": Workload(DRAWS[name], promises, directed=True)}

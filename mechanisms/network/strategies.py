@@ -1,4 +1,4 @@
-"""Strategies in the network mechanisms: a price taker that announces something else."""
+"""Deviating agents for the network mechanisms: price takers whose quotes a strategy alters."""
 
 from __future__ import annotations
 
@@ -23,35 +23,35 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.prices.taker import GapContribution
     from vicinal.node.protocol import AgentConfig, Protocol
 
-# Numbers of an entry behind its quote: coefficients in use, 1/|v''|; with Newton's prices a third one.
+# An entry has two numbers after its quote, s and 1/|v''|. Newton prices add a third.
 _TAIL = 2
 
 
 def behaving(strategy: Strategy) -> Callable[[Taker], Taker]:
-    """How an agent behaves by a strategy, for ``vicinal.mechanisms.network.agent.protocol.network``."""
+    """Return the ``behave`` argument of ``agent.protocol.network`` that applies a strategy."""
     return lambda honest: DeviatingTaker(honest, strategy)
 
 
 def quoting(part: AgentConfig, resume: Any, strategy: Strategy) -> Protocol:
-    """The life of a liar among agents of a network mechanism."""
+    """Return the protocol of an agent that deviates according to ``strategy``."""
     from vicinal.mechanisms.network.agent.protocol import network
 
     return network(part, resume, behave=behaving(strategy))
 
 
 def prices_in(contract: NetworkContract, quote: Quote) -> int:
-    """How many prices a quote holds, behind the demand; in chapters 1 and 2 rho follows them."""
+    """Return the number of prices in a quote, which excludes the demand and any guess rho."""
     return len(quote) - 1 - isinstance(contract, UnicastContract | MulticastContract)
 
 
 class DeviatingTaker(Taker):
-    """A price taker that announces by a strategy; the prices of its links it moves like everybody.
+    """A price taker that alters its quotes according to a strategy, but updates link prices honestly.
 
     Args:
-        honest: the behaviour that the rule asks for.
-        strategy: what it does instead.
+        honest: the honest behaviour to wrap.
+        strategy: the deviation to apply.
     Raises:
-        ValueError: if the utility that the strategy claims has no demand.
+        ValueError: if the misreported utility has no well-defined demand.
     """
 
     def __init__(self, honest: Taker, strategy: Strategy) -> None:
@@ -62,14 +62,15 @@ class DeviatingTaker(Taker):
         if not lie.truth:
             side: Any = copy.copy(honest.contract)
             side.valuation = ReportedValuation(self.true, lie)
-            self.inner = copy.copy(honest)  # prices do not depend on the utility, so they can be kept
+            # The price replicas do not depend on the utility, so the copy can share them.
+            self.inner = copy.copy(honest)
             self.inner.contract = side
         self.contract = self.inner.contract
         self.round = 0
         self._tail = _TAIL + (self.dynamics.rule == "newton")
 
     def announce(self, guess: float) -> dict[str, Quote]:
-        """The honest entries with demand and prices as the strategy has them."""
+        """Return the honest entries with the strategy applied to the demand and the prices."""
         self.round += 1
         entries = self.inner.announce(guess)
         seen = StrategyContext(self.contract.me, self.round, np.array([self.inner.price]), self.true)
@@ -85,7 +86,7 @@ class DeviatingTaker(Taker):
         return bent
 
     def settle(self, quotes: Quotes) -> Quotes:
-        """The prices that it has said, or if there are new ones, these as the strategy has them."""
+        """Return the settlement quotes, applying the strategy again if the settlement uses new prices."""
         honest = self.inner.settle(quotes)
         if honest == quotes:
             return quotes
@@ -102,40 +103,42 @@ class DeviatingTaker(Taker):
         return list(np.maximum(said, 0.0).tolist())
 
     def follow(self, dynamics: Dynamics) -> None:
-        """The rule that all go on by is no matter of strategy."""
+        """Switch to another price rule together with the honest agents."""
         super().follow(dynamics)
         self.inner.follow(dynamics)
 
     def read(self, tables: Tables) -> Any:
-        """What the honest behaviour needs."""
+        """Reduce the tables as an honest agent does."""
         return self.inner.read(tables)
 
     def summaries(self, tables: Tables) -> dict[str, tuple[Any, ...]]:
-        """Honestly; the numbers in them are those of the tables."""
+        """Return honest summaries of the tables."""
         return self.inner.summaries(tables)
 
     def accepts(self, name: str, packed: Any) -> bool:
-        """As everybody does."""
+        """Validate a link summary as an honest agent does."""
         return self.inner.accepts(name, packed)
 
     def learn(self, summaries: Mapping[str, tuple[Any, ...]]) -> None:
-        """As everybody does."""
+        """Process the link summaries as an honest agent does."""
         self.inner.learn(summaries)
 
     def update(self, tables: Any) -> float:
-        """Honestly: the prices are the same at all agents of a link."""
+        """Update prices honestly, so that all members of a link keep identical replicas."""
         return self.inner.update(tables)
 
     def idle_value(self, tables: Any, factor: float) -> float:
-        """As the rule says."""
+        """Return the value of unused capacity as an honest agent does."""
         return self.inner.idle_value(tables, factor)
 
     def claim(self, tables: Any, least: float) -> tuple[GapContribution, float]:
-        """By the utility that it claims: a proof is worth what those are who prove."""
+        """Return the gap contribution for the misreported utility, which proves nothing about the
+        true one.
+        """
         return self.inner.claim(tables, least)
 
     def state(self) -> tuple[Any, ...]:
-        """The rounds so far, and the honest state."""
+        """Return the round counter and the state of the wrapped behaviour."""
         return (self.round, self.inner.state())
 
     def restore(self, state: tuple[Any, ...]) -> None:
@@ -146,7 +149,7 @@ class DeviatingTaker(Taker):
 
 @dataclass(frozen=True, slots=True)
 class ReportedValuation:
-    """A ``vicinal.mechanisms.network.contracts.valuations.Valuation`` that is not the agent's own.
+    """A misreported valuation, scale v(x) + shift x, where v is the true valuation.
 
     Raises:
         ValueError: for a scale of 0.
@@ -161,21 +164,21 @@ class ReportedValuation:
 
     @property
     def increasing(self) -> bool:
-        """As the true one, unless the lie turns it down."""
+        """Whether the true valuation is increasing and the shift is not negative."""
         return self.true.increasing and self.lie.shift >= 0.0
 
     def value(self, x: float) -> float:
-        """scale v(x) + shift x."""
+        """Return the reported value, scale v(x) + shift x."""
         return self.lie.scale * self.true.value(x) + self.lie.shift * x
 
     def slope(self, x: float) -> float:
-        """scale v'(x) + shift."""
+        """Return the reported slope, scale v'(x) + shift."""
         return self.lie.scale * self.true.slope(x) + self.lie.shift
 
     def curvature(self, x: float) -> float:
-        """-scale v''(x)."""
+        """Return the reported curvature, -scale v''(x)."""
         return self.lie.scale * self.true.curvature(x)
 
     def wanted(self, price: float) -> float:
-        """The x at which scale v'(x) + shift = price."""
+        """Return the x at which the reported slope equals the price."""
         return self.true.wanted((price - self.lie.shift) / self.lie.scale)

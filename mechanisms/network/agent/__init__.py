@@ -1,1 +1,1 @@
-"""Network mechanisms without the coordinator that the papers assume (spec of chapters 1-3, section 7)."""
+"""The distributed protocol of the network mechanisms, which replaces the coordinator of the papers."""

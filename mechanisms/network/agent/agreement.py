@@ -1,4 +1,4 @@
-"""What the network agrees on in a step with Newton's prices: least numbers, and all links' summaries."""
+"""Network-wide agreement for Newton price updates: flood minima and the summaries of all links."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 Numbers = tuple[float, ...]
 Packed = tuple[Any, ...]
 
-# Letters of a name: of a link, or a group and a number behind it.
+# Maximum length of a constraint's name: a link id, or a group id followed by a number.
 LONGEST = 80
 
 
@@ -24,21 +24,20 @@ def agreement(
     rounds: int,
     summary: Callable[[str, Any], bool],
 ) -> Generator[Say, Heard, tuple[Numbers, dict[str, Packed]]]:
-    """The smallest of every value, as ``vicinal.node.consensus.extremes.minimum``, and the summaries of all
-    links.
+    """Flood the element-wise minimum of all agents' values together with the summaries of all links.
 
-    Guarantee: the same at every agent if ``rounds`` is at least the diameter. A summary is said once by every
-    agent.
+    Every agent returns the same result if ``rounds`` is at least the diameter. Each agent broadcasts each
+    summary once.
 
     Args:
-        values: this agent's numbers, finite; as many as every other agent's.
-        own: the summaries that this agent has made, as plain values; no other agent makes one of the same
-            link.
-        rounds: the same at every agent.
-        summary: whether a name and a value may be a link and its summary.
+        values: this agent's finite numbers. All agents must pass the same number of values.
+        own: the summaries that this agent computed, as plain values. Only one agent summarises each link.
+        rounds: the number of rounds, the same at every agent.
+        summary: the validator of a received link name and summary.
     """
     width, held = len(values), dict(own)
-    best = tuple(v + 0.0 for v in values)  # no -0.0, which equals 0.0 but has other bits
+    # Adding 0.0 turns -0.0 into 0.0, so that all agents get the same bits.
+    best = tuple(v + 0.0 for v in values)
     fresh = tuple(held.items())
 
     shape = row(reals(width), many(row(text(1, LONGEST), lambda packed: True)))

@@ -1,4 +1,4 @@
-"""Two exchanges in the same messages: tables within groups, and beside them sums over rows."""
+"""Multiplex two exchanges, the flood within groups and the sums over rows, onto the same messages."""
 
 from __future__ import annotations
 
@@ -14,13 +14,11 @@ if TYPE_CHECKING:
 def beside(
     one: Generator[Say, Heard, Any], other: Generator[Say, Heard, Any], kind: str
 ) -> Generator[Say, Heard, tuple[Any, Any]]:
-    """Run both until the longer one is over; what a neighbour is told is a pair, None where there is nothing.
+    """Run two exchanges in parallel until both have finished, and return their two results.
 
-    Both take a number of rounds that is the same at every agent, so all leave in the same round. They say
-    nothing to everybody, only to single neighbours.
-
-    Returns:
-        What the two return.
+    Each direct message is a pair with one element per exchange, or None where an exchange sends nothing. The
+    exchanges may only send direct messages. Each must take the same number of rounds at every agent, so that
+    all agents finish together.
     """
     both = (_Half(one), _Half(other))
     while any(half.say is not None for half in both):
@@ -37,7 +35,7 @@ def beside(
 
 
 class _Half:
-    """One of the two, and what it says next; None when it is over."""
+    """One of the two multiplexed exchanges. ``say`` is its next message, or None once it has finished."""
 
     def __init__(self, exchange: Generator[Say, Heard, Any]) -> None:
         self._exchange = exchange
@@ -52,16 +50,16 @@ class _Half:
             self.say, self.result = None, stop.value
 
     def hear(self, heard: Heard) -> None:
-        """Go on, if it is not over."""
+        """Deliver a round's messages to the exchange, unless it has finished."""
         if self.say is not None:
             self._go(heard)
 
     def to(self, neighbour: AgentId) -> Any:
-        """What it tells one neighbour."""
+        """Return the exchange's direct message for a neighbour, or None."""
         return None if self.say is None else self.say.to.get(neighbour)
 
     def accepts(self, told: Any, src: AgentId) -> bool:
-        """Whether a neighbour may tell it that."""
+        """Return whether a direct message from ``src`` is valid for this exchange."""
         if told is None or self.say is None:
             return told is None
         return self.say.accepts_told is None or self.say.accepts_told(told, src)

@@ -1,7 +1,7 @@
-"""Convergecast: the sums of a link up a tree of its agents and down again (spec of chapters 1-3, section 7).
+"""Convergecast: add up a link's values along a tree of its agents, then send the totals back down.
 
-The alternative to flooding tables: what travels does not grow with the number of agents on a link, and an
-agent sees sums over subtrees instead of everybody's quote. It takes twice the height of the tree.
+This is the alternative to flooding all quotes. Messages do not grow with the number of agents on a link, and
+agents see subtree sums instead of individual quotes. The number of rounds is twice the height of the tree.
 """
 
 from __future__ import annotations
@@ -19,20 +19,20 @@ if TYPE_CHECKING:
 
     from vicinal.mechanisms.network.agent.tables import Channel
 
-# Of every term: doubles that do not overlap and whose exact sum is meant.
+# Each sum is stored without rounding error, as a tuple of non-overlapping floats.
 Partials = tuple[tuple[float, ...], ...]
-# A sum of doubles needs no more than 2100 bits, or 40 doubles that do not overlap.
+# Limit on the floats per sum. An exact sum of doubles needs at most 2100 bits, or 40 non-overlapping doubles.
 _MOST = 48
 
 
 @dataclass(frozen=True, slots=True)
 class Branch:
-    """An agent's place in the tree of a channel.
+    """An agent's position in the spanning tree of a channel.
 
     Attributes:
-        hops: distance to the root, the first member.
-        parent: the neighbour towards it; empty at the root.
-        children: those that name this agent as parent, ascending.
+        hops: the distance to the root, which is the channel's first member.
+        parent: the next agent towards the root; empty at the root.
+        children: the agents whose parent is this agent, sorted.
     """
 
     hops: int
@@ -46,13 +46,13 @@ def plant(
     channels: Mapping[str, Channel],
     towards: Mapping[str, tuple[int, AgentId]],
 ) -> Generator[Say, Heard, dict[str, Branch]]:
-    """Tell the parents who their children are: one round.
+    """Build the spanning trees in one round, in which each agent notifies its parents.
 
     Args:
-        me: the own id.
-        listeners: who hears it.
-        channels: those it is a member or a relay of.
-        towards: channel -> hops to its first member, and the neighbour that is nearest to it.
+        me: this agent's id.
+        listeners: its out-neighbours.
+        channels: the channels in which it is a member or a relay.
+        towards: for each channel, the distance to its first member and the next hop towards that member.
     """
 
     def accepts(told: Any, src: AgentId) -> bool:
@@ -73,20 +73,18 @@ def plant(
 def sums_on_trees(
     branches: Mapping[str, Branch], own: Mapping[str, Sequence[float]], width: int, height: int, kind: str
 ) -> Generator[Say, Heard, dict[str, Partials]]:
-    """Add up the terms of all members of every own channel, exactly.
+    """Compute the exact sums of all members' terms in each of this agent's channels.
 
-    An agent ``hops`` from the root sends the sums of its subtree in round height - hops + 1, when all its
-    children have; the root's total goes down in the rounds after that.
-
-    Guarantee: every agent of a channel holds numbers with the same exact sums. All leave after 2 x ``height``
-    rounds.
+    An agent at distance ``hops`` from the root sends its subtree's sums in round height - hops + 1, after its
+    children have sent theirs. The root's totals then travel down the tree. All agents of a channel get the
+    same exact sums, and all return after 2 x ``height`` rounds.
 
     Args:
-        branches: channel -> the own place in its tree.
-        own: channel -> the own terms, finite; none where it is only a relay.
-        width: how many terms there are.
-        height: the largest number of hops in any tree, at least 1; the same at every agent.
-        kind: of the messages.
+        branches: the agent's position in each channel's tree.
+        own: the agent's finite terms for each channel, except channels that it only relays.
+        width: the number of terms.
+        height: the height of the tallest tree, at least 1; the same at every agent.
+        kind: the message kind.
     """
     sums: dict[str, Partials] = {
         name: tuple((v,) if v else () for v in own[name]) if name in own else ((),) * width

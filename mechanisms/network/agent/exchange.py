@@ -1,4 +1,4 @@
-"""How the agents of a link come to know the same: how far they are apart, and one exchange of quotes."""
+"""Measure the distances between the members of each link, and exchange quotes among them."""
 
 from __future__ import annotations
 
@@ -20,15 +20,15 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, Heard, Routes, Say
 
 
-# What an agent floods in place of 1 for "some member has not been heard yet" if one is not there at all.
+# Flooded status for "a member is absent from the network". It outranks 1, "a quote has not arrived yet".
 ABSENT = 2.0
 
 
 class Unreachable(Exception):
-    """The members of a link cannot hear one another, not even through its relays.
+    """The members of a link cannot reach one another, even through its relays.
 
     Attributes:
-        link: a link of this agent's own of which that is so; empty if it is one of others.
+        link: the name of the link if this agent is a member; otherwise empty.
     """
 
     def __init__(self, text: str, link: str = "") -> None:
@@ -37,25 +37,25 @@ class Unreachable(Exception):
 
 
 class Absent(Exception):
-    """Members or relays of some link in this part of the network are not there."""
+    """A member or relay of some link is missing from this connected component."""
 
 
 class Withheld(Exception):
-    """What came when the ways were measured has not come now: a fault in what a neighbour says."""
+    """A neighbour failed to send data along a path that worked when the links were measured."""
 
 
 class Contradiction(Exception):
-    """Two agents were told different facts about one link."""
+    """Two agents were configured with different public parameters for the same link."""
 
 
 @dataclass(frozen=True, slots=True)
 class ExchangePlan:
-    """How far the members of links are from each other, and the trees on which they add up.
+    """The round counts and spanning trees with which agents exchange quotes.
 
     Attributes:
-        reach: rounds that the floods of all tables take, the same at every agent; 0 if all is added up.
-        branches: channel that is added up -> the own place in its tree; empty where tables are flooded.
-        height: the largest of the whole network; 0 where tables are flooded.
+        reach: the rounds needed to flood all tables, the same at every agent; 0 if only sums are exchanged.
+        branches: the agent's tree position in each channel that uses convergecast.
+        height: the height of the tallest tree in the network; 0 without convergecast.
     """
 
     reach: int
@@ -64,11 +64,11 @@ class ExchangePlan:
 
     @property
     def depth(self) -> int:
-        """Rounds until all of a link know what they need of one another."""
+        """The number of rounds that one exchange of quotes takes."""
         return max(2 * self.height, self.reach)
 
     def pack(self) -> tuple[Any, ...]:
-        """As plain values."""
+        """Return the plan as plain values for a snapshot."""
         trees = tuple((name, b.hops, b.parent, b.children) for name, b in self.branches.items())
         return (self.reach, trees, self.height)
 
@@ -82,14 +82,15 @@ class ExchangePlan:
 def measure(
     part: AgentConfig, own: LocalProblem, routes: Routes, way: str
 ) -> Generator[Say, Heard, ExchangePlan]:
-    """The number of rounds that a table takes, the same at every agent: floods of doubling length until all
-    tables are complete. They also compare what the members of a link were told about it, and show the way to
-    its first member, the root of the tree on which a sums_on_trees adds up.
+    """Agree on the number of rounds that an exchange of quotes takes.
+
+    Agents repeat a flood, doubling its length, until all tables are complete. The floods also compare the
+    members' settings of each link, and find the path to its first member, which is the root for convergecast.
 
     Raises:
         Unreachable: at every agent in the same round, if a link lacks relays.
-        Absent: at every agent in the same round, if somebody on some agent's own links is not there.
-        Contradiction: if a link's members were told different facts.
+        Absent: at every agent in the same round, if a member or relay of any link is missing.
+        Contradiction: if the members of a link have different settings for it.
     """
     diameter, rounds = routes.diameter, 1
     there = frozenset(routes.agents)
@@ -144,15 +145,17 @@ def exchange(
     kind: str,
     widths: Mapping[str, int],
 ) -> Generator[Say, Heard, Any]:
-    """What ``me`` needs of everybody on its links, from tables or from sums; all members the same bits.
+    """Exchange quotes on this agent's links, and return the tables or sums that ``me`` needs.
+
+    All members of a link get bit-identical values.
 
     Args:
-        part, own, me, wires: the agent's.
-        quotes: own channel -> entry, or a bare quote.
-        kind: of the messages.
-        widths: channel -> numbers of an entry there.
+        part, own, me, wires: the agent's configuration, local problem, behaviour and exchange plan.
+        quotes: the agent's entry, or bare quote, for each of its channels.
+        kind: the message kind.
+        widths: the length of an entry in each channel.
     Raises:
-        Withheld: if a neighbour has not told what it had to tell.
+        Withheld: if a neighbour did not send the required data.
     """
     if not wires.height:
         flooded: FloodResult = yield from flood(
@@ -160,7 +163,8 @@ def exchange(
         )
         return me.read(_whole(flooded))
     contract = own.contract
-    assert not isinstance(contract, MulticastContract)  # it needs whole tables: docs/networks.md
+    # Multicast needs every quote, not just sums; see docs/networks-multicast.md.
+    assert not isinstance(contract, MulticastContract)
     mine = {name: contract.parts(name, quotes[name]) for name in contract.summed}
     adding = sums_on_trees(wires.branches, mine, contract.terms, wires.height, kind)
     tables: Tables = {}
@@ -184,7 +188,7 @@ def exchange(
 
 
 def _whole(flooded: FloodResult) -> Tables:
-    """The tables; the rounds were as many as it takes."""
+    """Return the tables of a completed flood, or raise ``Withheld`` if a quote is missing."""
     for name, silent in flooded.missing.items():
         raise Withheld(
             f"link {name}: no quote arrived from {', '.join(silent)}; the sender or a forwarding "
@@ -194,7 +198,7 @@ def _whole(flooded: FloodResult) -> Tables:
 
 
 def _tables(own: LocalProblem) -> tuple[str, ...]:
-    """The own channels of which a table is needed, even where sums are all that is needed of the others."""
+    """Return the agent's channels that need a full table of quotes even with convergecast."""
     contract = own.contract
     if isinstance(contract, MulticastContract):
         return contract.channels
@@ -202,7 +206,7 @@ def _tables(own: LocalProblem) -> tuple[str, ...]:
 
 
 def onwards(exchanging: Generator[Say, Heard, Any], heard: Heard) -> Generator[Say, Heard, Any]:
-    """The rest of an exchange whose first round has been heard."""
+    """Finish an exchange whose first round the caller has already run and passes in as ``heard``."""
     while True:
         try:
             say = exchanging.send(heard)

@@ -1,7 +1,7 @@
-"""From an agent's part to its side of the contract and its channels.
+"""Build an agent's contract and channels from its configuration.
 
-An agent is told its own links and nothing of the others': what the scenario calls ``utility`` holds its
-private valuation, the public facts of its links, and the channels that it forwards for others.
+An agent knows only its own links. Its private input contains its valuation, the public parameters of those
+links, and the channels that it relays for other agents.
 """
 
 from __future__ import annotations
@@ -31,15 +31,14 @@ MECHANISMS = ("unicast", "multicast", "linear")
 
 @dataclass(frozen=True, slots=True)
 class LocalProblem:
-    """What an agent plays with.
+    """One agent's contract and communication channels.
 
     Attributes:
-        contract: its side of the mechanism.
-        channels: those it is a member or a relay of, by name.
-        widths, quoted: channel -> numbers of an entry, and of a quote.
-        prints: own channel -> a fingerprint of its public facts, a whole number below 2^48.
-        routes: own channel -> member -> that member's links or rows and its coefficients there; where the
-            facts have them.
+        contract: the agent's allocation and tax rule.
+        channels: the channels in which it is a member or a relay, by name.
+        widths, quoted: the length of an entry, and of a bare quote, in each channel.
+        prints: a fingerprint of the public parameters of each channel in which it is a member.
+        routes: channel -> member -> that member's links or rows and its coefficients; None if not configured.
     """
 
     contract: UnicastContract | MulticastContract | LinearContract
@@ -53,20 +52,21 @@ class LocalProblem:
 def contract_of(
     agent: str, rules: Mapping[str, Any], own: Mapping[str, Any]
 ) -> UnicastContract | MulticastContract | LinearContract:
-    """One agent's side of the mechanism.
+    """Build one agent's contract from the public rules and its private input.
 
     Args:
-        agent: its id.
-        rules: ``mechanism``; ``balance``: "weak", "strong" (chapters 1, 2), "equilibrium" or "everywhere"
-            (chapter 3); ``eta``; ``zeta`` (1, 2); ``xi`` (2); optionally ``corners`` and ``relative``, see
-            ``contracts._scales``.
-        own: ``valuation``, a spec for ``valuations.build``; ``links``: name -> ``capacity``,
-            ``coefficients``, for multicast ``groups``; for linear ``rows``: name -> ``capacity``,
-            ``coefficients``, ``floors``, ``groups`` (name -> members), and ``group`` (``name``, ``members``)
-            or None, ``floor``, ``ceiling`` or None. With the rule "newton" links, rows and group have
-            ``routes``, too (member -> link or row -> coefficient), but not in multicast.
+        agent: the agent's id.
+        rules: has the keys ``mechanism``, ``balance`` and ``eta``; ``zeta`` for unicast and multicast; ``xi``
+            for multicast; and optionally ``corners`` and ``relative`` (see ``contracts._scales``).
+            ``balance`` is "weak", "strong" (unicast, multicast), or "equilibrium" or "everywhere" (linear).
+        own: has ``valuation`` (see ``valuations.build``) and ``links``, which maps each name to ``capacity``,
+            ``coefficients`` and, in multicast, ``groups``. The linear mechanism has ``rows`` instead, with
+            ``capacity``, ``coefficients``, ``floors`` and ``groups`` (name -> members); it also has ``group``
+            (``name`` and ``members``, or None), ``floor`` and ``ceiling`` (or None). With the rule "newton",
+            except in multicast, each link, row and group also has ``routes`` (member -> link or row ->
+            coefficient).
     Raises:
-        ValueError: for an unknown mechanism or balance, and for all that the mechanism refuses.
+        ValueError: for an unknown mechanism or balance, or input that the contract rejects.
     """
     mechanism, balance = rules["mechanism"], rules["balance"]
     valuation = build(own["valuation"])
@@ -120,7 +120,7 @@ def contract_of(
 
 
 def dynamics_of(rules: Mapping[str, Any]) -> Dynamics:
-    """The price dynamics of ``rules["dynamics"]``: rule, kappa, gamma, start; beside these it has moves."""
+    """Return the price dynamics configured in ``rules["dynamics"]``. Its key ``moves`` is not used here."""
     chosen = rules["dynamics"]
     return Dynamics(
         chosen["rule"], chosen["kappa"], chosen["gamma"], chosen["start"], rules.get("corners", False)
@@ -128,13 +128,13 @@ def dynamics_of(rules: Mapping[str, Any]) -> Dynamics:
 
 
 def own_of(part: AgentConfig, present: Collection[str] | None = None) -> LocalProblem:
-    """What the agent of a part plays with.
+    """Build an agent's local problem from its configuration.
 
     Args:
-        part: what it was told.
-        present: those that take part; None: all that its links name.
+        part: the agent's configuration.
+        present: the participating agents; by default, all agents named in its links.
     Raises:
-        ValueError: as ``contract_of``.
+        ValueError: see ``contract_of``.
     """
     rules, own = part.rules, part.private
     if present is not None:
@@ -172,6 +172,6 @@ def own_of(part: AgentConfig, present: Collection[str] | None = None) -> LocalPr
 
 
 def fingerprint(facts: Any) -> float:
-    """A whole number below 2^48 that is equal for equal facts, and differs otherwise with near certainty."""
+    """Return a 48-bit hash of JSON-serialisable data, as a float that can be sent in a quote."""
     content = json.dumps(facts, sort_keys=True, allow_nan=False)
     return float(int.from_bytes(hashlib.sha256(content.encode()).digest()[:6], "big"))

@@ -1,10 +1,11 @@
-"""Going on without agents that have left for good: links are unwound, and the game is of those who stay.
+"""Remove agents that have left permanently from their links, and continue with the remaining agents.
 
-Every capacity that is shared must be shared among all that use it. So a member of a link is taken off it only
-if somebody in this part of the network knows that it has left for good: it has said so, and uses nothing any
-more. Silence shows nothing of the kind: whoever is dead or cut off goes on using what it had. What is left is
-then what the agents would have been told, had only those that are there ever taken part, and may be no game
-at all: a link with one user, members that cannot hear one another any more. Then nobody gets a result.
+A link's capacity must be allocated among all its users. A member is therefore removed only if an agent in
+this component knows that it announced its departure and released its share. Silence is not enough, because a
+crashed or disconnected agent keeps using its share.
+
+The reduced problem is the one that a scenario without the departed agents would give. It may be invalid, for
+example if a link has one user or its members are disconnected. In that case no agent gets a result.
 """
 
 from __future__ import annotations
@@ -23,30 +24,30 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.agent.facts import LocalProblem
     from vicinal.node.protocol import AgentConfig, AgentId, Heard, Routes, Say
 
-# Letters of a reason that travels; ids have up to 64.
+# Maximum length of an error text sent in a message. It must fit agent ids of up to 64 characters.
 LONGEST = 400
 
 
 def wired(
     part: AgentConfig, own: LocalProblem, routes: Routes, way: str
 ) -> Generator[Say, Heard, tuple[LocalProblem, ExchangePlan]]:
-    """Measure the links; first unwind them if somebody is missing who is on one.
+    """Plan the exchange of quotes, after removing any departed agents from the links.
 
-    Whether somebody is missing all learn in the same round, with the first lengths that they compare. Then
-    they tell each other who has left (D rounds, D the diameter), and whether what is left can be played (D
-    more).
+    During the first measurement, all agents learn in the same round whether a member is missing. If so, they
+    flood the ids of the departed agents (D rounds, where D is the diameter), and then whether the reduced
+    problem is valid (D more rounds).
 
     Args:
-        part: what this agent knows; ``part.absent`` are the neighbours that have left.
-        own: what it plays with among all.
-        routes: of those that are there.
+        part: the agent's configuration; ``part.absent`` lists the neighbours that have left.
+        own: its local problem with all agents present.
+        routes: the result of discovery among the agents that are present.
         way: "flood" or "convergecast".
     Returns:
-        What it plays with, and how far the members of its links are from each other.
+        The possibly reduced local problem, and the exchange plan.
     Raises:
-        TooFew: at every agent of this part in the same round and with the same reason, which names an agent
-            and its link, if those that are there cannot play.
-        Unreachable, Contradiction: as ``measure``, where nobody is missing.
+        TooFew: if the reduced problem is invalid. All agents of the component raise it in the same round with
+            the same text, which names an agent and its link.
+        Unreachable, Contradiction: as in ``measure``, if no agent is missing.
     """
     try:
         wires = yield from measure(part, own, routes, way)
@@ -54,7 +55,7 @@ def wired(
         pass
     else:
         return own, wires
-    # Where the others go on without whoever is silent, absence does not show that somebody has left.
+    # Unless on_down is "wait", silent agents also count as absent, so absence does not prove a departure.
     known = part.absent if part.on_down == "wait" else ()
     told = yield from set_flooding(part.agent, known, part.in_neighbours, routes.diameter, accepts=IDS)
     left = {j for absent in told.values() for j in absent}
@@ -66,7 +67,7 @@ def wired(
     yield from _none(part, routes, reason)
     try:
         wires = yield from measure(part, own, routes, way)
-    except Unreachable as error:  # at every agent in this round
+    except Unreachable as error:  # all agents raise this in the same round
         yield from _none(part, routes, str(error) if error.link else "")
         raise AssertionError("no agent reported the unreachable link") from error
     return own, wires
@@ -75,15 +76,14 @@ def wired(
 def unwound(
     part: AgentConfig, own: LocalProblem, present: Collection[AgentId], left: Collection[AgentId]
 ) -> LocalProblem:
-    """What an agent plays with among those that are there.
+    """Return the agent's local problem, restricted to the agents that are present.
 
     Args:
-        part, own: the agent's; own among all.
-        present: those that are there.
-        left: those of the others that are known to have left for good.
+        part, own: the agent's configuration and its unrestricted local problem.
+        present: the agents that are present.
+        left: the agents known to have left permanently.
     Raises:
-        ValueError: naming the link, if that is not known of some member that is missing, or if the mechanism
-            refuses what is left.
+        ValueError: naming the link, if a missing member is not in ``left`` or the reduced problem is invalid.
     """
     for name, channel in own.channels.items():
         unknown = [j for j in channel.members if j not in present and j not in left]
@@ -96,10 +96,10 @@ def unwound(
 
 
 def _none(part: AgentConfig, routes: Routes, reason: str) -> Generator[Say, Heard, None]:
-    """All learn whether anybody has a reason not to play.
+    """Flood each agent's reason for being unable to continue, which is empty if it can.
 
     Raises:
-        TooFew: at every agent, with the reason of the first that has one, ids ascending.
+        TooFew: at every agent if any reason is given, with the reason of the lowest agent id.
     """
     whose = f"agent {part.agent}: {reason}"[:LONGEST] if reason else ""
     told = yield from set_flooding(

@@ -1,15 +1,14 @@
-"""The whole life of an agent in a network mechanism: survey, measure the links, play, stop together.
+"""An agent's protocol in a network mechanism: discover the graph, measure the links, iterate and stop.
 
-One step of the mechanism reads like the papers' algorithm, but for the contract that is not there: every
-agent announces its message on its links, holds everybody's after the flood, computes what its links allow,
-agrees with the whole network on the least of it, and knows its allocation and its tax.
+A step follows the algorithm of the papers, without a coordinator. Each agent exchanges quotes with the
+members of its links and computes the factor by which demands must be scaled to fit those links. The network
+agrees on the smallest factor, which determines each agent's allocation and tax.
 
-In the end accounts are settled. While a step is played nobody knows yet by which factor its demands will be
-scaled, so everybody's guess rho is the factor of the step before, and the taxes with strong balance add up to
-zero only as far as the two agree. Hence the quotes of the step that counts are said once more, with what is
-known by then: rho is the factor that came out, which is the best guess for who makes it; under linear
-constraints the demand is what is allocated, which is feasible, so that balance holds. Demands and factor
-being those that were agreed on, allocations stay what they are, and taxes add up to zero but for rounding.
+The run ends with a settlement. During a step the factor is not yet known, so each agent's guess rho is the
+previous step's factor, and taxes with strong balance sum to zero only if the two factors agree. Agents
+therefore send the quotes of the final step again, with rho set to the actual factor, which is each agent's
+best guess. In the linear mechanism they instead set the demand to the allocation, because balance requires
+feasible demands. The allocations do not change, and the taxes sum to zero up to rounding.
 """
 
 from __future__ import annotations
@@ -39,49 +38,50 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.prices.taker import Taker
 
 Snapshot = tuple[Any, ...]
-Use = Callable[[int, float], None]  # (a number that grows, the amount)
+Use = Callable[[int, float], None]  # called with a sequence number and the amount now in use
 
-# Price moves in a row without a gap smaller by a thousandth after which agents give up: what is asked for is
-# below rounding, or (A4) fails and the optimum is out of reach. All know the gap alike, so all leave in the
-# same step. Moves of the fast rule do not count, for nothing is proved of them.
+# Agents give up after STALLED price moves in which the duality gap has not shrunk by the factor FALLEN. This
+# happens if the tolerance is below rounding error, or if (A4) fails and the optimum is unreachable. All
+# agents know the same gap, so they stop together. Moves of the fast rule do not count, because it has no
+# convergence proof.
 STALLED, FALLEN = 600, 0.999
-# The fallback of the default rule must do better, or a run could creep on for millions of moves.
+# The default rule's fallback must shrink the gap by this factor, or a run could take millions of moves.
 _FALLEN_IN_FALLBACK = 0.9
 # Moves before the fallback takes over. Near a corner the gap can stay level for hundreds of useful moves.
 _CORNER_PATIENCE = 1000
-# Without a proof: price moves in a row at which no own link was off by more than this part of the tolerance.
-# The error may rise again after a small residual (spec, section 5b), so one is not enough.
+# The stopping rule "observed" needs QUIET_MOVES consecutive price moves with residuals below QUIET times the
+# tolerance. One is not enough, because the error can rise again after a small residual.
 QUIET, QUIET_MOVES = 0.1, 5
-# A gap of N times so many of an agent's own rounding errors, which has not fallen for so many proved moves,
-# will tell no more about its share. What the agent then says in place of 1, which stands for a proved
-# accuracy: all stop, and know that one is missing.
+# A duality gap cannot prove more once it is below BARE * N times the rounding error and has not fallen for
+# SETTLED counted moves. The agent then votes UNPROVABLE instead of 1 (proved), so that all agents stop and
+# know that the proof is incomplete.
 BARE, SETTLED, UNPROVABLE = 16.0, 60, 0.5
-# The largest part of an agent's payments that may go to nobody when all stop: far below the 1e-9 of all taxes
-# that are promised to balance, as taxes are smaller than payments by what is given back.
+# Agents stop only if at most this fraction of their payments is not redistributed. It is far below the
+# guaranteed balance of 1e-9 of all taxes, because refunds make net taxes smaller than payments.
 UNSETTLED = 1e-11
 
 
 @dataclass(frozen=True, slots=True)
 class NetworkAgentResult:
-    """What an agent knows at the end of a network mechanism.
+    """One agent's result of a network mechanism.
 
     Attributes:
-        allocation: x_i.
-        tax: t_i, of the settlement.
-        price: P_i, what a unit costs it, to which its demand was the answer.
-        demand: y_i in the settlement.
-        quotes: channel -> what it quoted there in the settlement.
-        factor: by which these demands are scaled; the same bits at every agent.
-        agents: N, as the agents counted it.
-        diameter: D of the graph, likewise.
-        depth: rounds until all of a link have what they need of one another: a flood's, or a convergecast's.
-        moves: of the prices in a step.
-        steps: of the mechanism, each ``moves`` x ``depth`` + D rounds.
-        gap: proved bound on the welfare that is missing; the same bits at every agent.
-        satisfied: whether every agent said that the accuracy asked for is there, or that rounding is all that
-            keeps it from being proved. With a limit to rounds the latter does not count.
-        proved: whether it was proved; else it was concluded from small residuals in several successive steps.
-        stalled: why the agents gave up, or None if they did not.
+        allocation: the agent's amount x_i.
+        tax: its tax t_i in the settlement.
+        price: the unit price P_i at which it chose its demand.
+        demand: its demand y_i in the settlement.
+        quotes: its quote on each channel in the settlement.
+        factor: the factor that scales the settled demands; bit-identical at all agents.
+        agents: the number of agents N found by discovery.
+        diameter: the graph's diameter D found by discovery.
+        depth: the number of rounds per exchange of quotes, by flooding or convergecast.
+        moves: the number of price moves per step.
+        steps: the number of steps, each of which takes ``moves`` x ``depth`` + D rounds.
+        gap: a proved bound on the welfare loss; bit-identical at all agents.
+        satisfied: whether every agent reached the tolerance or, without ``max_rounds``, found that only
+            rounding error prevents a proof.
+        proved: whether the accuracy was proved, as opposed to inferred from consecutive small residuals.
+        stalled: the reason why the agents gave up, or None.
     """
 
     allocation: float
@@ -107,30 +107,30 @@ def network(
     use: Use = lambda stamp, amount: None,
     behave: Callable[[Taker], Taker] | None = None,
 ) -> Generator[Say, Heard, NetworkAgentResult]:
-    """Find this agent's share of the capacities and its tax.
+    """Compute this agent's share of the capacities and its tax.
 
-    Prices move by price-taking dynamics (``taker``). The end is proved, not observed: in every step the
-    agents also learn N times the largest part of the duality gap, and stop two steps after one whose gap
-    proves every allocation accurate. With the stopping rule "observed" they stop after several moves with
-    small residuals, which is sooner and proves nothing.
+    Prices follow price-taking dynamics (see ``prices.taker``). In each step, agents also agree on a bound on
+    the duality gap: N times the largest contribution of any agent. They stop two steps after a step whose gap
+    proves that every allocation is accurate. With the stopping rule "observed" they stop after several moves
+    with small residuals, which is sooner but proves nothing.
 
-    What is in use never exceeds a capacity, at any instant and whatever the network does: a smaller
-    allocation is used at once, a larger one only when all members of all own links have said a later step's
-    word, by which they show that they, too, have made room (spec, section 7, (v)). When a new computation
-    begins everybody lets go of what the one before it has given, and nothing is used before all on the own
-    links have done so. Whoever leaves for good lets go before it says that it leaves.
+    The amounts in use never exceed a capacity, under any network faults. An agent applies a smaller
+    allocation at once. It applies a larger one only after all members of its links have sent a message of a
+    later step, which shows that they have applied their decreases. In a new epoch, each agent releases its
+    previous share and uses nothing until all members of its links have done the same. A departing agent
+    releases its share before it announces its departure.
 
     Args:
-        part: what this agent knows.
-        resume: a snapshot taken during play, or None.
-        use: called with what is to be in use from now on, and a number that grows with every call of a life.
-            A life that is replayed calls it again with what is past: then the number is not larger.
-        behave: makes of the price-taking behaviour that of the agent; None: it is that of the agent.
+        part: the agent's configuration.
+        resume: a snapshot to resume from, or None.
+        use: called with an increasing sequence number and the amount to use from now on. A replay after a
+            crash repeats earlier calls with their old sequence numbers.
+        behave: maps the honest price-taking behaviour to a deviating one; None for an honest agent.
     Raises:
-        ValueError: for what the mechanism refuses.
+        ValueError: if the contract rejects the input.
         Unreachable: at every agent in the same round, if a link lacks relays.
-        TooFew: likewise, if somebody on a link has left and those that are there cannot play without it.
-        Contradiction: if a link's members were told different facts.
+        TooFew: at every agent in the same round, if departures have made the problem invalid.
+        Contradiction: if the members of a link have different settings for it.
     """
     rules = part.rules
     stopping = rules["stopping"]
@@ -141,7 +141,7 @@ def network(
     scales: tuple[float, ...] = ()
     if resume is None:
         own = own_of(part)
-        use(-1, 0.0)  # what the computation before this one has given; the first one starts with nothing
+        use(-1, 0.0)  # release the share from the previous epoch, if any
         routes = yield from survey(part.agent)
         own, wires = yield from wired(part, own, routes, rules["exchange"])
         if corners:
@@ -196,7 +196,8 @@ def network(
         say.record = measured(last, in_use, residual, step, depth, agents, diameter)
         heard = yield say
         tables = yield from onwards(exchanging, heard)
-        # Everybody on my links has spoken after the last allocation was known, so has made room for it.
+        # All members of this agent's links have sent a quote since the last allocation. They have thus
+        # applied their decreases, and it is safe to apply an increase.
         in_use = last.share.allocation if last is not None else 0.0
         use(2 * step, in_use)
 
@@ -239,17 +240,18 @@ def network(
         unsettled = own.contract.unsettled(tables, factor)
         ended = CompletedStep(share, me.demand, quotes, factor, *me.claim(tables, least), unsettled)
         if all_satisfied or step == limit or since >= STALLED:
-            final = (before if all_satisfied else last) or ended  # the last one if max_rounds = 1
+            # ``ended`` is needed only if max_rounds = 1.
+            final = (before if all_satisfied else last) or ended
             use(2 * step, min(in_use, final.share.allocation))
             x, last_factor = final.share.allocation, own.contract.closing(final.factor)
             said = settlement(me, final)
-            # The last allocation may be larger than what is in use: by speaking all show that there is room.
+            # The final allocation may be an increase. It is safe once all members have sent this quote.
             tables = yield from exchange(part, own, me, wires, said, "settlement", own.quoted)
             use(2 * step + 1, x)
             price, stalled = final.claim.price, None
             if corners and isinstance(
                 own.contract, MulticastContract
-            ):  # settled at newer prices than the step's
+            ):  # multicast settles at newer prices than those of the final step
                 links = own.contract.links
                 price = math.fsum(links[name].coefficients[part.agent] * said[name][Q1] for name in links)
             if not all_satisfied and since >= STALLED:
@@ -274,16 +276,19 @@ def network(
         before, last = last, ended
         residual = me.update(tables)
         quiet = quiet + 1 if residual <= QUIET * stopping["tolerance"] else 0
-        settled = quiet >= QUIET_MOVES  # of this step's allocation; prices may move on before the next one
+        # Record convergence now, for this step's allocation; the extra moves below change ``quiet``.
+        settled = quiet >= QUIET_MOVES
         guess = factor
-        # Prices need no common factor, and the flood of it may take much longer than that of the tables.
+        # Make extra price moves without the common factor. Prices do not depend on it, and flooding it can
+        # take much longer than exchanging quotes.
         for _ in range(moves - 1):
             more = yield from exchange(part, own, me, wires, me.announce(guess), "prices", own.widths)
             residual = me.update(more)
             quiet = quiet + 1 if residual <= QUIET * stopping["tolerance"] else 0
         if rule.fast and not rounded and fallback.learn(gap, moves):
             me.follow(rule.calm if fallback.calm else rule)
-            # The fast rule may have passed near the optimum by luck; proved steps go on from where it went.
+            # Reset stall detection: the fast rule may have reached its smallest gap by chance, and the
+            # fallback continues from the current prices.
             least_gap, since = FREE, 0
 
 
@@ -297,16 +302,17 @@ def _describe_stall(gap: float, moves: int, rounded: bool) -> str:
 
 
 def moves_for(depth: int, diameter: int) -> int:
-    """Price moves for every allocation where the scenario does not say: as many as fit into twice the rounds
-    that the common factor takes. Finding the factor then makes the whole half as long again, not more."""
+    """Return the default number of price moves per step.
+
+    The moves fill twice the rounds needed to flood the common factor, so that flood adds about 50 %.
+    """
     return max(1, 2 * diameter // depth)
 
 
 def settlement(me: Taker, final: CompletedStep) -> dict[str, Quote]:
-    """What the agent says in the settlement of a step: channel -> quote.
+    """Return the agent's quote on each channel for the settlement of a step.
 
-    It may say other prices and another guess than the rule has it. The demand is none of what can be said
-    anew, since allocations follow from it.
+    A deviating agent may change its prices and its guess, but not its demand, which determines allocations.
     """
     rule = me.contract.settled(final.quotes, final.share.allocation, final.factor)
     said = me.settle(rule)

@@ -1,9 +1,8 @@
-"""What an agent of a network mechanism is told, restricted to those that take part.
+"""Restrict an agent's private input to a subset of the agents.
 
-The result is what ``vicinal.mechanisms.network.environment`` would have told it of the same links without the
-others, the floor being what it is: a link has the same capacity for fewer users, a group that has one member
-left is none, and a link that one agent is left on is dropped if the agent's other links keep it below the
-capacity anyhow (spec of chapters 1-3, section 0). Whether what comes out is a game the contract says.
+The result equals the input from a scenario that has the same links and floor but only these agents. Links
+keep their capacity, and a group with one remaining member is dissolved. A link with one remaining user is
+dropped if that user's other links already keep it below the capacity. The contract validates the result.
 """
 
 from __future__ import annotations
@@ -20,13 +19,13 @@ Facts = dict[str, Any]
 
 
 def among(agent: str, rules: Mapping[str, Any], own: Mapping[str, Any], present: Collection[str]) -> Facts:
-    """What the agent is told with only these taking part; see ``facts.contract_of`` for the form.
+    """Return the agent's private input when only ``present`` take part.
 
     Args:
-        agent: it; one of ``present``.
-        rules: the public ones.
-        own: what it was told.
-        present: ids of all that take part.
+        agent: the agent's id, which must be in ``present``.
+        rules: the public rules.
+        own: its original private input, in the format described in ``facts.contract_of``.
+        present: the ids of all participants.
     """
     there = frozenset(present)
     kept = dict(own)
@@ -49,7 +48,8 @@ def among(agent: str, rules: Mapping[str, Any], own: Mapping[str, Any], present:
     }
     forwards = {name: _forward(facts, there) for name, facts in own["forwards"].items()}
     if "rows" in own:
-        # It was in some rows only because somebody of its group was, and may be a relay of them.
+        # The agent drops out of rows that it was in only through a departed member of its group, but it may
+        # still have to relay them.
         for name, row in restricted.items():
             if name not in rows and agent in own["relays"][name]:
                 forwards[name] = {
@@ -94,8 +94,10 @@ def _row(facts: Mapping[str, Any], there: Collection[str]) -> Facts:
 
 
 def _forward(facts: Mapping[str, Any], there: Collection[str]) -> Facts:
-    """A channel that the agent is only a relay of. It must know who its members are as they do: they agree on
-    the first one."""
+    """Restrict a channel that the agent only relays.
+
+    The relay must derive the same member list as the members do, because the first member is the tree's root.
+    """
     kept = {**facts, "relays": _those(facts["relays"], there), "members": _those(facts["members"], there)}
     if "users" in facts:
         kept["users"] = _those(facts["users"], there)
@@ -107,8 +109,7 @@ def _forward(facts: Mapping[str, Any], there: Collection[str]) -> Facts:
 def _carriers(
     users: Collection[str], groups: Mapping[str, Collection[str]], there: Collection[str]
 ) -> tuple[dict[str, list[str]], set[str]]:
-    """The groups that a row still concerns, and its carriers: those with a coefficient, and the other members
-    of their groups."""
+    """Return a row's remaining groups, and its carriers: its users and the other members of their groups."""
     left = {name: _those(members, there) for name, members in groups.items()}
     kept = {
         name: members
@@ -125,10 +126,10 @@ def _without_idle(
     ceiling: float | None,
     before: Mapping[str, Facts],
 ) -> dict[str, Facts]:
-    """Without the links that the agent alone is left on and that cannot bind.
+    """Drop the links on which the agent is the last remaining user and which cannot bind.
 
-    With Newton's prices others know of them by the agent's routes, and multicast counts groups: there they
-    stay. So does a link that had a single user ``before`` anybody left.
+    No link is dropped with Newton prices, where other agents know this agent's route, or in multicast, which
+    counts groups. A link that already had a single user in ``before`` is also kept.
     """
     if rules["dynamics"]["rule"] == "newton" or rules["mechanism"] == "multicast":
         return dict(links)

@@ -1,4 +1,4 @@
-"""A step of a network mechanism that is over: what is kept, recorded and judged of it."""
+"""The state, telemetry and snapshot format of a completed step of a network mechanism."""
 
 from __future__ import annotations
 
@@ -14,16 +14,16 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class CompletedStep:
-    """One finished step, as far as its proof has come.
+    """A finished step and the status of its accuracy proof.
 
     Attributes:
-        share, demand, quotes, factor: of the step.
-        claim: what its accuracy is held against.
-        part: the agent's part of the duality gap.
-        unsettled: the part of its payments that would go to nobody.
-        gap: of the whole network; ``FREE`` while it is not known.
-        proved: 1 if the gap proves the accuracy asked for; between 0 and 1 if rounding is all that keeps it
-            from that.
+        share, demand, quotes, factor: the step's outcome, the agent's messages, and the common factor.
+        claim: the data needed to derive the agent's accuracy from the duality gap.
+        part: the agent's contribution to the duality gap.
+        unsettled: the fraction of its payments that would not be redistributed.
+        gap: the duality gap of the whole network; ``FREE`` until it is known.
+        proved: 1 if the gap proves the requested accuracy; strictly between 0 and 1 if only rounding error
+            prevents the proof.
     """
 
     share: Share
@@ -38,7 +38,7 @@ class CompletedStep:
 
 
 def judged(played: CompletedStep, gap: float, proved: float) -> CompletedStep:
-    """The same step, now that the gap of the whole network is known."""
+    """Return a copy of the step with the network's duality gap and the proof status filled in."""
     return replace(played, gap=gap, proved=proved)
 
 
@@ -51,7 +51,7 @@ def measured(
     agents: int,
     diameter: int,
 ) -> dict[str, float]:
-    """What is recorded with the first message of a step: the facts of the run, then the step before."""
+    """Return a step's telemetry: network sizes in the first step, the previous step's values afterwards."""
     if last is None:
         return {"N": float(agents), "diameter": float(diameter), "depth": float(depth), "in_use": in_use}
     rows = {
@@ -71,7 +71,7 @@ def measured(
 
 
 def packed_step(played: CompletedStep | None) -> tuple[Any, ...] | None:
-    """As plain values, for a snapshot."""
+    """Return the step as plain values for a snapshot."""
     if played is None:
         return None
     claim, share = played.claim, played.share
@@ -89,10 +89,10 @@ def packed_step(played: CompletedStep | None) -> tuple[Any, ...] | None:
 
 
 def restored(contract: NetworkContract, resume: tuple[Any, ...]) -> tuple[Any, ...]:
-    """A snapshot whose last two values, packed steps, are steps again.
+    """Return the snapshot with its last two elements unpacked into ``CompletedStep`` objects.
 
     Args:
-        contract: the side by which the agent makes its claims.
+        contract: the contract whose valuation the agent uses in its accuracy proofs.
         resume: the snapshot.
     """
     *plain, last, before = resume

@@ -1,4 +1,4 @@
-"""Tables: the quotes of all members of a channel, flooded within it (spec of chapters 1-3, section 7)."""
+"""Flood quotes within each channel, so that every member holds a table of all members' quotes."""
 
 from __future__ import annotations
 
@@ -14,22 +14,22 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.contracts.contract import Quote, Quotes, Tables
 
 
-# Numbers of a quote, and of an entry: those of a quote, and s and 1/|v''|.
+# The length of a quote in each mechanism. A table entry appends two numbers, s and 1/|v''|.
 QUOTED = {"unicast": 3, "multicast": 4, "linear": 2}
 GROUP_QUOTED = 5
 WIDTHS = {mechanism: width + 2 for mechanism, width in QUOTED.items()}
 GROUP_WIDTH = GROUP_QUOTED + 2
-_TABLES = many(row(TEXT, many(row(TEXT, many(AMOUNT)))))  # of each link who quotes what
+_TABLES = many(row(TEXT, many(row(TEXT, many(AMOUNT)))))  # (channel, ((agent, quote), ...)) pairs
 
 
 @dataclass(frozen=True, slots=True)
 class Channel:
-    """Who shares a table, as public facts.
+    """The agents that exchange quotes about one link, row or group.
 
     Attributes:
-        name: of the link, row or group.
-        members: who quotes, ids ascending.
-        relays: who only forwards, ids ascending; members and relays together are connected in the graph.
+        name: the name of the link, row or group.
+        members: the agents that send quotes, sorted.
+        relays: the agents that only forward, sorted. Members and relays must form a connected subgraph.
     """
 
     name: str
@@ -37,20 +37,20 @@ class Channel:
     relays: tuple[AgentId, ...] = ()
 
     def carries(self, agent: AgentId) -> bool:
-        """Whether the agent may read and forward its entries."""
+        """Return whether the agent may read and forward this channel's entries."""
         return agent in self.members or agent in self.relays
 
 
 @dataclass(frozen=True, slots=True)
 class FloodResult:
-    """What an agent holds after a flood.
+    """The quotes and routing information that an agent collected in a flood.
 
     Attributes:
-        tables: own channel -> its table; ids ascending. Those that it only forwards are left out.
-        missing: channel -> members whose quote has not come; only channels where some are missing.
-        rounds: channel -> the round, from 1, in which the last entry came; where one has.
-        towards: channel -> how far its first member is, and the neighbour that told first, the smallest of
-            several; where its entry has come and it is another.
+        tables: the table of each channel in which the agent is a member, sorted by id.
+        missing: for each incomplete channel, the members whose quotes did not arrive.
+        rounds: for each channel with any arrivals, the round (from 1) in which the last entry arrived.
+        towards: for each channel whose first member's entry arrived, the distance to that member and the
+            neighbour that delivered the entry first. Ties go to the smallest id.
     """
 
     tables: Tables
@@ -60,7 +60,7 @@ class FloodResult:
 
     @property
     def deepest(self) -> int:
-        """The round in which the last entry of all came."""
+        """The last round in which a new entry arrived on any channel."""
         return max(self.rounds.values(), default=0)
 
 
@@ -73,23 +73,22 @@ def flood(
     rounds: int,
     kind: str,
 ) -> Generator[Say, Heard, FloodResult]:
-    """Collect the quotes of all members of every own channel.
+    """Collect the quotes of all members of each of this agent's channels.
 
-    In every round an agent tells each neighbour on a channel the entries of it that it has heard the round
-    before, except to who told them; in the first round its own. Nobody outside of a channel hears of it.
+    An agent sends its own entry in the first round. Afterwards it forwards each new entry to its neighbours
+    in the channel, except those that sent it. Agents outside a channel never receive its entries.
 
-    Guarantee: all members hold the same table, bit for bit, if ``rounds`` is at least the diameter of the
-    subgraph of every channel's members and relays, which must be strongly connected. All agents leave in the
-    same round.
+    All members get bit-identical tables if each channel's members and relays form a strongly connected
+    subgraph whose diameter is at most ``rounds``. All agents return in the same round.
 
     Args:
-        me: the own id.
-        listeners: who hears it, ids ascending.
-        channels: those that it is a member or a relay of.
-        quotes: channel -> the own quote, finite numbers >= 0; none where it is only a relay.
-        widths: channel -> how many numbers a quote there has.
-        rounds: how many, the same at every agent.
-        kind: of the messages.
+        me: this agent's id.
+        listeners: its out-neighbours, sorted.
+        channels: the channels in which it is a member or a relay.
+        quotes: its quote of finite numbers >= 0 for each channel in which it is a member.
+        widths: the length of a quote in each channel.
+        rounds: the number of rounds, the same at every agent.
+        kind: the message kind.
     """
     shared = {j: [c for c in channels.values() if c.carries(j)] for j in listeners}
     held: dict[str, dict[AgentId, Quote]] = {name: {} for name in channels}
@@ -142,7 +141,7 @@ def flood(
 
 
 def nothing(body: object, src: AgentId) -> bool:
-    """Accepts what is said to all where something is said to some only."""
+    """Accept only an empty broadcast, for rounds that use direct messages alone."""
     return body is None
 
 
@@ -161,5 +160,5 @@ def _accepts(channels: Mapping[str, Channel], widths: Mapping[str, int]) -> Acce
 
 
 def width_of(mechanism: str, rule: str) -> int:
-    """Numbers of an entry; Newton's prices need the surplus, too."""
+    """Return the length of a table entry. Newton prices add one number, the agent's surplus."""
     return WIDTHS[mechanism] + (rule == "newton")

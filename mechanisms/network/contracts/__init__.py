@@ -1,1 +1,1 @@
-"""The network mechanisms' contracts, one a module."""
+"""The allocation and tax rules of the unicast, multicast and linear mechanisms."""

@@ -18,14 +18,14 @@ if TYPE_CHECKING:
 
 
 class ScaledContract:
-    """The part of a contract that converts tax weights to the units of the problem.
+    """Base class that converts a contract's tax weights to the units of the problem.
 
     Attributes:
         corners: whether optima outside the published assumptions are supported, such as a link with one user.
         equal_share: the agent's amount if each of its links were split equally.
         reach: the amount that would fill its largest link.
         money: M, an upper estimate of price times capacity on any link.
-        concavity: B, the least that an agent loses to concavity when its equal share changes by its own size.
+        concavity: B, the smallest |v''(e)| e^2 of any agent, where e is its equal share.
     """
 
     valuation: Valuation
@@ -60,5 +60,5 @@ class ScaledContract:
 
     @property
     def guess_unit(self) -> float:
-        """The factor of zeta."""
+        """The multiplier that converts the tax weight zeta to the units of the problem."""
         return self.concavity if "zeta" in self._relative else 1.0

@@ -1,6 +1,6 @@
-"""What agents get back so that the taxes of chapter 3 add up to zero (spec, section 3).
+"""Refunds that make the taxes of the linear mechanism sum to zero (thesis chapter 3).
 
-Every share is computed from the others' quotes alone, so nobody can move its own.
+Each refund depends only on the other agents' quotes, so no agent can influence its own.
 """
 
 from __future__ import annotations
@@ -13,11 +13,11 @@ if TYPE_CHECKING:
 
 
 def at_equilibrium(others: int, prices: float, loads: float, worth: float) -> float:
-    """f_i of (3.26): the agent's part of what the others pay on a row, for balance where prices are equal.
+    """Return the refund f_i of thesis (3.26), which balances a row's taxes if all quoted prices are equal.
 
     Args:
-        others: how many there are on the row, at least one.
-        prices, loads, worth: sums of p_j, z_j = A_j y_j and p_j z_j over them.
+        others: the number of other agents on the row, at least one.
+        prices, loads, worth: the sums of p_j, z_j = A_j y_j and p_j z_j over those agents.
     """
     if others == 1:
         return loads * prices
@@ -25,10 +25,10 @@ def at_equilibrium(others: int, prices: float, loads: float, worth: float) -> fl
 
 
 def powers(prices: Sequence[float], loads: Sequence[float]) -> tuple[float, ...]:
-    """The eight sums of ``everywhere``, correctly rounded.
+    """Return the eight correctly rounded power sums that ``everywhere`` takes.
 
     Args:
-        prices, loads: p_j and z_j of all but the agent, in the same order.
+        prices, loads: p_j and z_j of all other agents, in the same order.
     """
     pairs = list(zip(prices, loads, strict=True))
     return (
@@ -44,18 +44,18 @@ def powers(prices: Sequence[float], loads: Sequence[float]) -> tuple[float, ...]
 
 
 def everywhere(n: int, sums: Sequence[float], capacity: float, eta: float, weight: float = 1.0) -> float:
-    """f_i of (3.28)-(3.29): balance at every profile whose demands are feasible, from eight power sums.
+    """Return the refund f_i of thesis (3.28)-(3.29), which balances taxes for all feasible demands.
 
-    The literal double and quadruple sums are tested to be equal; this form costs O(N) instead of O(N^4).
+    Using power sums takes O(N) time instead of the O(N^4) of the printed formula. A test compares the two.
 
     Args:
-        n: how many agents are on the row, at least five.
-        sums: of p, p^2, z, z^2, p z, p^2 z, p z^2 and (p z)^2 over all but the agent, z_j = A_j y_j.
-        capacity: c of the row.
-        eta: of the tax.
-        weight: of both penalties in the tax.
+        n: the number of agents on the row, at least five.
+        sums: the sums of p, p^2, z, z^2, p z, p^2 z, p z^2 and (p z)^2 over the other agents; z_j = A_j y_j.
+        capacity: the row's capacity c.
+        eta: the weight of the slack penalty.
+        weight: the common multiplier of both penalties in the tax.
     Raises:
-        ValueError: for fewer than five; the coefficients 1/(N-4) do not exist then.
+        ValueError: for fewer than five agents, because the formula divides by N - 4.
     """
     if n < 5:
         raise ValueError(f"balance off the equilibrium needs 5 agents on a row, got {n}")
@@ -70,7 +70,7 @@ def everywhere(n: int, sums: Sequence[float], capacity: float, eta: float, weigh
     inside = p1 * fp - fpp
     outside = two_prices * f - inside
     squares = 2.0 / (n - 1) * (outside / (n - 3) + inside / (n - 2))
-    # Products z_j z_k with two, one or none of their agents among the two whose prices are multiplied.
+    # Split the products z_j z_k by how many of j and k (two, one or none) also occur in the pair of prices.
     both = 0.5 * (pz * pz - ppzz)
     one = p1 * z1 * pz - p1 * pzz - z1 * ppz + 2.0 * ppzz - pz * pz
     none = two_prices * 0.5 * (z1 * z1 - z2) - one - both

@@ -1,9 +1,9 @@
-"""What a network mechanism is from one agent's side.
+"""The interface of a contract: one agent's allocation and tax rule in a network mechanism.
 
-On every channel (a link, or a group that shares a public good) each member quotes a tuple of numbers, its
-demand y first. A table holds the quotes of all members of a channel; a contract reads the tables of its own
-channels and one number that concerns the whole network, the common factor by which demands are scaled so
-that every capacity holds. Nothing else about others enters.
+A channel is a link, or a group that shares a public good. Each member of a channel sends a quote, a tuple of
+numbers that starts with its demand y. A table holds the quotes of all members. A contract depends only on the
+tables of the agent's own channels and on one network-wide number: the common factor that scales all demands
+to fit the capacities.
 """
 
 from __future__ import annotations
@@ -20,20 +20,20 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.contracts.valuations import Valuation
 
 Quote = tuple[float, ...]
-Quotes = Mapping[str, Quote]  # channel -> what one agent quotes there
-Table = Mapping[AgentId, Quote]  # ids ascending
+Quotes = Mapping[str, Quote]  # one agent's quote on each channel
+Table = Mapping[AgentId, Quote]  # sorted by agent id
 Tables = Mapping[str, Table]  # channel -> table
-# What a contract reads: tables, or where sums are all that it needs, sums.
+# A contract's input for each channel: the table of quotes, or its sums if those suffice.
 Seen = Mapping[str, "Table | LinkSums"]
 SeenRows = Mapping[str, "Table | RowSums"]
 
-# "No limit": larger than any factor that matters, and finite, for infinities do not travel.
+# Stands for "no limit". The value is finite because messages cannot contain infinity.
 FREE = 1e300
 
 
 @dataclass(frozen=True, slots=True)
 class Share:
-    """What an agent gets and pays at one profile of messages.
+    """An agent's allocation and tax at one profile of messages.
 
     Attributes:
         allocation: x_i >= 0.
@@ -45,27 +45,27 @@ class Share:
 
 
 class NetworkContract(Protocol):
-    """One agent's side of a network mechanism."""
+    """One agent's allocation and tax rule in a network mechanism."""
 
     @property
     def me(self) -> AgentId:
-        """The agent."""
+        """The agent's id."""
 
     @property
     def valuation(self) -> Valuation:
-        """Its private v."""
+        """The agent's private valuation v."""
 
     @property
     def channels(self) -> tuple[str, ...]:
-        """Its channels, ascending."""
+        """The names of the agent's channels, sorted."""
 
     @property
     def lowest(self) -> float:
-        """The smallest demand that it may quote; 0 in chapters 1 and 2, the floor d in chapter 3."""
+        """The smallest allowed demand: 0 in unicast and multicast, the floor d in the linear mechanism."""
 
     @property
     def highest(self) -> float:
-        """H, the largest demand that it can use."""
+        """The largest amount H that the agent could be allocated."""
 
     @property
     def corners(self) -> bool:
@@ -73,55 +73,60 @@ class NetworkContract(Protocol):
 
     @property
     def equal_share(self) -> float:
-        """Its amount if each of its links were split equally."""
+        """The agent's amount if each of its links were split equally."""
 
     @property
     def money(self) -> float:
         """The scale of money that the agents agreed on."""
 
     def limits(self, tables: Tables) -> Mapping[str, float]:
-        """Own channel -> the factor that it allows; ``FREE`` if any."""
+        """Return the largest scaling factor that each of the agent's channels allows, or ``FREE``."""
         ...
 
     def factor(self, least: float) -> float:
-        """The common factor, given the least limit in the whole network."""
+        """Return the common factor that scales demands, given the smallest limit in the network."""
         ...
 
     def exact(self, least: float) -> float:
-        """The common factor without the guard against rounding; for proofs, never for use."""
+        """Return the common factor without its rounding margin. Use it for proofs, not for allocations."""
         ...
 
     def allocation(self, tables: Tables, factor: float) -> float:
-        """x_i."""
+        """Return the agent's allocation x_i."""
         ...
 
     def share(self, tables: Tables, factor: float) -> Share:
-        """Allocation and tax; the own quotes are those in the tables."""
+        """Return the agent's allocation and tax. Its own quotes are read from the tables."""
         ...
 
     def reply(self, y: float, tables: Tables, factor: float) -> Quotes:
-        """The quotes with demand y whose prices are the agent's best ones against the others' quotes.
+        """Return the agent's best quotes with demand y, given the other agents' quotes.
 
-        Prices do not enter ``factor``, so it is that of the tables with the own demand y.
+        ``factor`` is the common factor when the agent demands y. It does not depend on prices.
         """
         ...
 
     def unsettled(self, tables: Tables, factor: float) -> float:
-        """The part of its payments that nobody would get, were the step settled; 0 with weak balance, where
-        nothing is said about it."""
+        """Return the fraction of the agent's payments that a settlement would not redistribute.
+
+        The result is 0 with weak balance, which allows a surplus.
+        """
         ...
 
     def settled(self, quotes: Quotes, allocation: float, factor: float) -> Quotes:
-        """What the agent quotes in the settlement of a step, so that taxes with strong balance add up to
-        zero: a guess is what came out, a demand feasible.
+        """Return the agent's quotes for the settlement of a step.
+
+        To make taxes sum to zero, the guess becomes the actual factor, or the demand becomes feasible.
 
         Args:
-            quotes: of the step; entries may be longer than quotes.
-            allocation, factor: of the step.
+            quotes: the agent's quotes in that step. Extra trailing numbers are ignored.
+            allocation, factor: its allocation and the common factor in that step.
         """
         ...
 
     def closing(self, factor: float) -> float:
-        """The common factor of the settlement, given that of its step; for ``share``. Nobody has to agree on
-        it anew: it follows from the demands, which are the same or what they were scaled to."""
+        """Return the settlement's common factor, given the factor of the settled step.
+
+        No new agreement is needed, because the settled demands are either unchanged or already scaled.
+        """
         ...

@@ -1,19 +1,19 @@
-"""Any linear constraints, with local and global public goods (thesis chapter 3; spec, section 3).
+"""The mechanism for general linear constraints, with local and global public goods (thesis chapter 3).
 
-max sum v_i(x_i) subject to x >= 0 and A_l x <= c_l; the members of a group get the same amount. v need not be
-monotone. Agent i quotes (y_i, p_i) on every row, y_i > d_i, and four prices in its group: the pair of rows
-x_m <= x_{m+1} and x_m >= x_{m+1} towards its successor and its predecessor.
+It maximises sum v_i(x_i) subject to x >= 0 and A_l x <= c_l, where all members of a group get the same
+amount. v need not be monotone. Agent i quotes (y_i, p_i) on every row, with y_i > d_i. In its group it quotes
+four prices, for the constraints x_m <= x_{m+1} and x_m >= x_{m+1} with its successor and its predecessor.
 
     allocation  x = theta + alpha (y - theta) with alpha = min(1, min over rows with A_l (y - theta) > 0 of
-                (c_l - A_l theta) / A_l (y - theta)), theta = d/2, in a group with its mean y: demands that
-                are feasible together are met as they are
-    tax         sum over rows with A_li != 0 of A_li x_i pbar + (p_i - pbar)^2 + eta pbar p_i (c_l - A_l x)^2;
-                rows that tie a group have slack 0
-    balance     "weak": as it is; "equilibrium": minus ``balance.at_equilibrium`` on every row; "everywhere":
-                minus ``balance.everywhere``, which needs five agents a row, A >= 0, and no groups
+                (c_l - A_l theta) / A_l (y - theta)) and theta = d/2. A group uses its mean y.
+                Jointly feasible demands are met exactly.
+    tax         sum over rows with A_li != 0 of A_li x_i pbar + (p_i - pbar)^2 + eta pbar p_i (c_l - A_l x)^2.
+                The constraints within a group have slack 0.
+    refund      "weak": none. "equilibrium": ``balance.at_equilibrium`` on every row. "everywhere":
+                ``balance.everywhere``, which needs five agents per row, A >= 0, and no groups.
 
-At the equilibrium p = lambda* and y = x*. Balance holds where y is feasible: agents must quote feasible
-demands at rest; at an equilibrium outside, on the ray from theta, there is a deficit (spec, section 3).
+At the equilibrium p = lambda* and y = x*. Taxes balance only if y is feasible, so the final demands must be.
+The equilibria with infeasible demands, further along the ray from theta, run a deficit.
 """
 
 from __future__ import annotations
@@ -34,12 +34,12 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.contracts.valuations import Valuation
     from vicinal.node.protocol.part import AgentId
 
-# Fields of a quote on a row, and of one in a group: prices of the rows towards the successor (mine <= its,
-# mine >= its) and the predecessor (its <= mine, its >= mine).
+# Indices into a quote on a row (Y, P) and in a group. UP and DOWN are the prices of x_m <= x_{m+1} and x_m >=
+# x_{m+1}. NEXT refers to the pair with the successor, and LAST to the pair with the predecessor.
 Y, P = 0, 1
 UP_NEXT, DOWN_NEXT, UP_LAST, DOWN_LAST = 1, 2, 3, 4
 ROOM = 1.0 - 1e-13
-# What ``balance.everywhere`` asks for.
+# The power sums that ``balance.everywhere`` takes, in order.
 POWER_SUMS = (
     row_sums.PRICE,
     row_sums.PRICE2,
@@ -54,10 +54,10 @@ BELOW_ONE = math.nextafter(1.0, 0.0)
 
 
 def scaled(row: RowConstraint, load: float) -> float:
-    """The alpha that a row allows at a load A_l y; 1 if it holds as it is.
+    """Return the largest scaling factor alpha that a row allows at load A_l y; 1 if the load fits.
 
-    Demands that are scaled leave room for rounding, ``GUARD``. Those that are met as they are need some, too:
-    a load nearer to the capacity than a tenth of that counts as one beyond it.
+    Scaled demands get the rounding margin of ``GUARD``. Unscaled demands need a margin too, so a load within
+    a tenth of that margin of the capacity counts as an overload.
     """
     if load <= row.capacity * ROOM:
         return 1.0
@@ -65,20 +65,21 @@ def scaled(row: RowConstraint, load: float) -> float:
 
 
 class LinearContract(ScaledContract):
-    """One agent's side of the contract.
+    """One agent's allocation and tax rule in the linear mechanism.
 
     Args:
-        me: the agent.
-        valuation: its private v.
-        rows: those that its demand counts in.
+        me: the agent's id.
+        valuation: its private valuation v.
+        rows: the constraints that its demand affects.
         group: its group, if any.
-        floor: d > 0, below its optimal amount.
-        ceiling: the largest demand; needed if no row limits it.
+        floor: the minimum demand d > 0, which must be below its optimal amount.
+        ceiling: the maximum demand; required if no row limits it.
         balance: "weak", "equilibrium" or "everywhere".
-        eta: > 0; equilibria exist for every one. With "everywhere" individual rationality needs it small.
+        eta: the weight of the slack penalty. Equilibria exist for every eta > 0, but with "everywhere"
+            individual rationality needs a small one.
         corners: whether the floor may be 0.
     Raises:
-        ValueError: naming the agent and the row, for what section 0 rejects.
+        ValueError: naming the agent and the row, if the input violates the mechanism's assumptions.
     """
 
     def __init__(
@@ -144,28 +145,29 @@ class LinearContract(ScaledContract):
         return self.price_weight(row.capacity), self.eta * self.slack_unit(row.capacity**2)
 
     def read(self, tables: Tables) -> SeenRows:
-        """What the agent needs of its tables: sums of rows, and the group's table; the methods below take
-        either."""
+        """Reduce each row's table to its sums, and keep the group's table. Other methods accept
+        both forms.
+        """
         return {
             name: self.sums(name, tables) if name in self.rows else table for name, table in tables.items()
         }
 
     def limits(self, tables: SeenRows) -> dict[str, float]:
-        """alpha of every own row."""
+        """Return the scaling factor alpha that each of the agent's rows allows."""
         return {
             name: scaled(row, self.sums(name, tables).total(row_sums.LOAD)) for name, row in self.rows.items()
         }
 
     def factor(self, least: float) -> float:
-        """alpha: 1, or a hair below the exact one so that rounding cannot exceed a capacity."""
+        """Return the common factor alpha, reduced by a rounding margin if it is below 1."""
         return least * GUARD if least < 1.0 else 1.0
 
     def exact(self, least: float) -> float:
-        """alpha itself."""
+        """Return the common factor alpha without the rounding margin."""
         return min(1.0, least)
 
     def allocation(self, tables: SeenRows, factor: float) -> float:
-        """x = theta + alpha (y - theta), y the mean of the group."""
+        """Return the allocation theta + alpha (y - theta). In a group, y is the mean demand."""
         if self.group is not None:
             y = self.group.level({j: quote[Y] for j, quote in self.peers(tables).items()})
         else:
@@ -174,7 +176,7 @@ class LinearContract(ScaledContract):
         return theta + factor * (y - theta) if factor < 1.0 else y
 
     def share(self, tables: SeenRows, factor: float) -> Share:
-        """Allocation and tax."""
+        """Return the agent's allocation and tax."""
         x = self.allocation(tables, factor)
         terms: list[float] = []
         for name, row in self.rows.items():
@@ -196,7 +198,10 @@ class LinearContract(ScaledContract):
         return Share(x, math.fsum(terms))
 
     def reply(self, y: float, tables: Tables, factor: float) -> Quotes:
-        """Best prices at demand y: pbar (1 - eta slack^2 / 2) on rows, the partner's price in the group."""
+        """Return the best quotes with demand y.
+
+        The best price is pbar (1 - eta slack^2 / 2) on a row, and the partner's price in a group.
+        """
         quotes: dict[str, tuple[float, ...]] = {}
         for name, row in self.rows.items():
             changed = {**tables[name], self.me: (y, *tables[name][self.me][1:])}
@@ -216,13 +221,15 @@ class LinearContract(ScaledContract):
         return quotes
 
     def unsettled(self, tables: SeenRows, factor: float) -> float:
-        """The slack terms eta p^2 (c - A x)^2, which "equilibrium" gives back to nobody. They vanish with the
-        square of the distance to the equilibrium."""
+        """Return the slack penalties eta p^2 (c - A x)^2 as a fraction of the agent's payments.
+
+        Balance "equilibrium" does not refund them. They shrink with the squared distance to the equilibrium.
+        """
         if self.balance != "equilibrium":
             return 0.0
         x, left, paid = self.allocation(tables, factor), list[float](), list[float]()
         if self.corners:
-            x = max(x, self.equal_share)  # an agent with a share of 0 pays nothing to compare with
+            x = max(x, self.equal_share)  # avoid dividing by the zero payment of an agent with share 0
         for name, row in self.rows.items():
             if row.charges(self.me):
                 sums = self.sums(name, tables)
@@ -232,11 +239,11 @@ class LinearContract(ScaledContract):
         return math.fsum(left) / math.fsum(paid) if any(left) else 0.0
 
     def settled(self, quotes: Quotes, allocation: float, factor: float) -> Quotes:
-        """The same prices; the demand is what is allocated, which is feasible and so allocated as it is.
+        """Return the same quotes with the demand replaced by the allocation, which is feasible.
 
-        Payments and redistributions balance at feasible demands only. What the agent demands here changes its
-        own tax in nothing, as the redistribution to it is of others' demands. It may lie below the floor, if
-        the optimum does; nothing depends on that any more.
+        Payments and refunds balance only at feasible demands. The new demand does not change the agent's own
+        tax, because its refund depends on the others' demands. It may be below the floor if the optimum is,
+        which is harmless at this stage.
         """
         widths = dict.fromkeys(self.rows, 2)
         if self.group is not None:
@@ -244,18 +251,18 @@ class LinearContract(ScaledContract):
         return {name: (allocation, *quote[1 : widths[name]]) for name, quote in quotes.items()}
 
     def closing(self, factor: float) -> float:
-        """1: demands are feasible."""
+        """Return 1, because settled demands are feasible and need no scaling."""
         return 1.0
 
     def slack(self, row: RowConstraint, sums: RowSums, factor: float) -> float:
-        """c - A x of one of the rows."""
+        """Return a row's unused capacity c - A x."""
         load = sums.total(row_sums.LOAD)
         if factor < 1.0:
             load = row.base + factor * (load - row.base)
         return row.capacity - load
 
     def back(self, name: str, seen: Table | RowSums) -> float:
-        """f of a row: what the agent gets back of the others' payments there, whatever it says itself."""
+        """Return the agent's refund f on a row, which does not depend on its own quote."""
         row, sums = self.rows[name], self.sums(name, {name: seen})
         if self.balance == "everywhere":
             power = [sums.others(k) for k in POWER_SUMS]
@@ -266,31 +273,31 @@ class LinearContract(ScaledContract):
 
     @property
     def summed(self) -> tuple[str, ...]:
-        """The rows; the members of a group need single quotes of one another."""
+        """The channels for which sums suffice: all rows. A group needs its members' individual quotes."""
         return tuple(self.rows)
 
     @property
     def terms(self) -> int:
-        """How many numbers of an agent are added up in a row; the same at every agent."""
+        """The number of sums computed per row, which is the same at every agent."""
         return row_sums.MORE_TERMS if self.balance == "everywhere" else row_sums.TERMS
 
     def parts(self, name: str, quote: Quote) -> tuple[float, ...]:
-        """The agent's own part of the sums of a row."""
+        """Return the agent's contribution to each sum of a row."""
         return row_sums.terms(self.rows[name], self.me, quote, self.balance == "everywhere")
 
     def of_parts(self, name: str, quote: Quote, whole: Sequence[Sequence[float]]) -> RowSums:
-        """A row from numbers whose exact sums are meant, term by term."""
+        """Build a row's sums from ``whole``, which lists the exact partial sums of each term."""
         return RowSums(quote, self.parts(name, quote), whole)
 
     def sums(self, name: str, tables: SeenRows) -> RowSums:
-        """What the agent needs of one row."""
+        """Return the sums of one row, computing them from its table if necessary."""
         seen = tables[name]
         if isinstance(seen, RowSums):
             return seen
         return row_sums.of_table(self.rows[name], self.me, seen, self.balance == "everywhere")
 
     def peers(self, tables: SeenRows) -> Table:
-        """The table of the own group."""
+        """Return the table of quotes of the agent's group."""
         assert self.group is not None
         table = tables[self.group.name]
         assert not isinstance(table, RowSums)
@@ -298,7 +305,7 @@ class LinearContract(ScaledContract):
 
 
 def neighbours(group: Group, me: AgentId) -> tuple[AgentId | None, AgentId | None]:
-    """(the member before, the member after); None at the ends."""
+    """Return the agent's predecessor and successor in its group; None at either end."""
     k = group.members.index(me)
     return (
         group.members[k - 1] if k else None,
@@ -307,7 +314,7 @@ def neighbours(group: Group, me: AgentId) -> tuple[AgentId | None, AgentId | Non
 
 
 def _ties(group: Group, table: Table, me: AgentId, x: float, weight: float) -> list[float]:
-    """The tax terms of the rows between a member and its neighbours: A x p_partner + (p - p_partner)^2."""
+    """Return a member's tax terms for its group's equality constraints: A x p_partner + (p - p_partner)^2."""
     own, terms = table[me], list[float]()
     last, after = neighbours(group, me)
     if after is not None:

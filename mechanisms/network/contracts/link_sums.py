@@ -1,7 +1,7 @@
-"""What an agent has to know of everybody on a unicast link: sums, and its own part taken out of them.
+"""The sums over a unicast link's quotes that an agent needs, with and without its own contribution.
 
-Section 7 of the spec of chapters 1-3. The sums may come from a table of all quotes or from a convergecast of
-partial sums that lose nothing; either way they are correctly rounded, so both give the same bits.
+The sums come from a full table or from a convergecast of exact partial sums. Both are correctly rounded, so
+they give the same bits.
 """
 
 from __future__ import annotations
@@ -19,15 +19,17 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.contracts.links import LinkConstraint
     from vicinal.node.protocol.part import AgentId
 
-# How many numbers of an agent are added up on a link.
+# The number of sums computed per link.
 TERMS = 8
 
 
 def terms(link: LinkConstraint, agent: AgentId, entry: Quote) -> tuple[float, ...]:
-    """An agent's part of the sums: a y, p, rho, a s / |v''|, a^2 / |v''|, and 1, a, y if y > 0.
+    """Return an agent's contribution to each sum of a link.
+
+    The terms are a y, p, rho, a s / |v''| and a^2 / |v''|, followed by 1, a and y if y > 0, or else zeros.
 
     Args:
-        entry: (y, p, rho), and, where prices move, s and 1/|v''|.
+        entry: (y, p, rho), followed by s and 1/|v''| in rounds that update prices.
     """
     a, y = link.coefficients[agent], entry[0]
     s, spread = entry[3:5] if len(entry) > 3 else (0.0, 0.0)
@@ -37,15 +39,15 @@ def terms(link: LinkConstraint, agent: AgentId, entry: Quote) -> tuple[float, ..
 
 @dataclass(frozen=True, slots=True)
 class LinkSums:
-    """A link as one of its agents sees it. All are sums over members, correctly rounded.
+    """The correctly rounded sums over the quotes on a link, from one agent's point of view.
 
     Attributes:
         own: the agent's own entry.
-        load: Y, sum of a y.
-        theirs, prices, guesses: sums of a y, p and rho over the others.
-        shared, alone: sums of a s / |v''| and a^2 / |v''|.
-        limit: r^l of (1.8); ``FREE`` if nobody demands.
-        price: sum of p over all.
+        load: Y, the sum of a y.
+        theirs, prices, guesses: the sums of a y, p and rho over the other members.
+        shared, alone: the sums of a s / |v''| and a^2 / |v''|.
+        limit: the scaling factor r^l of thesis (1.8); ``FREE`` if all demands are 0.
+        price: the sum of p over all members.
     """
 
     own: Quote
@@ -60,7 +62,7 @@ class LinkSums:
 
 
 def of_table(link: LinkConstraint, me: AgentId, table: Table) -> LinkSums:
-    """From everybody's entries."""
+    """Compute a link's sums from the table of all members' entries."""
     parts = {j: terms(link, j, table[j]) for j in link.members}
     columns = [[part[k] for part in parts.values()] for k in range(TERMS)]
     return of_parts(link, table[me], parts[me], columns)
@@ -69,21 +71,21 @@ def of_table(link: LinkConstraint, me: AgentId, table: Table) -> LinkSums:
 def of_parts(
     link: LinkConstraint, own: Quote, mine: Sequence[float], parts: Sequence[Sequence[float]]
 ) -> LinkSums:
-    """From numbers whose exact sums are meant, term by term.
+    """Compute a link's sums from exact partial sums.
 
     Args:
-        link: public facts.
+        link: the link's public parameters.
         own: the agent's entry.
-        mine: its terms.
-        parts: of every term numbers with the exact sum of all members.
+        mine: the agent's contribution to each sum.
+        parts: for each term, numbers whose exact sum is the total over all members.
     """
     load, price, _, shared, alone, asking, a, y = map(math.fsum, parts)
     theirs, prices, guesses = (math.fsum((*parts[k], -mine[k])) for k in range(3))
     if asking == 0.0:
         limit = FREE
     elif asking == 1.0 and not link.corners:
-        # Strictly inside the capacity, so the allocation jumps when a second agent joins: erratum 5. The
-        # sums over those that demand are this one's.
+        # Only one demand is positive, so the sums a and y are that agent's values. The published rule keeps
+        # it strictly below the capacity, so its allocation jumps when a second agent demands (erratum E5).
         limit = min(FREE, link.capacity / (a * (y + 1.0)))
     else:
         limit = min(FREE, link.capacity / load) if load > 0.0 else FREE

@@ -1,4 +1,4 @@
-"""Links: the public facts of one capacity, as all agents on it know them; and what anybody on some does."""
+"""A link's public parameters, and the base class of the unicast and multicast contracts."""
 
 from __future__ import annotations
 
@@ -16,21 +16,21 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.contracts.valuations import Valuation
     from vicinal.node.protocol.part import AgentId
 
-# Rounding can carry r Y an ulp or two over the capacity; so much is left free (spec, section 7, (iv)).
+# Allocations are scaled by this safety factor, because rounding can push a load an ulp or two over capacity.
 GUARD = 1.0 - 1e-12
 
 
 @dataclass(frozen=True, slots=True)
 class LinkConstraint:
-    """sum over members j of a_j x_j <= c (unicast); with groups, sum over groups of max a_j x_j <= c.
+    """A link's capacity constraint: sum of a_j x_j <= c. In multicast, only each group's maximum counts.
 
     Attributes:
-        name: the link's.
+        name: the link's name.
         capacity: c > 0.
-        coefficients: member -> a_j > 0; ids ascending, so that sums have one order.
-        groups: member -> its multicast group; None for unicast.
+        coefficients: a_j > 0 for each member, sorted by id to fix the order of summation.
+        groups: each member's multicast group; None for unicast.
         corners: whether a single user may fill the link. The published rule (1.8) forbids that.
-        members: the ids, ascending.
+        members: the members' ids, sorted.
         contested: whether at least two agents (groups) use the link. Other links are free of charge.
     """
 
@@ -70,11 +70,11 @@ class LinkConstraint:
             )
 
     def load(self, amounts: Mapping[AgentId, float]) -> float:
-        """sum of a_j amount_j, correctly rounded: the same bits whoever adds it up."""
+        """Return the sum of a_j amount_j, correctly rounded so that all agents get the same bits."""
         return math.fsum(a * amounts[j] for j, a in self.coefficients.items())
 
     def of_group(self) -> dict[str, tuple[AgentId, ...]]:
-        """Group -> its members on this link in ring order (ids ascending); groups ascending.
+        """Return each group's members on this link, with groups and members sorted (the ring order).
 
         Raises:
             ValueError: for a unicast link.
@@ -88,19 +88,19 @@ class LinkConstraint:
 
 
 class LinkContract(ScaledContract):
-    """An agent's side of a mechanism in which whoever demands something on its links gets r times that.
+    """Base class for contracts that allocate each agent its demand times a common factor r.
 
     Args:
-        me: the agent.
-        valuation: its private v, strictly increasing.
-        links: its own, at least one.
-        strong: strong budget balance at the equilibrium, else weak.
-        weights: of the terms of the tax, > 0.
+        me: the agent's id.
+        valuation: its private valuation v, strictly increasing.
+        links: the links that it uses, at least one.
+        strong: whether budget balance at the equilibrium is strong or weak.
+        weights: the positive weights of the tax terms.
     Raises:
-        ValueError: naming the agent and the link, for what section 0 rejects.
+        ValueError: naming the agent and the link, if the input violates the mechanism's assumptions.
 
     Class attributes:
-        guess: where a quote has rho, behind demand and prices.
+        guess: the index of rho in a quote, after the demand and the prices.
     """
 
     guess: ClassVar[int]
@@ -136,28 +136,31 @@ class LinkContract(ScaledContract):
         self.corners = all(link.corners for link in links)
 
     def factor(self, least: float) -> float:
-        """r, a hair below the exact one so that rounding cannot exceed a capacity; 0 if nobody demands."""
+        """Return the common factor r, reduced by a rounding margin; 0 if all demands are 0."""
         return least * GUARD if least < FREE else 0.0
 
     def exact(self, least: float) -> float:
-        """r itself."""
+        """Return the common factor r without the rounding margin."""
         return least if least < FREE else 0.0
 
     def unsettled(self, tables: Any, factor: float) -> float:
-        """0: see ``settled``."""
+        """Return 0, because the settlement balances these taxes for any demands."""
         return 0.0
 
     def settled(self, quotes: Quotes, allocation: float, factor: float) -> Quotes:
-        """The same demand and prices, rho = r, which is best for who says it: only (rho - r)^2 concerns it.
-        Taxes then add up to zero, whatever the demands: the mechanisms say why."""
+        """Return the same quotes with the guess rho set to the actual factor r.
+
+        This is the agent's best guess, since rho enters its tax only as (rho - r)^2. Taxes then sum to zero
+        for any demands; the subclasses explain why.
+        """
         rho = factor if self.strong else 0.0
         return {name: (*quote[: self.guess], rho) for name, quote in quotes.items()}
 
     def closing(self, factor: float) -> float:
-        """The same: demands are."""
+        """Return the step's factor unchanged, because the settlement keeps the demands."""
         return factor
 
 
 def without(numbers: Mapping[AgentId, float], me: AgentId) -> float:
-    """The sum over all others, correctly rounded; not a difference of sums, which would lose digits."""
+    """Sum the other agents' numbers directly, since subtracting from the total would lose digits."""
     return math.fsum(number for j, number in numbers.items() if j != me)

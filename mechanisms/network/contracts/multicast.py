@@ -1,4 +1,4 @@
-"""Multirate multicast: receivers of a group share what one of them gets (thesis chapter 2; spec, section 2).
+"""The multirate multicast mechanism, in which a group's receivers share one stream (thesis chapter 2).
 
 On every link, sum over groups k of max_{i in k} a_i x_i <= c. Member i of group k quotes (y, q1, q2, rho):
 its demand, the price of its own constraint a_i x_i <= m_k, and a price for its successor on the group's ring
@@ -13,7 +13,7 @@ wbar the mean w of the other groups, n_k = max a y, m_k = r n_k:
     tax, strong + zeta (rho_i - r)^2 - sum over own links of rhobar/(N^l - 1) sum over the others of a q1 y
 
 The redistribution uses the payers' own q1, as corrected (erratum 1). As printed it uses the q2 of their
-predecessors: an agent's own q2 is then the price of its successor's payment, a part of which it gets. This is
+predecessors: an agent's q2 then sets its successor's payment, part of which the agent receives. This is
 kept as ``printed=True``, to show that it can be gamed; do not use it for anything else.
 """
 
@@ -39,12 +39,12 @@ Y, Q1, Q2, RHO = 0, 1, 2, 3
 def group_loads(
     link: LinkConstraint, groups: Mapping[str, Sequence[AgentId]], demands: Mapping[AgentId, float]
 ) -> dict[str, float]:
-    """n_k = max over the group of a y."""
+    """Return each group's load n_k on the link: the largest a y among its members."""
     return {k: max(link.coefficients[j] * demands[j] for j in members) for k, members in groups.items()}
 
 
 def limit(link: LinkConstraint, loads: Mapping[str, float]) -> float:
-    """r^l; ``FREE`` if nobody demands. Zero is tested exactly."""
+    """Return the scaling factor r^l that the link allows; ``FREE`` if all loads are exactly 0."""
     asking = [load for load in loads.values() if load > 0.0]
     if not asking:
         return FREE
@@ -54,21 +54,21 @@ def limit(link: LinkConstraint, loads: Mapping[str, float]) -> float:
 
 
 class MulticastContract(LinkContract):
-    """One receiver's side of the contract.
+    """One receiver's allocation and tax rule in the multicast mechanism.
+
+    In the settlement, taxes sum to zero for any demands, provided that every q2 equals the successor's q1 and
+    q1 has the same sum in all groups. Payments and refunds then both total the sum of q1 a r y.
 
     Args:
-        me: the agent.
-        valuation: its private v, strictly increasing.
-        links: those on its branch of the tree, with groups, at least one.
-        strong: strong budget balance at the equilibrium, else weak.
-        eta, xi: > 0 and small; weights of the two slack terms.
-        zeta: > 0; weight of the guess of r.
-        printed: the redistribution as printed, which can be gamed.
+        me: the agent's id.
+        valuation: its private valuation v, strictly increasing.
+        links: the links on its branch of the multicast tree, at least one. They must have groups.
+        strong: whether budget balance at the equilibrium is strong or weak.
+        eta, xi: the small positive weights of the two slack terms.
+        zeta: the positive weight of the penalty for a wrong guess of r.
+        printed: whether to use the refund as printed in the thesis, which is manipulable.
     Raises:
-        ValueError: naming the agent and the link, for what section 0 rejects.
-
-    If every q2 is the successor's q1 and all groups have one sum of q1, taxes add up to zero in the
-    settlement, whatever the demands: both payments and redistributions come to the sum of q1 a r y.
+        ValueError: naming the agent and the link, if the input violates the mechanism's assumptions.
     """
 
     guess = RHO
@@ -90,15 +90,15 @@ class MulticastContract(LinkContract):
         self.printed, self.eta, self.xi, self.zeta = printed, eta, xi, zeta
 
     def limits(self, tables: Tables) -> dict[str, float]:
-        """r^l of every own link."""
+        """Return the scaling factor r^l that each of the agent's links allows."""
         return {name: limit(link, self._loads(name, tables[name])) for name, link in self.links.items()}
 
     def allocation(self, tables: Tables, factor: float) -> float:
-        """x = r y."""
+        """Return the allocation x = r y."""
         return factor * tables[self.channels[0]][self.me][Y]
 
     def share(self, tables: Tables, factor: float) -> Share:
-        """Allocation and tax."""
+        """Return the agent's allocation and tax."""
         own = tables[self.channels[0]][self.me]
         x = self.allocation(tables, factor)
         terms: list[float] = []
@@ -130,7 +130,7 @@ class MulticastContract(LinkContract):
         return Share(x, math.fsum(terms))
 
     def reply(self, y: float, tables: Tables, factor: float) -> Quotes:
-        """Best prices at demand y: q2 = q1 of the successor, rho = r, q1 where its quadratic is lowest."""
+        """Return the best quotes with demand y: q1 minimises the tax, q2 is the successor's q1, rho = r."""
         quotes: dict[str, tuple[float, ...]] = {}
         for name, link in self.links.items():
             if not link.contested:
@@ -155,14 +155,14 @@ class MulticastContract(LinkContract):
         return group_loads(self.links[name], self.groups[name], {j: quote[Y] for j, quote in table.items()})
 
     def _sums(self, name: str, table: Table) -> tuple[float, float]:
-        """(the q1 of the own group without the own one, the mean w of the other groups)."""
+        """Return the sum of q1 over the rest of the agent's group, and the other groups' mean price wbar."""
         mine, groups = self._group(self.links[name]), self.groups[name]
         rest = math.fsum(table[j][Q1] for j in groups[mine] if j != self.me)
         others = math.fsum(table[j][Q1] for k, members in groups.items() if k != mine for j in members)
         return rest, others / (len(groups) - 1)
 
     def _paid(self, name: str, table: Table) -> float:
-        """What all others on the link demand, at prices: the base of the redistribution."""
+        """Return the value of the other members' demands at their prices, on which the refund is based."""
         link = self.links[name]
         return math.fsum(
             a * (self._printed_price(name, table, j) if self.printed else table[j][Q1]) * table[j][Y]
@@ -185,7 +185,7 @@ class MulticastContract(LinkContract):
 def ring(
     groups: Mapping[str, Sequence[AgentId]], link: LinkConstraint, agent: AgentId
 ) -> tuple[AgentId, AgentId]:
-    """(predecessor, successor) of an agent on its group's ring; itself twice in a group of one."""
+    """Return an agent's predecessor and successor on its group's ring; both are itself if it is alone."""
     assert link.groups is not None
     members = groups[link.groups[agent]]
     k = members.index(agent)

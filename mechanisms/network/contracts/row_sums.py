@@ -1,8 +1,7 @@
-"""What an agent has to know of everybody in a row of linear constraints: sums.
+"""The sums over the quotes on a row that an agent of the linear mechanism needs.
 
-Section 7 of the spec of chapters 1-3. As ``sums`` for unicast: from a table of all quotes or from a
-convergecast of partial sums that lose nothing, with the same bits. Within a group single quotes are needed;
-its members flood a table of their own.
+As in ``link_sums``, a full table and a convergecast of exact partial sums give the same bits. Groups need
+individual quotes, so their members flood a separate table.
 """
 
 from __future__ import annotations
@@ -18,23 +17,24 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.contracts.rows import RowConstraint
     from vicinal.node.protocol.part import AgentId
 
-# Terms of an agent: its part of A y with groups at their means; A y at its own demand; p, z, p z for what is
-# given back, z the demand at the coefficient that pays; |A| s / |v''| and A^2 / |v''| for the step.
+# Indices of the summed terms. LOAD is A y with each group at its mean demand, and RAW is A y with individual
+# demands. PRICE, PAID and WORTH are p, z and p z for the refund, where z is y times the coefficient in
+# ``RowConstraint.paying``. SHARED and ALONE are |A| s / |v''| and A^2 / |v''| for the step size.
 LOAD, RAW, PRICE, PAID, WORTH, SHARED, ALONE = range(7)
 TERMS = 7
-# With balance "everywhere" also p^2, z^2, p^2 z, p z^2 and (p z)^2.
+# Balance "everywhere" also needs the sums of p^2, z^2, p^2 z, p z^2 and (p z)^2.
 PRICE2, PAID2, PRICE2_PAID, PRICE_PAID2, WORTH2 = range(7, 12)
 MORE_TERMS = 12
 
 
 def terms(row: RowConstraint, agent: AgentId, entry: Quote, more: bool) -> tuple[float, ...]:
-    """An agent's part of the sums.
+    """Return an agent's contribution to each sum of a row.
 
     Args:
-        row: public facts.
-        agent: one of its carriers. Without a coefficient only its demand counts, by its group's mean.
-        entry: (y, p), and, where prices move, s and 1/|v''|.
-        more: whether the last five terms are wanted.
+        row: the row's public parameters.
+        agent: one of ``row.carriers``. If it has no coefficient, it only affects its group's mean demand.
+        entry: (y, p), followed by s and 1/|v''| in rounds that update prices.
+        more: whether to include the five terms for balance "everywhere".
     """
     y, p = entry[:2]
     load = row.weights[agent] * y
@@ -49,12 +49,12 @@ def terms(row: RowConstraint, agent: AgentId, entry: Quote, more: bool) -> tuple
 
 @dataclass(frozen=True, slots=True)
 class RowSums:
-    """A row as one of its agents sees it; ``mine`` and ``parts`` are indexed by the terms above.
+    """The sums over the quotes on a row, from one agent's point of view.
 
     Attributes:
         own: the agent's own entry.
-        mine: its terms.
-        parts: of every term numbers with the exact sum over all carriers.
+        mine: its contribution to each term, indexed by this module's constants.
+        parts: for each term, numbers whose exact sum is the total over all carriers.
     """
 
     own: Quote
@@ -62,15 +62,15 @@ class RowSums:
     parts: Sequence[Sequence[float]]
 
     def total(self, term: int) -> float:
-        """The sum over all, correctly rounded."""
+        """Return the correctly rounded sum of a term over all agents."""
         return math.fsum(self.parts[term])
 
     def others(self, term: int) -> float:
-        """The sum over all but the agent, correctly rounded: not a difference of sums, which loses digits."""
+        """Return the sum of a term over the other agents, rounded only once to avoid cancellation."""
         return math.fsum((*self.parts[term], -self.mine[term]))
 
 
 def of_table(row: RowConstraint, me: AgentId, table: Table, more: bool) -> RowSums:
-    """From everybody's entries."""
+    """Compute a row's sums from the table of all members' entries."""
     columns = list(zip(*(terms(row, j, table[j], more) for j in row.carriers), strict=True))
     return RowSums(table[me], terms(row, me, table[me], more), columns)

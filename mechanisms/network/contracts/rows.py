@@ -1,4 +1,4 @@
-"""Rows of a general linear problem, and groups whose members must all get the same (thesis chapter 3)."""
+"""The constraints of the linear mechanism: rows, and groups that share one amount (thesis chapter 3)."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Group:
-    """A (local) public good: x_i is the same for all members.
+    """The users of a (local) public good, which all get the same amount.
 
     Attributes:
-        name: the group's.
-        members: at least two ids, ascending; consecutive ones are tied by a pair of rows.
+        name: the group's name.
+        members: at least two ids, sorted. Two opposite inequalities tie each member to the next.
     """
 
     name: str
@@ -32,29 +32,29 @@ class Group:
             )
 
     def level(self, demands: Mapping[AgentId, float]) -> float:
-        """The mean demand of the members, correctly rounded sum."""
+        """Return the members' mean demand, using a correctly rounded sum."""
         return math.fsum(demands[j] for j in self.members) / len(self.members)
 
 
 @dataclass(frozen=True, slots=True)
 class RowConstraint:
-    """sum over agents j of A_j x_j <= c, in which the members of a group count by their common amount.
+    """A constraint sum of A_j x_j <= c, in which the members of a group share one amount.
 
     Attributes:
-        name: the row's.
+        name: the row's name.
         capacity: c > 0.
-        coefficients: agent -> A_j, not 0; negative only within a group whose sum is not negative.
-        groups: those that have a member in the row; a group's reduced coefficient is the sum of its members'.
-        floors: agent -> d_j > 0, below every optimal amount and, all together, below the capacity; for
-            everybody in ``carriers``, equal within a group.
+        coefficients: each agent's nonzero A_j. It may be negative only in a group whose sum is >= 0.
+        groups: the groups with a member in the row. A group's reduced coefficient is the sum over its
+            members.
+        floors: each carrier's minimum demand d_j > 0, equal within a group. Floors must be below the optimal
+            amounts, and their total load below the capacity.
         corners: whether floors may be 0, and the row may limit a single amount.
-        carriers: all agents whose demand the row needs, ascending: those with a coefficient, and the other
+        carriers: the agents whose demands affect the row, sorted: those with a coefficient, and the other
             members of their groups.
-        reduced: (coefficient, agents that share the amount), by smallest agent.
-        paying: agent -> the coefficient with which it counts in redistributions (spec, section 3).
-        weights: agent -> what a unit of its demand adds to the load: the reduced coefficient of its group, in
-            equal parts; for everybody in ``carriers``.
-        base: the load of theta = d/2.
+        reduced: pairs of a reduced coefficient and the agents that share the amount, sorted by first agent.
+        paying: each agent's coefficient in the computation of refunds.
+        weights: each carrier's load per unit of demand: an equal share of its group's reduced coefficient.
+        base: the load at theta = d/2.
     """
 
     name: str
@@ -124,9 +124,9 @@ class RowConstraint:
         return agent in self.coefficients and len(self.coefficients) > 1
 
     def load(self, amounts: Mapping[AgentId, float]) -> float:
-        """A_l applied to the amounts, each group at its mean; correctly rounded."""
+        """Return the row's correctly rounded load, with each group at its mean amount."""
         return math.fsum(weight * amounts[j] for j, weight in self.weights.items())
 
     def raw(self, amounts: Mapping[AgentId, float]) -> float:
-        """sum of A_j amount_j, each agent at its own amount: the excess that prices answer to."""
+        """Return the row's load without averaging over groups. Prices respond to this load."""
         return math.fsum(a * amounts[j] for j, a in self.coefficients.items())

@@ -1,4 +1,4 @@
-"""What an agent of a network mechanism wants: a strictly concave v(x) of one amount x >= 0 (spec, section 0).
+"""Valuations for the network mechanisms: strictly concave functions v(x) of one amount x >= 0.
 
 In contrast to ``vicinal.node.utilities`` the curvature may fall towards zero as x grows, and demand is
 clipped to a range: chapters 1 and 2 allow every increasing strictly concave v with finite slope at 0.
@@ -15,36 +15,40 @@ if TYPE_CHECKING:
 
 
 class Valuation(Protocol):
-    """v, twice differentiable and strictly concave on x >= 0. Only ``_Isoelastic`` is unbounded at 0."""
+    """A twice differentiable, strictly concave valuation on x >= 0. Only ``_Isoelastic`` is
+    unbounded at 0.
+    """
 
     @property
     def increasing(self) -> bool:
         """Whether v is strictly increasing for every x >= 0."""
 
     def value(self, x: float) -> float:
-        """v(x) in money; v(0) = 0."""
+        """Return the value v(x) in money, with v(0) = 0."""
         ...
 
     def slope(self, x: float) -> float:
-        """v'(x), money per unit."""
+        """Return the marginal value v'(x), in money per unit."""
         ...
 
     def curvature(self, x: float) -> float:
-        """-v''(x) > 0; in every family here it does not grow with x."""
+        """Return -v''(x) > 0, which is nonincreasing in x for all bundled families."""
         ...
 
     def wanted(self, price: float) -> float:
-        """The x at which v'(x) = price, unclipped; inf if there is none because v rises faster for ever."""
+        """Return the unclipped x at which v'(x) = price, or inf if the slope always exceeds the price."""
         ...
 
 
 def demand(valuation: Valuation, price: float, low: float, high: float) -> float:
-    """D(P), the x in [low, high] that maximises v(x) - P x."""
+    """Return the demand at price P: the x in [low, high] that maximises v(x) - P x."""
     return min(max(valuation.wanted(price), low), high)
 
 
 def held(valuation: Valuation, price: float, near: float, spread: float, low: float, high: float) -> float:
-    """The x in [low, high] that maximises v(x) - P x - (x - near)^2 / (2 spread)."""
+    """Return the proximal demand: the x in [low, high] that maximises v(x) - P x - (x - near)^2 /
+    (2 spread).
+    """
 
     def rises(x: float) -> float:
         return valuation.slope(x) - price - (x - near) / spread
@@ -54,7 +58,7 @@ def held(valuation: Valuation, price: float, near: float, spread: float, low: fl
     if rises(high) >= 0.0:
         return high
     x = near
-    for _ in range(200):  # Newton, halving where it leaves what is known to hold the answer
+    for _ in range(200):  # Newton's method, with bisection if a step leaves the bracket
         slope = rises(x)
         low, high = (x, high) if slope > 0.0 else (low, x)
         following = x + slope / (valuation.curvature(x) + 1.0 / spread)
@@ -74,7 +78,7 @@ def _positive(**numbers: float) -> None:
 
 @dataclass(frozen=True, slots=True)
 class _Scaled:
-    """A weight w > 0, and a scale s > 0 of the amount."""
+    """Base class for valuations with a weight w > 0 and an amount scale s > 0."""
 
     w: float
     s: float = 1.0
@@ -86,70 +90,70 @@ class _Scaled:
 
 @dataclass(frozen=True, slots=True)
 class Log(_Scaled):
-    """v(x) = w log(1 + x/s); w, s > 0."""
+    """The logarithmic valuation v(x) = w log(1 + x/s); w, s > 0."""
 
     def value(self, x: float) -> float:
-        """w log(1 + x/s)."""
+        """Return the value w log(1 + x/s)."""
         return self.w * math.log1p(x / self.s)
 
     def slope(self, x: float) -> float:
-        """w / (s + x)."""
+        """Return the slope w / (s + x)."""
         return self.w / (self.s + x)
 
     def curvature(self, x: float) -> float:
-        """w / (s + x)^2."""
+        """Return the curvature w / (s + x)^2."""
         return self.w / (self.s + x) ** 2
 
     def wanted(self, price: float) -> float:
-        """w/P - s."""
+        """Return the unclipped demand at price P: w/P - s."""
         return self.w / price - self.s if price > 0.0 else math.inf
 
 
 @dataclass(frozen=True, slots=True)
 class Exponential(_Scaled):
-    """v(x) = w (1 - exp(-x/s)); w, s > 0."""
+    """The saturating valuation v(x) = w (1 - exp(-x/s)); w, s > 0."""
 
     def value(self, x: float) -> float:
-        """w (1 - exp(-x/s))."""
+        """Return the value w (1 - exp(-x/s))."""
         return -self.w * math.expm1(-x / self.s)
 
     def slope(self, x: float) -> float:
-        """(w/s) exp(-x/s)."""
+        """Return the slope (w/s) exp(-x/s)."""
         return self.w / self.s * math.exp(-x / self.s)
 
     def curvature(self, x: float) -> float:
-        """(w/s^2) exp(-x/s)."""
+        """Return the curvature (w/s^2) exp(-x/s)."""
         return self.w / self.s**2 * math.exp(-x / self.s)
 
     def wanted(self, price: float) -> float:
-        """-s log(P s / w)."""
+        """Return the unclipped demand at price P: -s log(P s / w)."""
         return -self.s * math.log(price * self.s / self.w) if price > 0.0 else math.inf
 
 
 @dataclass(frozen=True, slots=True)
 class SquareRoot(_Scaled):
-    """v(x) = w (sqrt(x + s) - sqrt(s)); w, s > 0."""
+    """The square-root valuation v(x) = w (sqrt(x + s) - sqrt(s)); w, s > 0."""
 
     def value(self, x: float) -> float:
-        """w (sqrt(x + s) - sqrt(s)), written without the cancellation."""
+        """Return the value w (sqrt(x + s) - sqrt(s)), written without the cancellation."""
         return self.w * x / (math.sqrt(x + self.s) + math.sqrt(self.s))
 
     def slope(self, x: float) -> float:
-        """w / (2 sqrt(x + s))."""
+        """Return the slope w / (2 sqrt(x + s))."""
         return 0.5 * self.w / math.sqrt(x + self.s)
 
     def curvature(self, x: float) -> float:
-        """(w/4) (x + s)^(-3/2)."""
+        """Return the curvature (w/4) (x + s)^(-3/2)."""
         return float(0.25 * self.w * (x + self.s) ** -1.5)
 
     def wanted(self, price: float) -> float:
-        """(w / (2P))^2 - s."""
+        """Return the unclipped demand at price P: (w / (2P))^2 - s."""
         return (0.5 * self.w / price) ** 2 - self.s if price > 0.0 else math.inf
 
 
 @dataclass(frozen=True, slots=True)
 class AlphaFair:
-    """v(x) = w ((x + s)^(1-alpha) - s^(1-alpha)) / (1 - alpha), for alpha = 1 its limit w log(1 + x/s).
+    """The valuation v(x) = w ((x + s)^(1-alpha) - s^(1-alpha)) / (1 - alpha); w log(1 + x/s) for alpha = 1.
 
     The alpha-fair utility of network congestion control, shifted by s > 0 so that its slope at 0 is finite.
     """
@@ -163,21 +167,21 @@ class AlphaFair:
         _positive(w=self.w, alpha=self.alpha, s=self.s)
 
     def value(self, x: float) -> float:
-        """s^(1-alpha) w times ((1 + x/s)^(1-alpha) - 1)/(1 - alpha), stable for alpha near 1."""
+        """Return v(x), in a form that is numerically stable for alpha near 1."""
         log, power = math.log1p(x / self.s), 1.0 - self.alpha
         gained = math.expm1(power * log) / power if power else log
         return float(self.w * self.s**power * gained)
 
     def slope(self, x: float) -> float:
-        """w (x + s)^-alpha."""
+        """Return the slope w (x + s)^-alpha."""
         return float(self.w * (x + self.s) ** -self.alpha)
 
     def curvature(self, x: float) -> float:
-        """alpha w (x + s)^(-alpha-1)."""
+        """Return the curvature alpha w (x + s)^(-alpha-1)."""
         return float(self.alpha * self.w * (x + self.s) ** (-self.alpha - 1.0))
 
     def wanted(self, price: float) -> float:
-        """(w/P)^(1/alpha) - s."""
+        """Return the unclipped demand at price P: (w/P)^(1/alpha) - s."""
         if not price > 0.0:
             return math.inf
         exponent = math.log(self.w / price) / self.alpha
@@ -186,7 +190,10 @@ class AlphaFair:
 
 @dataclass(frozen=True, slots=True)
 class Quadratic:
-    """v(x) = theta x^2 + sigma x, theta < 0. Falls for large x, so chapter 3 only."""
+    """The valuation v(x) = theta x^2 + sigma x with theta < 0.
+
+    It decreases for large x, so only the linear mechanism accepts it.
+    """
 
     theta: float
     sigma: float
@@ -199,19 +206,19 @@ class Quadratic:
             raise ValueError(f"expected a finite sigma, got {self.sigma}")
 
     def value(self, x: float) -> float:
-        """theta x^2 + sigma x."""
+        """Return the value theta x^2 + sigma x."""
         return (self.theta * x + self.sigma) * x
 
     def slope(self, x: float) -> float:
-        """2 theta x + sigma."""
+        """Return the slope 2 theta x + sigma."""
         return 2.0 * self.theta * x + self.sigma
 
     def curvature(self, x: float) -> float:
-        """-2 theta."""
+        """Return the curvature -2 theta."""
         return -2.0 * self.theta
 
     def wanted(self, price: float) -> float:
-        """(P - sigma) / (2 theta)."""
+        """Return the unclipped demand at price P: (P - sigma) / (2 theta)."""
         return (price - self.sigma) / (2.0 * self.theta)
 
 
@@ -254,7 +261,7 @@ def _power(base: float, exponent: float) -> float:
 class _Indifferent:
     """v(x) = 0: any family with w = 0. The agent demands nothing, even at price 0."""
 
-    increasing = True  # weakly; a demand of 0 stays 0 when demands are scaled up
+    increasing = True  # only weakly, which is safe: scaling leaves a demand of 0 at 0
 
     def value(self, x: float) -> float:
         return 0.0
@@ -287,7 +294,7 @@ def _gain(v: Valuation, start: float, end: float) -> tuple[float, float]:
     return math.copysign(gain, end - start), gain + v.slope(high) * high
 
 
-# family -> what its spec has beside the name of the family.
+# The class and the parameter names of each valuation family.
 FAMILIES: dict[str, tuple[type[Any], tuple[str, ...]]] = {
     "log": (Log, ("w", "s")),
     "exponential": (Exponential, ("w", "s")),
@@ -298,7 +305,7 @@ FAMILIES: dict[str, tuple[type[Any], tuple[str, ...]]] = {
 
 
 def build(spec: Mapping[str, Any]) -> Valuation:
-    """Make the valuation that an agent's part describes.
+    """Build a valuation from its description in an agent's private input.
 
     Args:
         spec: ``family`` and its parameters, one number each (``FAMILIES``).

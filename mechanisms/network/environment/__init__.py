@@ -1,1 +1,1 @@
-"""Network scenarios: links and flows of a scenario file, made into what each agent is told."""
+"""Turn the links and flows of a network scenario into each agent's private input."""

@@ -1,4 +1,4 @@
-"""A network scenario resolved: links, the communication graph, utilities, and what each agent is told."""
+"""Resolve a network scenario into links, a communication graph and the agents' private inputs."""
 
 from __future__ import annotations
 
@@ -19,21 +19,21 @@ if TYPE_CHECKING:
 
     from vicinal.mechanisms.network.environment.sections import NetworkEnvironment, NetworkMechanism
 
-# The floor d of chapter 3 where none is given: this part of the smallest capacity, shared by all its agents.
+# With the published defaults, all floors together take at most this fraction of any capacity.
 FLOOR = 1e-3
 
 
 @dataclass(frozen=True)
 class LinkNetwork:
-    """Links with everybody on them.
+    """The resolved links, groups and agents of a network scenario.
 
     Attributes:
-        links: name -> ``capacity``, ``coefficients`` (ids ascending), ``relays``.
-        groups: group -> its agents, ids ascending.
-        agents: all that use a link or are in a group, ascending.
-        notes: what was merged or dropped in the backbone's file.
-        demands: how much those agents want that are demands of that file, as a multiple of their mean.
-        labels: where flows come from and go to, in words.
+        links: each link's ``capacity``, ``coefficients`` (sorted by id) and ``relays``.
+        groups: each group's members, sorted.
+        agents: all users of links and members of groups, sorted.
+        notes: remarks on items that were merged or dropped when the backbone file was read.
+        demands: for agents created from that file's traffic demands, their volume relative to the mean.
+        labels: a text naming each flow's source and destination.
     """
 
     links: dict[str, dict[str, Any]]
@@ -47,7 +47,7 @@ class LinkNetwork:
 def resolve(
     environment: NetworkEnvironment, mechanism: NetworkMechanism, folder: Path, corners: bool = False
 ) -> LinkNetwork:
-    """Links and groups from what the file gives: by hand, or flows over a backbone.
+    """Build the network from the scenario's explicit links and from its flows over a backbone.
 
     Edges that no flow uses are left out. So is a link with one agent, if its other links keep that agent
     below the capacity at every allocation; otherwise it is kept with ``corners``, and refused without.
@@ -145,7 +145,8 @@ def _flows(
         for a, b in route(graph, name, flow):
             edge = (a, b) if directed else (min(a, b), max(a, b))
             called = stem = link_name(a, b, directed)
-            while edges.setdefault(called, edge) != edge:  # nodes that differ in what a name cannot have
+            # Different edges can get the same name once invalid characters are replaced.
+            while edges.setdefault(called, edge) != edge:
                 called = f"{stem[:60]}-{len(edges)}"
             link = links.setdefault(
                 called,
@@ -172,20 +173,20 @@ def _once(key: str, agents: Sequence[str]) -> None:
 def _without_idle(
     links: dict[str, dict[str, Any]], mechanism: str, grouped: Collection[str], corners: bool
 ) -> dict[str, dict[str, Any]]:
-    """Links that can bind; one with a single user that cannot is dropped (spec, section 0).
+    """Drop the links that have a single user and can never bind.
 
     Args:
-        links: name -> ``capacity``, ``coefficients``.
-        mechanism: by whose rules.
-        grouped: agents that are in a group.
-        corners: whether a link with a single user that can bind is kept instead of refused.
+        links: each link's ``capacity`` and ``coefficients``.
+        mechanism: the mechanism's name.
+        grouped: the agents that are in a group.
+        corners: whether a single-user link that can bind is kept instead of rejected.
     """
     if mechanism == "multicast":
-        return links  # who is alone there depends on groups; the contract refuses what it must
+        return links  # multicast counts groups, not users; the contract validates these links
     kept: dict[str, dict[str, Any]] = {}
     single: dict[str, dict[str, Any]] = {}
     for name, link in links.items():
-        # Of a row with a member of a group, or a negative coefficient, the contract refuses what it must.
+        # Rows with a group member or a negative coefficient are kept, and the contract validates them.
         lone = len(link["coefficients"]) == 1
         (single if lone and _plain(link, grouped) else kept)[name] = link
     binding: dict[str, dict[str, Any]] = {}
@@ -212,13 +213,15 @@ def _without_idle(
 
 
 def _plain(link: Mapping[str, Any], grouped: Collection[str]) -> bool:
-    """Whether everybody on the link has an amount of its own, of which none makes room for others."""
+    """Return whether all users of the link have positive coefficients and are in no group."""
     return all(a > 0.0 and i not in grouped for i, a in link["coefficients"].items())
 
 
 def communication(network: LinkNetwork, mechanism: str, pattern: str) -> nx.DiGraph:
-    """The communication graph made from links: hub (smallest id talks to all), ring, or complete;
-    parts that share no link are joined in a row by their smallest ids."""
+    """Build a communication graph that connects each link's members as a hub, a ring or a clique.
+
+    The hub is the member with the smallest id. Separate components are chained through their smallest ids.
+    """
     graph = nx.Graph()
     graph.add_nodes_from(network.agents)
     channels = [_members(network, mechanism, name) for name in network.links]
@@ -233,7 +236,7 @@ def communication(network: LinkNetwork, mechanism: str, pattern: str) -> nx.DiGr
             case _:
                 graph.add_edges_from(itertools.combinations(members, 2))
     graph.remove_edges_from(nx.selfloop_edges(graph))
-    # Parts that share no link still need the common minimum: their smallest ids talk to each other.
+    # Components that share no link must still agree on the common factor, so connect their smallest ids.
     pieces = sorted(min(piece) for piece in nx.connected_components(graph))
     graph.add_edges_from(itertools.pairwise(pieces))
     directed = nx.DiGraph()
@@ -243,8 +246,7 @@ def communication(network: LinkNetwork, mechanism: str, pattern: str) -> nx.DiGr
 
 
 def _members(network: LinkNetwork, mechanism: str, name: str) -> tuple[str, ...]:
-    """Who must know a link's table: those on it; of a row of the linear mechanism also the other members of
-    their groups."""
+    """Return the agents that need a link's quotes: its users and, if linear, the rest of their groups."""
     found = set(network.links[name]["coefficients"])
     for members in network.groups.values() if mechanism == "linear" else ():
         if found & set(members):
@@ -253,10 +255,10 @@ def _members(network: LinkNetwork, mechanism: str, name: str) -> tuple[str, ...]
 
 
 def check_graph(network: LinkNetwork, mechanism: str, graph: nx.DiGraph) -> None:
-    """Whether the agents of every link can reach one another over its members and relays.
+    """Check that the members of each link can reach one another through its members and relays.
 
     Raises:
-        Invalid: naming the link and agents that cannot.
+        Invalid: naming the link and the disconnected agents.
     """
     strangers = sorted(set(network.agents) - set(graph))
     if strangers:
@@ -296,8 +298,7 @@ def told(
     mechanism: NetworkMechanism,
     valuations: Mapping[str, dict[str, Any]],
 ) -> dict[str, dict[str, Any]]:
-    """What each agent is told beside the public rules: ``vicinal.mechanisms.network.agent.facts`` says
-    what."""
+    """Return each agent's private input, in the format described in ``agent.facts.contract_of``."""
     linear = mechanism.name == "linear"
     members_of = {name: _members(network, mechanism.name, name) for name in network.links}
     group_of = {i: name for name, members in network.groups.items() for i in members}
@@ -309,7 +310,7 @@ def told(
     for name, link in network.links.items():
         public = {"capacity": link["capacity"], "coefficients": link["coefficients"]}
         if mechanism.name == "multicast":
-            # An agent in no group given is a group of its own.
+            # An agent without a group forms a group by itself.
             public["groups"] = {i: group_of.get(i, i) for i in link["coefficients"]}
         if mechanism.prices == "newton" and mechanism.name != "multicast":
             public["routes"] = {i: routes.get(i, {}) for i in members_of[name]}
@@ -336,7 +337,7 @@ def told(
                 "relays": link["relays"],
                 "width": width_of(mechanism.name, mechanism.prices),
             }
-            if linear:  # by which of them the others are members
+            if linear:  # the relay needs these to recompute the members when agents leave
                 forwards[name]["users"] = list(link["coefficients"])
                 forwards[name]["groups"] = facts[name]["groups"]
         mine: dict[str, Any] = {
@@ -362,7 +363,7 @@ def told(
 
 
 def default_floor(network: LinkNetwork) -> float:
-    """d of chapter 3 where none is given: all floors together take a thousandth of any capacity at most."""
+    """Return a minimum demand d such that all floors together take at most 0.1 % of any capacity."""
     least = min(
         (
             link["capacity"] / math.fsum(map(abs, link["coefficients"].values()))

@@ -22,22 +22,22 @@ if TYPE_CHECKING:
 
 
 class SharedLinks(Environment):
-    """Links, rows or pools with capacities, and who uses them."""
+    """An environment in which agents share links, or other resources, of limited capacity."""
 
     kind = "network"
     agent_table = "environment.valuations.agents"
     section: ClassVar[type[Section]] = NetworkEnvironment
 
     def why_indivisible(self, game: Game) -> str:
-        """Refuse: a link is never in two components."""
+        """Explain why a link's capacity cannot be split between disconnected components."""
         return "a link is allocated only if all its remaining users are connected"
 
     def shared(self, capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, Any]:
-        """A link for each good, which all use."""
+        """Return environment settings with one link per good, each used by all agents."""
         return {"links": {name: {"capacity": c, "agents": list(agents)} for name, c in capacities.items()}}
 
     def graph(self, spec: Scenario, folder: Path) -> tuple[nx.DiGraph, bool]:
-        """That of [topology], or made from the links."""
+        """Return the communication graph, as given in [topology] or derived from the links."""
         graph, directed = scenario.graph_of(spec, folder)
         if directed:
             expected = "an undirected graph, because the members of a link exchange quotes in both directions"
@@ -45,11 +45,11 @@ class SharedLinks(Environment):
         return graph, directed
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
-        """Everybody's utility, and the links that it uses."""
+        """Return each agent's private input: its utility and the links that it uses."""
         return scenario.told(spec, graph, folder)
 
     def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
-        """Links by hand, utilities agent by agent."""
+        """Return the scenario sections with all links and utilities listed explicitly."""
         stopping = spec.stopping.model_dump(mode="json", exclude_none=True)
         mechanism = spec.mechanism.model_dump(mode="json", exclude_none=True)
         if spec.defaults == 1:
@@ -61,7 +61,7 @@ class SharedLinks(Environment):
         }
 
     def optimum(self, game: Game) -> Amounts:
-        """The planner's."""
+        """Return the central planner's optimal allocation."""
         from vicinal.mechanisms.network.judging.judge import contracts_of
         from vicinal.mechanisms.network.judging.optimum import program, solve
 
@@ -70,18 +70,18 @@ class SharedLinks(Environment):
         return {i: [x] for i, x in best.allocation.items()}
 
     def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
-        """v_i(x_i)."""
+        """Return the agent's value v_i(x_i) for its amount."""
         from vicinal.mechanisms.network.contracts.valuations import build
 
         return float(build(own["valuation"]).value(float(amounts[0])))
 
     def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
-        """The utility, and the links."""
+        """Return a heading, and the agent's utility and links, for display."""
         title = "[environment.valuations]  private utilities, and the links that each agent knows"
         return title, {**own["valuation"], "on": ", ".join(own["rows"] if "rows" in own else own["links"])}
 
     def legend(self, game: Game) -> Legend:
-        """Links, or rows, and who uses them."""
+        """Return the links (or rows) and their users, for display."""
         from vicinal.interface.legend import Legend, Link, ends_of
 
         told: dict[str, Any] = {}

@@ -1,4 +1,4 @@
-"""From a backbone and flows to links: who uses which capacity."""
+"""Read a backbone network and route flows over it to find the links that each flow uses."""
 
 from __future__ import annotations
 
@@ -25,11 +25,12 @@ if TYPE_CHECKING:
 
 
 def backbone(section: Backbone, folder: Path) -> nx.Graph:
-    """The physical network; every edge has a ``capacity``. If it comes from a file, its attribute ``notes``
-    says what was merged or dropped, and ``demands`` has the traffic that the file asks for.
+    """Build the physical network, with a ``capacity`` on every edge.
+
+    A graph read from a file has the attributes ``notes`` (merged or dropped items) and ``demands`` (traffic).
 
     Raises:
-        Invalid: for a file that cannot be read, an edge without a capacity, twice, or to itself.
+        Invalid: for an unreadable file, a missing capacity, a duplicate edge or a self-loop.
     """
     if (section.file is None) == (not section.edges):
         raise invalid("environment.backbone", "has both or neither of edges and file", "exactly one of them")
@@ -56,12 +57,14 @@ def backbone(section: Backbone, folder: Path) -> nx.Graph:
 
 
 def _read(section: Backbone, folder: Path) -> tuple[Edges, dict[str, Any]]:
-    """Two nodes and what the edge between them carries, None where the file does not say; and the graph's
-    attributes, see ``backbone``. Parallel links carry together what each does."""
+    """Read a backbone file, and return its edges and the graph attributes described in ``backbone``.
+
+    An edge is (node, node, capacity or None). The capacities of parallel links are added.
+    """
     assert section.file is not None
     sheet = read("environment.backbone", section.file, folder, section.format, section.encoding)
     if section.directed and not sheet.directed:
-        sheet.directed = None  # an edge then carries one direction, the one that it is written in
+        sheet.directed = None  # treat each edge as directed, in the order in which its ends are written
     pairs, _, notes = joined(sheet, section.directed)
     called = names_of(sheet, section.names)
     try:
@@ -79,7 +82,7 @@ def _read(section: Backbone, folder: Path) -> tuple[Edges, dict[str, Any]]:
         back = math.fsum(_carried(section, link, ends, point) for link in links if link.a != a)
         if (
             section.directed or sheet.directed is False
-        ):  # they lie side by side, whichever way each is written
+        ):  # these links are parallel regardless of their orientation in the file
             there, back = there + back, 0.0
         if there and back and there != back:
             got = f"the edge {shown(list(ends))} carries {there:g} one way and {back:g} the other"
@@ -94,10 +97,10 @@ def _read(section: Backbone, folder: Path) -> tuple[Edges, dict[str, Any]]:
 
 
 def demanded(section: Backbone, graph: nx.Graph) -> tuple[dict[str, Flow], dict[str, float]]:
-    """The largest demands of the file as flows, and how much each wants, as a multiple of their mean.
+    """Return the file's largest traffic demands as flows, and their volumes relative to their mean.
 
     Raises:
-        Invalid: if the file has fewer.
+        Invalid: if the file has fewer demands than requested.
     """
     every: dict[str, Demand] = graph.graph.get("demands", {})
     if len(every) < section.demands:
@@ -116,10 +119,10 @@ def demanded(section: Backbone, graph: nx.Graph) -> tuple[dict[str, Flow], dict[
 
 
 def _carried(section: Backbone, link: FileEdge, ends: tuple[str, str], point: str) -> float:
-    """What one link of a file carries.
+    """Return the capacity of one link in a backbone file.
 
     Raises:
-        Invalid: naming line, edge and what stands there.
+        Invalid: naming the line, the edge and the invalid value.
     """
     if link.capacity is None and section.capacity is not None:
         return section.capacity
@@ -135,7 +138,7 @@ def _carried(section: Backbone, link: FileEdge, ends: tuple[str, str], point: st
 
 
 def route(graph: nx.Graph, name: str, flow: Flow) -> list[tuple[str, str]]:
-    """The edges of a flow's path; of paths of equal length, the one whose nodes come first as text.
+    """Return the edges of a flow's path. Paths of equal length are ordered by their node names.
 
     Raises:
         Invalid: for unknown nodes, ends that are not connected, or fewer paths than asked for.
@@ -154,7 +157,8 @@ def route(graph: nx.Graph, name: str, flow: Flow) -> list[tuple[str, str]]:
         paths = nx.shortest_simple_paths(graph, flow.source, flow.target)
         found: list[list[str]] = []
         for path in paths:
-            # All paths as short as the k-th, so that the choice does not depend on networkx's order.
+            # Collect all paths that tie with the k-th, so that the choice does not depend on networkx's
+            # order.
             if len(found) >= flow.path and len(path) > len(found[-1]):
                 break
             found.append(path)
@@ -175,7 +179,7 @@ def route(graph: nx.Graph, name: str, flow: Flow) -> list[tuple[str, str]]:
 
 
 def link_name(a: str, b: str, directed: bool) -> str:
-    """Of an edge, from its nodes: characters that ids may not have become "_"."""
+    """Return a link name made from an edge's nodes, with invalid characters replaced by "_"."""
     ends = (a, b) if directed else tuple(sorted((a, b)))
     name = "--".join("".join(c if LEVEL.match(c) else "_" for c in end) for end in ends)
     return name[:64]

@@ -1,4 +1,4 @@
-"""What a network scenario's sections mean together: checks, the public rules, and the resolved form."""
+"""Validate a network scenario across its sections, and derive its public rules and its resolved form."""
 
 from __future__ import annotations
 
@@ -26,32 +26,32 @@ BALANCES = {
     "linear": ("equilibrium", "weak", "everywhere"),
 }
 RULES = ("proof", "observed")
-# Price rules that move once in a step, by what the whole network agrees on in it; and their largest kappa.
+# The largest kappa of each price rule that needs network-wide values and so moves only once per step.
 STEPWISE = {"strategic": 1.0, "newton": 1.0}
-# Prices up to which those of Newton are played: every agent solves a system of that size, in plain floats.
+# The maximum number of prices for the rule "newton". Each agent solves a system of this size in pure Python.
 MOST_PRICES = 100
-# What has one.
+# Text for error messages that explains how each mechanism's prices are counted.
 PRICES = {
     "unicast": "one per link",
     "multicast": "one per receiver and link",
     "linear": "one per row and one per pair of neighbours in a group",
 }
-# Whether they are small enough in the file's unit of money only a search can tell:
-# ``vicinal.mechanisms.network.judging.largest_weights``.
+# Default absolute weights of the slack term. Whether they are small enough depends on the scenario's unit of
+# money, so ``judging.largest_weights`` checks them by a search.
 ETA = {"unicast": 0.02, "multicast": 0.02, "linear": 0.05}
 # The other absolute defaults, which go with the published form of the tax.
 _ABSOLUTE = {"xi": 0.02, "zeta": 1.0, "start": 1.0}
-# eta and xi relative to the scales that the agents agree on (``contracts._scales``).
+# The default for eta and xi, relative to the scales that the agents agree on (``contracts._scales``).
 _RELATIVE_ETA = 1e-3
 
 
 def _derives_defaults(spec: Scenario) -> bool:
-    """Return whether defaults come from the problem. Best responses demonstrate the game as published."""
+    """Return whether defaults are derived from the problem. The rule "strategic" keeps the published ones."""
     return spec.defaults > 1 and spec.mechanism.prices != "strategic"
 
 
 def _settings(spec: Scenario) -> dict[str, Any]:
-    """Return eta, xi, zeta and start, and the keys of the rules that say how to read them."""
+    """Return eta, xi, zeta and start, plus ``corners`` and ``relative`` if the defaults are derived."""
     defaults: dict[str, Any] = {"eta": ETA[spec.mechanism.name], **_ABSOLUTE}
     given = {key: value for key in defaults if (value := getattr(spec.mechanism, key)) is not None}
     if not _derives_defaults(spec):
@@ -64,7 +64,7 @@ def _settings(spec: Scenario) -> dict[str, Any]:
 
 
 def graph_of(spec: Scenario, folder: Path) -> tuple[nx.DiGraph, bool]:
-    """The communication graph.
+    """Return the communication graph and whether it is directed.
 
     Raises:
         Invalid: naming the key.
@@ -84,10 +84,10 @@ def graph_of(spec: Scenario, folder: Path) -> tuple[nx.DiGraph, bool]:
 
 
 def told(spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, dict[str, Any]]:
-    """What each agent is told.
+    """Build and validate each agent's private input.
 
     Raises:
-        Invalid: naming the key, and where it concerns one the agent and the link.
+        Invalid: naming the key and, if relevant, the agent and the link.
     """
     environment, mechanism = spec.environment, spec.mechanism
     network = building.resolve(environment, mechanism, folder, _derives_defaults(spec))
@@ -112,7 +112,7 @@ def told(spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, dict[str,
 
 
 def _prices(mechanism: str, network: building.LinkNetwork) -> int:
-    """How many prices there are."""
+    """Return the number of prices that Newton's method has to solve for."""
     if mechanism == "multicast":
         return sum(len(link["coefficients"]) for link in network.links.values())
     pairs = sum(len(members) - 1 for members in network.groups.values()) if mechanism == "linear" else 0
@@ -120,10 +120,10 @@ def _prices(mechanism: str, network: building.LinkNetwork) -> int:
 
 
 def check(spec: Scenario) -> None:
-    """Whether the sections belong together.
+    """Check that the scenario's sections are consistent with one another.
 
     Raises:
-        Invalid: naming the key that does not.
+        Invalid: naming the inconsistent key.
     """
     environment, mechanism = spec.environment, spec.mechanism
     allowed = BALANCES[mechanism.name]
@@ -178,7 +178,7 @@ def check(spec: Scenario) -> None:
 
 
 def _check_unused(mechanism: NetworkMechanism) -> None:
-    """Weights of terms that no tax here has. Resolved scenarios spell out the defaults, which may stand."""
+    """Reject weights that this tax does not use, except the defaults, which resolved scenarios contain."""
     strong = mechanism.name != "linear" and mechanism.balance != "weak"
     for key, used, where in (
         ("zeta", strong, 'unicast and multicast with balance "strong"'),
@@ -190,7 +190,7 @@ def _check_unused(mechanism: NetworkMechanism) -> None:
 
 
 def _check_stepwise(mechanism: NetworkMechanism) -> None:
-    """Rules with one move a step."""
+    """Check ``kappa`` and ``moves`` for the price rules that move once per step."""
     rule, most = mechanism.prices, STEPWISE[mechanism.prices]
     if mechanism.kappa > most or (rule == "newton" and mechanism.kappa < most):
         raise invalid(
@@ -207,7 +207,7 @@ def _check_stepwise(mechanism: NetworkMechanism) -> None:
 
 
 def rules(spec: Scenario) -> dict[str, Any]:
-    """The public rules of a network run."""
+    """Return the public rules of a network run."""
     mechanism, stopping = spec.mechanism, spec.stopping
     limit = {"max_rounds": stopping.max_rounds} if stopping.max_rounds is not None else {}
     settings = _settings(spec)
@@ -229,12 +229,12 @@ def rules(spec: Scenario) -> dict[str, Any]:
 
 
 def rule(spec: Scenario) -> str:
-    """The stopping rule; that of other mechanisms is the file format's default and is not meant."""
+    """Return the stopping rule. The scenario format's default is for other mechanisms and becomes "proof"."""
     return spec.stopping.rule if spec.stopping.rule in RULES else "proof"
 
 
 def resolved_environment(told: dict[str, dict[str, Any]]) -> dict[str, Any]:
-    """The environment section with everything spelt out: links by hand, utilities agent by agent."""
+    """Return the environment section with all links and utilities listed explicitly."""
     links: dict[str, dict[str, Any]] = {}
     groups: dict[str, list[str]] = {}
     ceilings: dict[str, float] = {}

@@ -37,7 +37,7 @@ Drawn = Annotated[Annotated[Uniform, Tag("drawn")] | Annotated[Number, Tag("fixe
 
 
 class LinkSection(Section):
-    """One capacity and who uses it: with coefficients, or ``agents`` with coefficient 1 each."""
+    """A link's capacity and its users, given with ``coefficients`` or as ``agents`` with coefficient 1."""
 
     capacity: Number = Field(description="a finite number > 0")
     agents: Annotated[tuple[Id, ...], Field(strict=False)] = Field(
@@ -71,7 +71,7 @@ class Backbone(FromFile):
 
 
 class Flow(Section):
-    """An agent: traffic from a node to a node, by the k-th shortest path."""
+    """An agent that sends traffic between two nodes along the k-th shortest path."""
 
     source: str = Field(alias="from", min_length=1, description="a node of environment.backbone")
     target: str = Field(alias="to", min_length=1, description="a node of environment.backbone")
@@ -99,7 +99,7 @@ class ValuationSection(Section):
 
 
 class Valuations(Section):
-    """Everybody's utility: families in turn over the agents, parameters fixed or drawn; or agent by agent."""
+    """The agents' utilities: listed per agent, or assigned from families with fixed or random parameters."""
 
     families: Annotated[tuple[str, ...], Field(strict=False, min_length=1)] = Field(
         default=("log",), description="a list of any of " + ", ".join(FAMILIES)
@@ -118,7 +118,7 @@ class Valuations(Section):
 
 
 class NetworkEnvironment(Section):
-    """Capacities and who uses them: links by hand, or a backbone with flows; and everybody's utility."""
+    """The agents' utilities and the links, given explicitly or as a backbone with flows."""
 
     kind: Literal["network"] = Field(description="the name of an environment")
     links: dict[Id, LinkSection] = Field(
@@ -144,13 +144,13 @@ class NetworkEnvironment(Section):
 
     @classmethod
     def located(cls, rest: tuple[str | int, ...]) -> tuple[tuple[str | int, ...], type[BaseModel]]:
-        """Without the tags of unions, in the table that it is in."""
+        """Return a validation error's keys, without union tags, and the model of the enclosing table."""
 
         return located(rest) or (rest, cls)
 
 
 class NetworkMechanism(Section):
-    """A network mechanism and how its prices move."""
+    """The settings of a network mechanism and its price dynamics."""
 
     name: Literal["unicast", "multicast", "linear"] = Field(description="the name of a mechanism")
     balance: Literal["weak", "strong", "equilibrium", "everywhere"] | None = Field(
@@ -180,8 +180,7 @@ Keys = tuple[str | int, ...]
 
 
 def located(rest: Keys) -> tuple[Keys, type[BaseModel]] | None:
-    """The keys of a location in the environment, and the model of the table it is in; None: the section's
-    own."""
+    """Return a validation error's keys and the model of its nested table; None for a top-level key."""
     match rest:
         case ("links", name, *inner) if inner:
             return ("links", name, *inner), LinkSection

@@ -1,4 +1,4 @@
-"""Everybody's utility on a network, drawn or given."""
+"""Resolve the agents' utilities in a network scenario from explicit or random parameters."""
 
 from __future__ import annotations
 
@@ -24,15 +24,15 @@ def draw_valuations(
     seed: int,
     demands: Mapping[str, float] = MappingProxyType({}),
 ) -> dict[str, dict[str, Any]]:
-    """Everybody's utility spec.
+    """Return the utility family and parameters of every agent.
 
-    Families are taken in turn over the agents that are not given by hand, ids ascending. The draws come from
-    ``numpy.random.default_rng(seed)``: for w, s, alpha, theta, sigma in this order, if it is drawn, one
-    number for every agent, given by hand or not. Unless w is given, that of an agent which is a demand of the
-    backbone's file is how much it wants.
+    Agents without an explicit utility get the listed families in rotation, in order of id. Random parameters
+    are sampled from ``numpy.random.default_rng(seed)`` in the order w, s, alpha, theta, sigma, with one
+    number per agent, including those with explicit utilities. Unless w is set, an agent created from a
+    traffic demand in the backbone file uses its relative volume as w.
 
     Raises:
-        Invalid: for unknown agents and families, and parameters out of range or of another family.
+        Invalid: for an unknown agent or family, or a parameter that is out of range or not in the family.
     """
     section = environment.valuations
     if unknown := sorted(set(section.agents) - set(agents)):

@@ -1,1 +1,1 @@
-"""Network mechanisms judged from outside: optimum, laws, incentives. No agent uses it."""
+"""Central evaluation of network runs: optimum, checks and incentives. Agents do not use this package."""

@@ -31,7 +31,7 @@ def check_accounts(
     results: Mapping[str, Any],
     tables: Tables,
 ) -> Check:
-    """Compare every outcome field with what the contract makes of the quotes."""
+    """Compare every outcome field with the value that the contract computes from the quotes."""
     least = min(best_response.limits(contracts, tables).values(), default=FREE)
     proofs = Counter(result["proved"] for result in results.values())
     worst, flaws = 0.0, []
@@ -60,7 +60,7 @@ def _recompute(
     rule, factor = rules["dynamics"]["rule"], c.closing(c.factor(least))
     share, own = c.share(tables, factor), {name: tables[name][c.me] for name in c.channels}
     price = responder(c, Dynamics())._net(tables)
-    # Prices of a group can cancel, so the rounding error goes by the prices that the agent quotes there.
+    # A group's prices can cancel, so the rounding error scales with the quoted prices, not the net price.
     group = own[c.group.name][1:] if isinstance(c, LinearContract) and c.group is not None else ()
     price_scale = math.fsum((abs(price), *group))
     yield "allocation", result["allocation"], share.allocation, 0.0

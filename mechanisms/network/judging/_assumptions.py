@@ -1,4 +1,4 @@
-"""Which assumptions of the published mechanisms fail at the optimum, and which guarantees go with them."""
+"""Find the published assumptions that fail at the optimum, and the guarantees that depend on them."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.contracts.contract import NetworkContract
     from vicinal.mechanisms.network.judging.optimum import NetworkOptimum
 
-# An amount below this fraction of the largest one counts as 0. The planner is no finer at a tie.
+# An amount below this fraction of the largest counts as 0. This is the planner's accuracy at a tie.
 ZERO = 1e-6
 # An agent that leaves less than this fraction of a link to others counts as its only user.
 REMAINDER = 1e-3

@@ -17,18 +17,16 @@ if TYPE_CHECKING:
 def network(
     contracts: Mapping[str, NetworkContract], valuations: Mapping[str, Mapping[str, Any]]
 ) -> dict[str, float]:
-    """max sum v_i(x_i) subject to every capacity and x >= 0.
+    """Return the allocation that maximises sum v_i(x_i) subject to all capacities and x >= 0.
 
-    On a link of a multicast mechanism a group counts once, by its largest member; the members of a group of
-    the linear mechanism get the same.
+    In multicast, a group loads a link by its largest member only. In the linear mechanism, the members of a
+    group get the same amount.
 
     Args:
-        contracts: agent -> its side, of which the public facts of links, rows and groups are read.
-        valuations: agent -> its valuation as the scenario describes it.
-    Returns:
-        agent -> x_i*.
+        contracts: each agent's contract, which supplies the links, rows and groups.
+        valuations: each agent's valuation, as the scenario describes it.
     Raises:
-        NotSolved.
+        NotSolved: if the solver fails or a valuation family is unknown.
     """
     from vicinal.mechanisms.network.contracts.linear import LinearContract
 
@@ -71,7 +69,7 @@ def network(
 
 
 def _power(cp: Any, x: Any, exponent: float) -> Any:
-    """x to the exponent itself. Newer versions of cvxpy would take a fraction near it, and warn."""
+    """Return x ** exponent exactly. By default, newer cvxpy versions approximate the exponent and warn."""
     exact = {"approx": False} if "approx" in inspect.signature(cp.power).parameters else {}
     return cp.power(x, exponent, **exact)
 
@@ -95,6 +93,7 @@ def _valuation(cp: Any, spec: Mapping[str, Any], x: Any, unit: float) -> tuple[f
             return w * math.sqrt(s + unit), cp.sqrt(shifted)
         case "alpha-fair":
             power = 1.0 - float(spec["alpha"])
-            # A power below 1 is concave; one below 0 convex, and divided by 1 - alpha < 0 concave again.
+            # x^p / p is concave for 0 < p < 1, and also for p < 0, where the division flips a convex
+            # function.
             return w * (s + unit) ** power, _power(cp, shifted, power) / power if power else cp.log(shifted)
     raise NotSolved(f"unknown valuation {spec['family']!r}")

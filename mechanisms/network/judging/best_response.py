@@ -1,12 +1,12 @@
-"""STRATEGIC play of the network mechanisms: best responses of the actual game, and what they would gain.
+"""Best responses and regrets of strategic agents in the network mechanisms.
 
-An agent anticipates its own effect on the common factor. Own prices enter its payoff only by squares and
-slack terms, so for any demand the best ones are known (``NetworkContract.reply``) and a search over one number is
-left.
+A strategic agent anticipates its effect on the common factor. Its own prices enter its payoff only through
+squares and slack terms, so the best prices for any demand have a closed form (``NetworkContract.reply``).
+Only the demand has to be searched.
 
-Best responses do not converge here, whatever the step: prices are repeated, never raised, so a common price
-that is too low stays too low while demands grow without bound (spec of chapters 1-3, section 5). They are
-here to measure how far a profile is from an equilibrium, and to show that failure.
+Best-response dynamics do not converge here, for any step size. Agents repeat each other's prices and never
+raise them, so a price that is too low stays too low while demands grow without bound. This module measures
+how far a profile is from an equilibrium, and demonstrates that failure.
 """
 
 from __future__ import annotations
@@ -28,26 +28,26 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.contracts.contract import NetworkContract, Quotes, Tables
     from vicinal.node.protocol.part import AgentId
 
-# Demands tried: multiples of the present one and of the largest useful one, and between the best of these.
+# The initial search grid, as multiples of the current demand and of the largest feasible amount.
 SCAN: tuple[float, ...] = (
     *np.logspace(-4.0, 4.0, 49).tolist(),
     *(1.0 + np.logspace(-6.0, -1.0, 6)).tolist(),
     *(1.0 - np.logspace(-6.0, -1.0, 6)).tolist(),
 )
-# Then the gap around the best of them is cut into so many, so often: to a part in 16^7 = 2.7e8.
+# The search uses ZOOMS passes, refining around the best demand with ZOOM points: 16^7 = 2.7e8 times finer.
 ZOOM, ZOOMS = 33, 8
-# The largest demand tried, in units of what is reasonable.
+# The largest demand searched, as a multiple of the current demand or the largest feasible amount.
 MOST = 1e4
 
 
 @dataclass(frozen=True, slots=True)
 class BestResponse:
-    """The best message found.
+    """The best message that the search found for an agent.
 
     Attributes:
-        quotes: what the agent would say.
-        payoff: v_i(x_i) - t_i with it.
-        gain: over what it says now; >= 0.
+        quotes: the quotes of that message.
+        payoff: v_i(x_i) - t_i with these quotes.
+        gain: the improvement over the agent's current quotes; >= 0.
     """
 
     quotes: Quotes
@@ -56,7 +56,7 @@ class BestResponse:
 
 
 def limits(contracts: Mapping[AgentId, NetworkContract], tables: Tables) -> dict[str, float]:
-    """Channel -> the factor that it allows."""
+    """Return the scaling factor that each channel in the network allows."""
     found: dict[str, float] = {}
     for i in sorted(contracts):
         found |= contracts[i].limits(tables)
@@ -64,12 +64,12 @@ def limits(contracts: Mapping[AgentId, NetworkContract], tables: Tables) -> dict
 
 
 def rest_of(contract: NetworkContract, every: Mapping[str, float]) -> float:
-    """The factor that all channels of which the agent is no member allow."""
+    """Return the smallest scaling factor among the channels that the agent is not a member of."""
     return min((limit for name, limit in every.items() if name not in contract.channels), default=FREE)
 
 
 def payoff(contract: NetworkContract, tables: Tables, rest: float, quotes: Quotes | None = None) -> float:
-    """v_i(x_i) - t_i, with other quotes than those in the tables if given."""
+    """Return the payoff v_i(x_i) - t_i. If given, ``quotes`` replace the agent's entries in the tables."""
     if quotes is not None:
         tables = {name: {**tables[name], contract.me: quote} for name, quote in quotes.items()}
     share = contract.share(tables, factor_of(contract, tables, rest))
@@ -77,12 +77,12 @@ def payoff(contract: NetworkContract, tables: Tables, rest: float, quotes: Quote
 
 
 def factor_of(contract: NetworkContract, tables: Tables, rest: float) -> float:
-    """The common factor."""
+    """Return the common factor, given the agent's tables and the limit ``rest`` of all other channels."""
     return contract.factor(min([rest, *contract.limits(tables).values()]))
 
 
 def with_demand(contract: NetworkContract, tables: Tables, rest: float, y: float) -> Quotes:
-    """The best quotes among those with demand y."""
+    """Return the agent's best quotes among those with demand y."""
     changed = {
         name: {**tables[name], contract.me: (y, *tables[name][contract.me][1:])} for name in contract.channels
     }
@@ -97,16 +97,16 @@ def _ceiling(contract: NetworkContract) -> float:
 def best_response(
     contract: NetworkContract, tables: Tables, rest: float, cap: float = math.inf
 ) -> BestResponse:
-    """Search the best message against the others': a scan of demands, then ever closer around the best one.
+    """Search for the agent's best message on a grid of demands, refining around the best point.
 
-    A lower bound on what there is to gain; the payoff need not have one maximum only.
+    The gain is a lower bound, because the payoff may have several local maxima.
 
     Args:
-        contract: the agent's side.
-        tables: the profile; own entries may be longer than quotes.
-        rest: the factor that the other channels allow.
-        cap: no larger demand is tried. What is tried goes up to ``MOST`` times the larger of the present and
-            the largest useful demand; a supremum at infinity is not attained, so there may be no best one.
+        contract: the agent's contract.
+        tables: the current quotes. The agent's entries may have extra trailing numbers.
+        rest: the scaling factor that the other channels allow.
+        cap: the largest demand to try. The search also stops at ``MOST`` times the larger of the current
+            demand and the largest feasible amount, since the supremum may lie at infinity.
     """
     own = {name: tables[name][contract.me] for name in contract.channels}
     now = payoff(contract, tables, rest)
@@ -130,7 +130,7 @@ def best_response(
         k = int(np.argmax(values))
         if values[k] > best_value:
             best_y, best_value = float(line[k]), float(values[k])
-        # The best point and its neighbours hold a maximum of a payoff without jumps; look closer there.
+        # If the payoff is continuous, the best point's two neighbours bracket a maximum. Refine there.
         low, high = line[max(0, k - 1)], line[min(len(line) - 1, k + 1)]
         line = np.linspace(low, high, ZOOM)
     found = max((tried(y) for y in (best_y, contract.lowest)), key=lambda pair: pair[0])
@@ -140,7 +140,7 @@ def best_response(
 
 
 def regrets(contracts: Mapping[AgentId, NetworkContract], tables: Tables) -> dict[AgentId, float]:
-    """Agent -> what its best response found gains over what it says, the others staying: one-shot regret."""
+    """Return each agent's one-shot regret: the gain from its best response with the others fixed."""
     every = limits(contracts, tables)
     return {
         i: best_response(c, {name: tables[name] for name in c.channels}, rest_of(c, every)).gain
@@ -151,13 +151,14 @@ def regrets(contracts: Mapping[AgentId, NetworkContract], tables: Tables) -> dic
 def play_best_responses(
     contracts: Mapping[AgentId, NetworkContract], start: Mapping[AgentId, Quotes], damping: float = 1.0
 ) -> Iterator[Tables]:
-    """Simultaneous best responses, for ever: the profile of every round. They do not converge here.
+    """Yield the profiles of simultaneous best-response dynamics indefinitely. They do not converge.
+
+    Demands would diverge, so they are capped at ``MOST`` times the largest feasible amount.
 
     Args:
-        contracts: everybody's side.
-        start: agent -> its first quotes.
-        damping: the part of the way from the old message to the best one, in (0, 1]. Demands stay below
-            ``MOST`` times the largest useful one: they would grow without end.
+        contracts: all agents' contracts.
+        start: each agent's initial quotes.
+        damping: the fraction of the step from the old message to the best response, in (0, 1].
     """
     quotes = {i: dict(start[i]) for i in sorted(contracts)}
     while True:

@@ -1,7 +1,7 @@
-"""What all agents of a network mechanism have in use, held against the capacities at every instant.
+"""Check at every instant that the amounts in use do not exceed any capacity.
 
-Rounds are not enough: while one agent is in one round a neighbour may be in the next, and a dead one goes on
-using what it had. So every change of anybody's amount is an instant, and all amounts of that instant count.
+Checking once per round is not enough: neighbours can be in different rounds, and a crashed agent keeps using
+its share. The loads are therefore checked whenever any agent's amount changes.
 """
 
 from __future__ import annotations
@@ -21,17 +21,17 @@ if TYPE_CHECKING:
 
 
 class CapacityInUse:
-    """A network mechanism whose agents say what they use, in a world that may kill them at any time.
+    """A monitor of the amounts that agents use in a simulated run, in which they may crash at any time.
 
     Args:
-        contracts: everybody's side, which no agent has.
-        agents: the drivers that are alive; empty while there is no world yet.
+        contracts: all agents' contracts.
+        agents: returns the drivers of the live agents; empty before the simulation starts.
 
     Attributes:
-        amounts: agent -> what it uses now; it goes on doing so while it is dead, until it has left for good.
-        changes: how often an amount has changed, each an instant.
-        fullest: the largest part of a capacity that was in use at any of them.
-        over: at how many of them it was more than all of it.
+        amounts: each agent's current amount. A crashed agent keeps it until it leaves permanently.
+        changes: the number of updates to the amounts.
+        fullest: the largest fraction of any capacity in use after any update.
+        over: the number of updates after which a capacity was exceeded.
     """
 
     def __init__(
@@ -43,19 +43,19 @@ class CapacityInUse:
         self.changes, self.fullest, self.over = 0, 0.0, 0
 
     def protocol(self, part: AgentConfig, resume: Any = None) -> Protocol:
-        """What everybody plays."""
+        """Return an agent's protocol, set up to report its amounts to this monitor."""
         return network(part, resume, partial(self._use, part.agent))
 
     def _use(self, agent: AgentId, stamp: int, amount: float) -> None:
         living = self._agents()
         epoch = living[agent].epoch if agent in living else 0
         if (epoch, stamp) <= self._stamps[agent]:
-            return  # a life that is replayed says again what is past
+            return  # ignore calls that are repeated during a replay after a crash
         self._stamps[agent] = (epoch, stamp)
         self._changed(agent, amount)
 
     def leaves(self, agent: AgentId) -> None:
-        """An agent is about to leave for good, and lets go of what it has."""
+        """Release the share of an agent that is about to leave permanently."""
         self._changed(agent, 0.0)
 
     def _changed(self, agent: AgentId, amount: float) -> None:

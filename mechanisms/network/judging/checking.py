@@ -1,4 +1,4 @@
-"""Laws of the network mechanisms: capacities on links and rows, in every recorded round."""
+"""The checks that ``vicinal check`` applies to a recorded run of a network mechanism."""
 
 from __future__ import annotations
 
@@ -37,22 +37,22 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.judging.optimum import NetworkOptimum
     from vicinal.runner.judge.recorded_run import RecordedRun
 
-# How far two solvers of the planner's problem, written separately, may be apart to count as one optimum.
+# The second solver confirms the planner's optimum if their relative difference is at most this.
 AGREEMENT = 1e-6
-# Best responses and random messages searched; each best response takes about a millisecond.
+# The most agents whose best response is searched (about 1 ms each), and the random messages tried per agent.
 SEARCHED, TRIES = 400, 40
 
 
 def lines(evidence: RecordedRun) -> list[Check]:
-    """The lines about a network run but those of every run."""
+    """Return the checks that are specific to network runs."""
     return list(_generate_lines(evidence))
 
 
 def _generate_lines(evidence: RecordedRun) -> Iterator[Check]:
-    """Yield the lines about a network run, the cheapest first.
+    """Yield the checks of a network run, the cheapest first.
 
     Raises:
-        UserError: if accounts cannot be read as those of such a run, or cvxpy is missing.
+        UserError: if the agents' reports are not from a network run, or cvxpy is missing.
     """
     _all_told(evidence)
     try:
@@ -85,10 +85,10 @@ def _generate_lines(evidence: RecordedRun) -> Iterator[Check]:
 
 
 def _all_told(evidence: RecordedRun) -> None:
-    """Whether all that took part have reported.
+    """Check that every participant reported a result.
 
     Raises:
-        UserError: if some are gone who took part, so that what the others have cannot be judged.
+        UserError: if a result is missing, because the others cannot be verified without it.
     """
     for i, result in evidence.results.items():
         if result.get("agents") != len(evidence.agents):
@@ -101,10 +101,10 @@ def _all_told(evidence: RecordedRun) -> None:
 def _ends(
     evidence: RecordedRun, contracts: Mapping[str, NetworkContract]
 ) -> tuple[dict[str, Share], Tables, float]:
-    """What every agent gets and pays, the tables of their last quotes, and the largest gap that one reports.
+    """Return each agent's share, the tables of final quotes, and the largest reported duality gap.
 
     Raises:
-        KeyError, TypeError, ValueError: if an account lacks some of it.
+        KeyError, TypeError, ValueError: if an agent's report is incomplete.
     """
     shares, quotes = {}, {}
     for i, result in evidence.results.items():
@@ -117,7 +117,7 @@ def _ends(
 
 
 def _finals(evidence: RecordedRun, shares: dict[str, Share]) -> list[dict[str, Share]]:
-    """Everybody's share at the end: as they report it and, of all that is recorded, the last one."""
+    """Return the reported shares and, if the record is complete, the last recorded shares."""
     finals = [shares]
     if evidence.missing_rounds() is None:
         at, amounts = evidence.complete("allocation")
@@ -140,7 +140,7 @@ def _efficiency(
     optimum: NetworkOptimum,
     gap: float,
 ) -> Check:
-    """The amounts reported against those of a convex program, and the welfare against the agents' proof."""
+    """Compare the allocation with the optimum, and the welfare loss with the bound that the agents proved."""
     valuations = {i: own["valuation"] for i, own in evidence.loaded.utilities.items()}
     largest, best = checks._amount_scale(contracts, optimum.allocation), optimum.allocation
     try:
@@ -154,7 +154,7 @@ def _efficiency(
     missed = max(abs(shares[i].allocation - best[i]) for i in best) / largest
     welfare = math.fsum(contracts[i].valuation.value(shares[i].allocation) for i in shares)
     missing = optimum.welfare - welfare
-    # The guard against rounding takes 1e-12 of every share, by concavity at most that part of the welfare.
+    # The rounding margin takes 1e-12 of every share, and by concavity at most that fraction of the welfare.
     proved = all(result.get("proved") for result in evidence.results.values())
     flaw = None
     if missing > gap + 2e-12 * math.fsum(checks._worth(c, best[i]) for i, c in contracts.items()):
@@ -174,12 +174,11 @@ def _efficiency(
 def _deviation(
     contracts: Mapping[str, NetworkContract], shares: Mapping[str, Share], tables: Tables, exempt: list[str]
 ) -> Check:
-    """What an agent has against the most that it could have, the others' last quotes being what they are.
+    """Check that no agent gains by deviating while the others keep their final quotes.
 
-    At rest nothing is left to gain but rounding, ``NEGLIGIBLE`` of what is at stake. A run stops at some
-    distance from there, and what this leaves to gain goes by its square: it is worked out agent by agent from
-    the prices quoted and the amounts allocated (``incentives.explained``), and not taken from the accuracy
-    promised.
+    At the exact equilibrium, gains are rounding errors below ``NEGLIGIBLE`` times the stake. A run stops near
+    the equilibrium, which leaves a gain proportional to the squared distance. That allowance is computed per
+    agent from the quotes and allocations (``incentives.explained``), not from the run's tolerance.
     """
     agents = sorted(set(contracts) - set(exempt))
     if not agents:
@@ -218,7 +217,7 @@ def _deviation(
 
 
 def _random(contract: NetworkContract, own: Tables, rest: float, salt: int) -> float:
-    """The best payoff of random messages that change demand, prices and guess at once."""
+    """Return the best payoff among random messages that change demand, prices and guess together."""
     rng, best = np.random.default_rng([len(own), salt]), -math.inf
     said = {name: own[name][contract.me] for name in contract.channels}
     for n in range(TRIES):
@@ -237,7 +236,7 @@ def _random(contract: NetworkContract, own: Tables, rest: float, salt: int) -> f
 def _feasibility(
     evidence: RecordedRun, contracts: Mapping[str, NetworkContract], shares: Mapping[str, Share]
 ) -> Check:
-    """No capacity is exceeded, in any recorded round of any epoch, by what is allocated or in use."""
+    """Check that neither allocations nor amounts in use exceed a capacity in any recorded round."""
     profiles: list[tuple[str, dict[str, float]]] = [("end", {i: s.allocation for i, s in shares.items()})]
     where, before = "at the end", 0.0
     if (missing := evidence.missing_rounds()) is None:
@@ -280,10 +279,10 @@ def _below(amounts: Mapping[str, float]) -> float:
 def _taxes(
     evidence: RecordedRun, finals: list[dict[str, Share]], prices: Mapping[str, float], promised: float
 ) -> Check:
-    """As the mechanism claims: sum = 0 or, with weak balance, sum >= 0.
+    """Check that taxes sum to zero or, with weak balance, to at least zero.
 
-    Accounts are settled at the end, to rounding; before that guesses of the common factor are those of the
-    step before, so the last recorded step may be off by what is left of the error.
+    Settled taxes must balance up to rounding. The last recorded step uses the previous step's factor as its
+    guess, so its imbalance may be as large as the run's tolerance.
     """
     weak, sums = evidence.rules["balance"] == "weak", [checks.balance(shares) for shares in finals]
     if weak and evidence.rules["mechanism"] == "linear" and _has_groups(evidence):
@@ -293,7 +292,8 @@ def _taxes(
         for (total, _), shares in zip(sums, finals, strict=True)
     ]
     flaw, before = None, max(checks.BALANCED, promised)
-    # A stale guess of the factor misses a fraction of the payments, even where net taxes cancel.
+    # An outdated guess of the factor causes an error proportional to gross payments, even if net taxes
+    # cancel.
     paid = math.fsum(prices[i] * share.allocation for i, share in finals[-1].items())
     if min(parts[-1], relative(sums[-1][0], paid)) > before:
         flaw = (
@@ -318,7 +318,7 @@ def _has_groups(evidence: RecordedRun) -> bool:
 def _rationality(
     contracts: Mapping[str, NetworkContract], finals: list[dict[str, Share]], promised: float
 ) -> Check:
-    """Nobody has less than with nothing for nothing."""
+    """Check that no agent is worse off than with no allocation and no tax."""
     worst, gain, who = -math.inf, 0.0, ""
     for shares in finals:
         at_stake = stakes(contracts, shares)

@@ -1,6 +1,6 @@
-"""Judging a profile from outside: what the mechanisms promise, measured. No agent uses this.
+"""Measure feasibility, budget balance and incentives at a profile of messages.
 
-All functions take everybody's side of one mechanism, which agents never have together.
+These functions need the contracts of all agents, so agents themselves cannot use them.
 """
 
 from __future__ import annotations
@@ -25,16 +25,16 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.judging.optimum import NetworkOptimum
     from vicinal.node.protocol.part import AgentId
 
-# |sum of taxes| over the sum of |taxes| with strong balance: rounding, and what ``life.UNSETTLED`` lets pass.
+# Tolerance for |sum of taxes| / sum of |taxes|. It covers rounding and ``agent.protocol.UNSETTLED``.
 BALANCED = 1e-9
-# Taxes that are a smaller part of what is paid for amounts are rounding themselves, as among equal agents.
+# Net taxes below this fraction of gross payments count as rounding error, as among identical agents.
 NOTHING = 1e-5
 
 Sides = "Mapping[AgentId, Unicast] | Mapping[AgentId, Multicast] | Mapping[AgentId, Linear]"
 
 
 def used(contracts: Mapping[AgentId, NetworkContract], amounts: Mapping[AgentId, float]) -> dict[str, float]:
-    """Link or row -> the part of its capacity that the amounts use; above 1 is infeasible."""
+    """Return the fraction of each link's or row's capacity that the amounts use; above 1 is infeasible."""
     found: dict[str, float] = {}
     for c in contracts.values():
         for name, channel in _capacities(c).items():
@@ -47,10 +47,10 @@ def used(contracts: Mapping[AgentId, NetworkContract], amounts: Mapping[AgentId,
 def used_by(
     contracts: Mapping[AgentId, NetworkContract], amounts: Mapping[AgentId, float]
 ) -> dict[str, float]:
-    """As ``used``, with amounts of some agents; the others use nothing.
+    """Return the fraction of each capacity in use, counting agents missing from ``amounts`` as 0.
 
-    Left out is a row in which only some members of a group have an amount: what it takes depends on whether
-    the others are still in the group, which amounts do not tell.
+    A row is omitted if only some members of one of its groups have an amount, because its load depends on
+    whether the others are still in the group.
     """
     found: dict[str, float] = {}
     for c in contracts.values():
@@ -84,12 +84,12 @@ def _load(channel: LinkConstraint | RowConstraint, amounts: Mapping[AgentId, flo
 
 
 def overshoot(contracts: Mapping[AgentId, NetworkContract], amounts: Mapping[AgentId, float]) -> float:
-    """The largest excess over a capacity, relative to it; 0 if all hold."""
+    """Return the largest relative excess over any capacity, or 0 if the amounts are feasible."""
     return max([0.0, *(part - 1.0 for part in used(contracts, amounts).values())])
 
 
 def unequal(contracts: Mapping[AgentId, NetworkContract], amounts: Mapping[AgentId, float]) -> float:
-    """The largest difference of amounts within a group of chapter 3."""
+    """Return the largest difference between amounts within a group of the linear mechanism."""
     spans = [
         max(amounts[j] for j in c.group.members) - min(amounts[j] for j in c.group.members)
         for c in contracts.values()
@@ -99,17 +99,17 @@ def unequal(contracts: Mapping[AgentId, NetworkContract], amounts: Mapping[Agent
 
 
 def balance(shares: Mapping[AgentId, Share]) -> tuple[float, float]:
-    """(sum of taxes, sum of their sizes), correctly rounded over ids ascending."""
+    """Return the correctly rounded sums of the taxes and of their absolute values."""
     taxes = [shares[i].tax for i in sorted(shares)]
     return math.fsum(taxes), math.fsum(map(abs, taxes))
 
 
 def imbalance(shares: Mapping[AgentId, Share], prices: Mapping[AgentId, float]) -> float:
-    """|sum of taxes| relative to the sum of |taxes|; where these come to nothing, to a part of the payments.
+    """Return |sum of taxes| relative to the sum of |taxes|, or to a fraction of payments if taxes vanish.
 
     Args:
-        shares: everybody's.
-        prices: agent -> P_i, what a unit costs it before anything is given back.
+        shares: all agents' allocations and taxes.
+        prices: each agent's unit price P_i before refunds.
     """
     total, size = balance(shares)
     paid = math.fsum(abs(prices[i]) * share.allocation for i, share in sorted(shares.items()))
@@ -117,7 +117,7 @@ def imbalance(shares: Mapping[AgentId, Share], prices: Mapping[AgentId, float]) 
 
 
 def _worth(contract: NetworkContract, x: float) -> float:
-    """Return the scale of what an amount is worth. |v| alone would vanish for w log x at x = 1."""
+    """Return the scale of an amount's value. |v| alone would vanish for w log x at x = 1."""
     return max(abs(contract.valuation.value(x)), x * contract.valuation.slope(x)) if x > 0.0 else 0.0
 
 
@@ -137,7 +137,7 @@ def _amount_scale(contracts: Mapping[AgentId, NetworkContract], optimal: Mapping
 def rationality(
     contracts: Mapping[AgentId, NetworkContract], shares: Mapping[AgentId, Share]
 ) -> dict[AgentId, float]:
-    """Agent -> v_i(x_i) - t_i - v_i(0); below 0 it would rather have stayed away."""
+    """Return each agent's gain from participating, v_i(x_i) - t_i - v_i(0)."""
     return {
         i: c.valuation.value(shares[i].allocation) - shares[i].tax - c.valuation.value(0.0)
         for i, c in sorted(contracts.items())
@@ -145,7 +145,7 @@ def rationality(
 
 
 def price_spread(tables: Tables, field: int = 1) -> float:
-    """The largest difference of prices quoted on one channel; for links of chapters 1 and rows of 3."""
+    """Return the largest difference between the prices quoted on one unicast link or linear row."""
     return max(
         max(quote[field] for quote in table.values()) - min(quote[field] for quote in table.values())
         for table in tables.values()
@@ -155,9 +155,9 @@ def price_spread(tables: Tables, field: int = 1) -> float:
 def lonely(
     contracts: Mapping[AgentId, NetworkContract], demands: Mapping[AgentId, float], least: float = 0.0
 ) -> list[str]:
-    """Links of chapters 1 and 2 with fewer than two agents (groups) that demand more than ``least``.
+    """Return the links on which fewer than two agents (multicast: groups) demand more than ``least``.
 
-    Where this holds at rest, assumption (A4) fails: the mechanism cannot reach the optimum exactly.
+    If such a link remains at convergence, (A4) fails and the published mechanism misses the optimum.
     """
     found = set()
     for c in contracts.values():
@@ -175,7 +175,7 @@ def lonely(
 def equilibrium(
     contracts: Mapping[AgentId, UnicastContract], optimum: NetworkOptimum, scale: float = 1.0
 ) -> dict[AgentId, Quotes]:
-    """The claimed equilibrium of unicast: y = s x*, p = lambda*, rho = 1/s."""
+    """Return the quotes of the theoretical unicast equilibrium: y = s x*, p = lambda*, rho = 1/s."""
     return {
         i: {name: (scale * optimum.allocation[i], optimum.prices[name], 1.0 / scale) for name in c.channels}
         for i, c in contracts.items()
@@ -185,10 +185,10 @@ def equilibrium(
 def deviations(
     contracts: Mapping[AgentId, NetworkContract], tables: Tables, seed: int = 0, tries: int = 40
 ) -> dict[AgentId, float]:
-    """Agent -> the most that a unilateral deviation gains: the structured scan, then random messages.
+    """Return each agent's largest gain from a unilateral deviation, by grid search and random messages.
 
-    Random deviations change demand, prices and guess at once, by factors from 1e-3 to 1e3 and by small steps,
-    so that also messages that ``NetworkContract.reply`` would not give are tried.
+    The random messages cover quotes that ``NetworkContract.reply`` would not produce. They change demand,
+    prices and guess together, by small steps and by factors from 1e-3 to 1e3.
     """
     every, gains = best_response.limits(contracts, tables), best_response.regrets(contracts, tables)
     for k, i in enumerate(sorted(contracts)):
@@ -209,10 +209,10 @@ def deviations(
 
 
 def eta_bound(contracts: Mapping[AgentId, UnicastContract], optimum: NetworkOptimum) -> float:
-    """An eta up to which the equilibrium of unicast exists for sure (spec, section 1); not the largest one.
+    """Return a conservative bound on eta below which the unicast equilibrium is certain to exist.
 
-    From eta^2 sum over own links of (lambda kappa)^2 <= 2 m_i: a lie about prices gains at most
-    (eta lambda slack)^2 / 4 a link, a lie about demand loses at least m_i dx^2 / 2.
+    Misquoting a price gains at most (eta lambda slack)^2 / 4 per link, and misreporting the demand loses at
+    least m_i dx^2 / 2. It thus suffices that eta^2 sum over the agent's links of (lambda kappa)^2 <= 2 m_i.
     """
     x, prices = optimum.allocation, optimum.prices
     bound = math.inf

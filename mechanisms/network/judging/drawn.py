@@ -1,4 +1,4 @@
-"""What figures show of a network run beyond what its agents measured: loads and prices of links."""
+"""Time series for plots that are derived from a network run's record: link loads, link prices and the gap."""
 
 from __future__ import annotations
 
@@ -17,18 +17,20 @@ if TYPE_CHECKING:
 
     Lines = tuple[Any, Any, tuple[str, ...]] | None  # rounds (R,), values (R, L), names (L,)
 
-# A load is worked out link by link, and more than this nobody sees on a page.
+# Loads are costly to compute, and a plot cannot resolve more steps than this.
 MOST_STEPS = 400
-_UNKNOWN = 1e100  # a gap beyond stands for "not known yet"
+_UNKNOWN = 1e100  # a larger gap means that the gap was not yet known
 
 
 def loads(record: Record, game: Game, part: Component | None) -> Lines:
-    """The part of each link's capacity that the allocations of a round take: of the largest part of the
-    network that has a result, in its last epoch."""
+    """Return the fraction of each link's capacity allocated per round, in the last epoch of ``part``.
+
+    ``part`` is the largest component with a result, or None for the whole network.
+    """
     there = part.agents if part is not None else tuple(game.private)
     rounds, values, recorded = record.series("allocation", part.epoch if part is not None else None)
     if not set(there) <= set(recorded):
-        return None  # the loads are those of all
+        return None  # loads can be computed only if every agent was recorded
     values = values[:, [recorded.index(i) for i in there]]
     complete = np.flatnonzero(~np.isnan(values).any(axis=1))
     if not complete.size:
@@ -41,8 +43,10 @@ def loads(record: Record, game: Game, part: Component | None) -> Lines:
 
 
 def link_prices(record: Record, game: Game, part: Component | None) -> Lines:
-    """The price of every link as its members quote it: their mean; of multicast the mean over groups of what
-    the members of a group quote together (thesis sections 1.3, 2.3)."""
+    """Return each link's mean quoted price per round.
+
+    In multicast, prices are summed within each group and averaged over groups (thesis sections 1.3, 2.3).
+    """
     quoted: dict[str, Any] = {}
     for name, (members, groups) in _members(game).items():
         rounds, values, agents = record.series(f"quote.{name}.1")
@@ -67,7 +71,7 @@ def link_prices(record: Record, game: Game, part: Component | None) -> Lines:
 
 
 def _members(game: Game) -> dict[str, tuple[list[str], dict[str, str]]]:
-    """Link -> who pays for it, ids ascending, and the multicast group of each."""
+    """Return each link's paying members, sorted, and their multicast groups."""
     found: dict[str, tuple[list[str], dict[str, str]]] = {}
     for own in game.private.values():
         for name, facts in (own["rows"] if "rows" in own else own["links"]).items():
@@ -77,7 +81,7 @@ def _members(game: Game) -> dict[str, tuple[list[str], dict[str, str]]]:
 
 
 def gap(record: Record, welfare: float) -> Lines:
-    """What the agents proved to be the most welfare that is missing, relative to that of the optimum."""
+    """Return the agents' proved bound on the welfare loss per round, relative to the optimal welfare."""
     rounds, parts, _ = record.series("gap_part")
     if not rounds.size:
         return None

@@ -1,7 +1,7 @@
-"""Before a network run: whether the equilibrium that the mechanism claims is one, with the weights chosen.
+"""Check before a run that the optimum is an equilibrium with the chosen tax weights.
 
-The runner knows every utility, so it can search for what no agent can: somebody who gains by leaving the
-equilibrium at the planner's optimum, or loses by taking part in it.
+Unlike the agents, the runner knows all utilities. It can therefore search for an agent that would gain by
+deviating from the optimum, or lose by participating.
 """
 
 from __future__ import annotations
@@ -25,15 +25,14 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.judging.optimum import NetworkOptimum
 
 
-# The accuracy of a scenario that says nothing. One that asks for more than can be proved has asked for it.
+# The default tolerance. Only a stricter one is rejected as unprovable, since the user set it explicitly.
 USUAL = 1e-6
 
 
 def found(game: Game) -> Problem | None:
-    """What is wrong with ``mechanism.eta``, ``mechanism.xi`` or ``stopping.tolerance``; None if nobody is
-    found to gain or lose, and the accuracy can be proved.
+    """Return a problem with the scenario's tax weights, floor or tolerance, or None if there is none.
 
-    All agents are searched, about a millisecond each.
+    The search for deviations covers all agents and takes about a millisecond for each.
     """
     contracts = contracts_of(game)
     try:
@@ -57,7 +56,7 @@ def found(game: Game) -> Problem | None:
         return _problem(game.rules, seen)
     stopping = game.rules["stopping"]
     if stopping["rule"] != "proof" or "max_rounds" in stopping or not stopping["tolerance"] < USUAL:
-        return None  # with max_rounds an accuracy that is never proved asks for that many rounds
+        return None  # with max_rounds, an unprovable tolerance is a valid way to run exactly that long
     finest, agent = least(contracts, optimum)
     scale = stopping.get("scale") or largest
     finest *= largest / scale

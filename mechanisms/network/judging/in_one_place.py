@@ -1,4 +1,4 @@
-"""All agents of a network in one place, round after round: what the distributed protocol must equal."""
+"""A centralised implementation of the network mechanisms, the reference for the distributed protocol."""
 
 from __future__ import annotations
 
@@ -20,15 +20,15 @@ Profile = dict[str, "Table"]
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """One round of the mechanism.
+    """The messages and the outcome of one step of the mechanism.
 
     Attributes:
-        tables: channel -> member -> entry; ids ascending.
+        tables: each channel's entries, sorted by member.
         factor: the common factor.
-        shares: agent -> allocation and tax.
-        gap: proved bound on how much welfare is missing: N times the largest part of an agent.
-        claims: agent -> what the gap must be held against to prove its allocation accurate.
-        residual: largest projected excess, relative to the capacity of its channel.
+        shares: each agent's allocation and tax.
+        gap: a proved bound on the welfare loss: N times the largest contribution of any agent.
+        claims: each agent's data for deriving its accuracy from the gap.
+        residual: the largest projected excess demand, relative to its channel's capacity.
     """
 
     tables: Mapping[str, Table]
@@ -40,7 +40,7 @@ class Step:
 
 
 def gather(quotes: Mapping[AgentId, Quotes]) -> Profile:
-    """The tables of all channels, from what every agent quotes; ids ascending."""
+    """Regroup the agents' quotes into one table per channel, sorted by id."""
     tables: dict[str, dict[AgentId, tuple[float, ...]]] = {}
     for i in sorted(quotes):
         for name, quote in quotes[i].items():
@@ -49,12 +49,12 @@ def gather(quotes: Mapping[AgentId, Quotes]) -> Profile:
 
 
 def play(takers: Mapping[AgentId, Taker], moves: int = 1, fallback: Fallback | None = None) -> Iterator[Step]:
-    """Rounds of price-taking play, for ever. What is given is a step after all of its price moves.
+    """Run the price dynamics indefinitely, and yield each step after all its price moves.
 
     Args:
-        takers: agent -> its behaviour; they are changed.
-        moves: price moves for every allocation, at least 1.
-        fallback: when to turn to proved steps; never without it.
+        takers: each agent's behaviour, which is updated in place.
+        moves: the number of price moves per step, at least 1.
+        fallback: decides when to switch to the rule "proved"; None never switches.
     """
     guess = 1.0
     agents = sorted(takers)
@@ -79,7 +79,7 @@ def play(takers: Mapping[AgentId, Taker], moves: int = 1, fallback: Fallback | N
             more = gather({i: takers[i].announce(guess) for i in agents})
             for i in agents:
                 takers[i].update(takers[i].read(more))
-        # Agents know the gap of a step in the next one.
+        # In the distributed protocol, agents learn a step's duality gap one step later.
         if fallback is not None and fallback.learn(known, moves):
             for i in agents:
                 takers[i].follow(rule.calm if fallback.calm else rule)
@@ -88,12 +88,12 @@ def play(takers: Mapping[AgentId, Taker], moves: int = 1, fallback: Fallback | N
 
 
 def settle(takers: Mapping[AgentId, Taker], step: Step) -> tuple[Profile, dict[AgentId, Share]]:
-    """The settlement of a step: the quotes of all, and what everybody gets and pays.
+    """Settle a step, and return the final tables and each agent's allocation and tax.
 
     Args:
-        takers: agent -> its behaviour, as it stands when all stop: two steps after ``step`` if its accuracy
-            was proved, one step after it else.
-        step: what is settled; its allocations stay.
+        takers: each agent's behaviour when the run stops: two steps after ``step`` if its accuracy was
+            proved, and otherwise one step after it.
+        step: the step to settle. Its allocations do not change.
     """
     agents, shares = sorted(takers), step.shares
     said: dict[AgentId, Quotes] = {}

@@ -1,19 +1,20 @@
-"""Whether anybody would rather leave a profile, or stay away, and what of that its distance to rest explains.
+"""Measure the incentives to deviate or opt out, allowing for a profile's distance from the equilibrium.
 
-No agent uses this; it takes everybody's side of one mechanism. All numbers are parts of what is at stake for
-the agent, so that no unit of money matters.
+This needs all agents' contracts. Gains are relative to the agent's stake, so the unit of money is irrelevant.
 
-A run stops near the equilibrium and not at it, so a little is always left to gain. How little it may be
-follows from what can be measured at the profile itself. Let A be what the agent would gain as a
-price-taker, by the amount that it likes best at the prices that others quote; B what it would gain by the
-best prices at its present demand; and theta the largest part that slack terms regain of what concavity
-loses on any way from the equilibrium, below 1 where one exists. A message that moves the amount away from
-the price-taker's by a loss D gains A - D and slack terms whose roots add up: at most sqrt(B) + sqrt(theta
-A) + sqrt(theta D). At the worst D that comes to A + (sqrt(B) + sqrt(theta A))^2 / (1 - theta). This is
-proved where theta is one of the bounds on slack and curvature over the whole range, as in
-``checks.eta_bound``; where the equilibrium is known from a search only, theta is what is seen at the
-equilibrium, and that it serves near it is observed. In chapter 3 slack terms only cost, so what is paid for
-them is all that there is to gain beside A, for every eta.
+A run stops near the equilibrium, so a small gain always remains. It can be bounded from the profile itself.
+Let A be the agent's gain as a price taker from choosing its best amount at the others' prices. Let B be its
+gain from quoting the best prices at its current demand. Let theta be the largest fraction of the loss from
+concavity that slack terms recover in any deviation; theta < 1 if an equilibrium exists.
+
+A message that moves the amount away from the price taker's at a loss D gains A - D, plus slack terms whose
+square root is at most sqrt(B) + sqrt(theta A) + sqrt(theta D). Maximising over D gives the bound
+
+    A + (sqrt(B) + sqrt(theta A))^2 / (1 - theta).
+
+The bound is proved if theta comes from global bounds on slack and curvature, as in ``checks.eta_bound``. If
+theta is only measured at the equilibrium by a search, its validity nearby is empirical. In the linear
+mechanism slack terms are pure costs, so for every eta the gain is at most A plus those costs.
 """
 
 from __future__ import annotations
@@ -45,23 +46,24 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.judging.optimum import NetworkOptimum
     from vicinal.node.protocol.part import AgentId
 
-# Unexplained gains below this part of the stake are negligible: the accuracy that is asked of an equilibrium.
+# Unexplained gains below this fraction of an agent's stake count as zero in the equilibrium check.
 NEGLIGIBLE = 1e-9
-# An agent with next to nothing at stake is held against this part of the largest stake: the others' rounding.
+# A stake counts as at least this fraction of the largest stake, to absorb other agents' rounding errors.
 SMALL = 1e-4
-# theta. Slack terms go by eta^2, so this covers weights up to 0.948 of the largest with an equilibrium.
+# The value of theta in the module's bound. Slack gains grow with eta^2, so 0.9 covers weights up to 0.948
+# times the largest weight for which an equilibrium exists.
 REGAINED = 0.9
 
 
 @dataclass(frozen=True, slots=True)
 class AgentIncentives:
-    """One agent at a profile; in money.
+    """One agent's payoff and regret at a profile, in money.
 
     Attributes:
         payoff: v_i(x_i) - t_i - v_i(0).
-        regret: what the best message found gains; 0 if none was searched.
-        explained: what it may gain, or lose against nothing, because the profile is not at rest.
-        stake: the larger of |v_i(x_i)| and |t_i|, but at least ``SMALL`` of the largest among all.
+        regret: the gain from the best message found; 0 if there was no search.
+        explained: the gain or loss that the profile's distance from the equilibrium accounts for.
+        stake: the larger of |v_i(x_i)| and |t_i|, but at least ``SMALL`` times the largest stake.
     """
 
     payoff: float
@@ -71,12 +73,12 @@ class AgentIncentives:
 
     @property
     def temptation(self) -> float:
-        """The unexplained gain, as a part of the stake."""
+        """The gain from deviating in excess of ``explained``, as a fraction of the stake."""
         return max(0.0, self.regret - self.explained) / self.stake
 
     @property
     def loss(self) -> float:
-        """The unexplained loss by taking part, as a part of the stake."""
+        """The loss from participating in excess of ``explained``, as a fraction of the stake."""
         return max(0.0, -self.payoff - self.explained) / self.stake
 
 
@@ -87,14 +89,14 @@ def standings(
     agents: Iterable[AgentId],
     searched: Container[AgentId] | None = None,
 ) -> dict[AgentId, AgentIncentives]:
-    """How these agents stand.
+    """Return the payoff and regret of each of the given agents.
 
     Args:
-        contracts: everybody's side.
-        tables: the profile; entries may be longer than quotes.
-        shares: what everybody gets and pays in it.
-        agents: some of them.
-        searched: those whose best responses are searched, which takes about a millisecond each; None: all.
+        contracts: all agents' contracts.
+        tables: the profile of quotes. Entries may have extra trailing numbers.
+        shares: all agents' allocations and taxes at that profile.
+        agents: the agents to evaluate.
+        searched: the agents whose best responses are searched, at about 1 ms each; by default all.
     """
     every, at_stake, found = best_response.limits(contracts, tables), stakes(contracts, shares), {}
     for i in agents:
@@ -112,20 +114,20 @@ def standings(
 def stakes(
     contracts: Mapping[AgentId, NetworkContract], shares: Mapping[AgentId, Share]
 ) -> dict[AgentId, float]:
-    """What gains and losses of each agent are held against: > 0, see ``AgentIncentives``."""
+    """Return each agent's stake: the positive sum of money that its gains and losses are divided by."""
     found = {i: max(_worth(c, shares[i].allocation), abs(shares[i].tax)) for i, c in contracts.items()}
     least = max(SMALL * max(found.values()), sys.float_info.min)
     return {i: max(stake, least) for i, stake in found.items()}
 
 
 def explained(contract: NetworkContract, tables: Tables, rest: float, amount: float) -> float:
-    """What is left to gain because the profile is not at rest, at most.
+    """Return a bound on the gain that an agent can make only because the run has not fully converged.
 
     Args:
-        contract: the agent's side.
-        tables: of its channels.
-        rest: the factor that other channels allow.
-        amount: what it gets.
+        contract: the agent's contract.
+        tables: the tables of its channels.
+        rest: the scaling factor that the other channels allow.
+        amount: its allocation.
     """
     v, price = contract.valuation, unit_price(contract, tables)
     ideal = demand(v, price, 0.0, contract.highest)
@@ -143,7 +145,7 @@ def explained(contract: NetworkContract, tables: Tables, rest: float, amount: fl
 
 
 def unit_price(contract: NetworkContract, tables: Tables) -> float:
-    """What the agent pays for a unit at the others' quotes."""
+    """Return the price per unit that the agent pays, given the other agents' quotes."""
     me, terms = contract.me, list[float]()
     match contract:
         case UnicastContract():
@@ -157,7 +159,7 @@ def unit_price(contract: NetworkContract, tables: Tables) -> float:
                 before, _ = ring(contract.groups[name], link, me)
                 if before != me:
                     price = tables[name][before][Q2]
-                else:  # alone in its group: the mean of what the other groups say
+                else:  # the only member of a group pays the mean price of the other groups
                     others = [j for j in link.members if j != me]
                     price = math.fsum(tables[name][j][Q1] for j in others) / (len(contract.groups[name]) - 1)
                 terms.append(link.coefficients[me] * price)
@@ -183,10 +185,10 @@ def _mean(tables: Tables, name: str, members: Iterable[AgentId], me: AgentId) ->
 
 
 def claimed(contracts: Mapping[AgentId, NetworkContract], optimum: NetworkOptimum) -> dict[AgentId, Quotes]:
-    """The messages that the mechanism claims to be an equilibrium: y = x*, prices the multipliers, rho = 1.
+    """Return the theoretical equilibrium quotes: y = x*, the Lagrange multipliers as prices, and rho = 1.
 
-    Unicast: p = lambda*. Multicast: q1 = mu*, q2 = mu* of the successor. Linear: p = lambda*, and pair prices
-    from the offsets v_i'(x*) - (A^T lambda)_i of a group's members (spec, section 5b).
+    In unicast, p = lambda*. In multicast, q1 = mu* and q2 is the successor's mu*. In the linear mechanism, p
+    = lambda*, and a group's pair prices follow from its members' offsets v_i'(x*) - (A^T lambda)_i.
     """
     x, prices = optimum.allocation, optimum.prices
     quotes: dict[AgentId, Quotes] = {}
@@ -210,10 +212,10 @@ def claimed(contracts: Mapping[AgentId, NetworkContract], optimum: NetworkOptimu
 
 
 def _receivers(contract: MulticastContract, name: str, optimum: NetworkOptimum) -> dict[AgentId, float]:
-    """mu of the receivers on a link, in every group with the sum lambda.
+    """Return the receivers' prices mu on a link, adjusted to sum to the link price in every group.
 
-    A group that gets nothing may have a smaller sum at the planner's optimum, and then a larger one does as
-    well: its members want nothing at that price either.
+    At the planner's optimum, a group that gets nothing may have a smaller sum. Raising it is harmless,
+    because its members demand nothing at the higher price either.
     """
     total, found = max(0.0, optimum.prices[name]), dict["AgentId", float]()
     for members in contract.groups[name].values():
@@ -226,7 +228,7 @@ def _receivers(contract: MulticastContract, name: str, optimum: NetworkOptimum) 
 def _pairs(
     contracts: Mapping[AgentId, NetworkContract], contract: LinearContract, optimum: NetworkOptimum
 ) -> tuple[float, float, float, float]:
-    """What a member quotes for the pairs with its successor and its predecessor."""
+    """Return a group member's four equilibrium prices for the constraints with its two neighbours."""
     assert contract.group is not None
     members, sums, passed = contract.group.members, dict["AgentId", float](), 0.0
     for j in members:

@@ -1,4 +1,4 @@
-"""How a network run ended, judged against the planner's optimum and by what the mechanism promises."""
+"""Evaluate a finished network run against the planner's optimum and the mechanism's guarantees."""
 
 from __future__ import annotations
 
@@ -25,18 +25,18 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.contracts.contract import NetworkContract
     from vicinal.runner.judge.components import Component
 
-# Best responses searched at the end of a run; about a millisecond each.
+# The maximum number of agents whose best response is searched after a run, at about 1 ms each.
 SEARCHES = 1000
 
 
 def contracts_of(game: Game, agents: Collection[str] | None = None) -> dict[str, NetworkContract]:
-    """Everybody's side of the mechanism; what no agent has.
+    """Build the contracts of all participating agents.
 
     Args:
-        game: with everybody.
-        agents: who takes part; links are those of them. None: all.
+        game: the game with all agents.
+        agents: the participants, to which the links are restricted; by default all agents.
     Raises:
-        ValueError: if these cannot play without the others.
+        ValueError: if the restricted problem is invalid.
     """
     there = frozenset(game.private if agents is None else agents)
     contracts = {
@@ -53,39 +53,37 @@ def contracts_of(game: Game, agents: Collection[str] | None = None) -> dict[str,
 
 
 def judge(run: FinishedRun) -> dict[str, Any]:
-    """Compare what the agents came to with the planner's optimum: of each part of the network by itself.
+    """Compare the agents' results with the planner's optimum, separately for each connected component.
 
     Returns:
-        balance, price_rule: what was played.
-        steps: of the mechanism; moves: of the prices in each; depth: rounds that a table takes; play_rounds:
-            of all of them. Where the network has fallen into parts, of the one that took most steps.
-        allocation, optimal_allocation, prices: agent -> [number]; prices are net ones, a unit.
-        taxes: agent -> money.
-        link_prices: link -> its multiplier at the optimum.
-        used: link -> the part of its capacity in use at the end.
-        lonely: links that fewer than two agents (groups) demand at the end.
-        waivers: guarantee -> why it does not apply to this problem.
+        balance, price_rule: the run's settings.
+        steps, moves, depth, play_rounds: the number of steps, price moves per step, rounds per exchange, and
+            rounds of all steps. With several components, these describe the one with the most steps.
+        allocation, optimal_allocation, prices: agent -> [number]. Prices are net prices per unit.
+        taxes: each agent's tax.
+        link_prices: each link's multiplier at the optimum.
+        used: the fraction of each link's capacity in use at the end.
+        lonely: the links on which fewer than two agents (groups) have a positive final demand.
+        waivers: the guarantees that do not apply to this problem, with reasons.
         allocation_error: max |x - x*|, relative to max x*.
-        price_error: max |P_i - v_i'(x_i*)| over agents with x_i* between its bounds, relative to the largest.
-        tax_sum, tax_scale: sum of taxes, and of their sizes.
-        imbalance: |sum of taxes| relative to their sizes (``checks.imbalance``); with weak balance a deficit.
-        welfare, optimal_welfare: sum of v_i(x_i); welfare_scale: the sum of their magnitudes.
-        gap: what the agents proved to be the most welfare that is missing; the sum over parts.
-        worst_payoff: the smallest v_i(x_i) - t_i - v_i(0); below 0 somebody had better stayed away.
-            None if every v_i(0) is minus infinity.
-        regret: the most that an agent would gain by the best one-shot deviation found from the last message;
-            regret_agents: of how many agents it was searched, ids ascending.
-        temptation: of these the most that one would gain beyond what its distance to rest explains, as a part
-            of what it has at stake (``incentives.Standing``); None in runs from before there was this number.
-        loss: of all agents the same of what one loses by taking part; likewise.
-        overshoot: the largest excess over a capacity, relative, of allocations and of what was in use, in all
+        price_error: max |P_i - v_i'(x_i*)| over agents with interior x_i*, relative to the largest price.
+        tax_sum, tax_scale: the sums of the taxes and of their absolute values.
+        imbalance: see ``checks.imbalance``. With weak balance, only a deficit counts.
+        welfare, optimal_welfare, welfare_scale: the sums of v_i(x_i), of v_i(x_i*), and of their magnitudes.
+        gap: the agents' proved bound on the welfare loss, summed over components.
+        worst_payoff: the smallest v_i(x_i) - t_i - v_i(0); None if every v_i(0) is minus infinity.
+        regret: the largest gain found from a one-shot deviation at the final quotes.
+        regret_agents: the number of agents searched, in order of id.
+        temptation, loss: the maxima of these properties of ``incentives.AgentIncentives``, over the searched
+            agents and over all agents respectively. They are None in older runs.
+        overshoot: the largest relative excess of allocations or amounts in use over a capacity, in all
             recorded rounds of all epochs and at the end.
-        errors, regrets: step -> allocation error; step -> largest regret, of every step, or of every k-th in
-            large and long runs; of the largest part, in its last epoch. The last step is the one whose
-            allocations are the outcome (with several parts it may be the one after it); its regret is that of
-            what was said in it, while ``regret`` is that of the settlement. Empty without a record.
-        tolerance: the promised bound on ``allocation_error``.
-        proved: whether the agents proved the accuracy; else they concluded it from small residuals.
+        errors, regrets: the allocation error and the largest regret by step, in the last epoch of the largest
+            component; empty without a record. Long runs have regrets only for every k-th step. Both end at
+            the step that gave the outcome (with several components, possibly one step later). The last regret
+            refers to that step's quotes, whereas ``regret`` refers to the settlement.
+        tolerance: the guaranteed bound on ``allocation_error``.
+        proved: whether the agents proved the accuracy, as opposed to inferring it from small residuals.
     """
     rules, results = run.game.rules, run.results
     held = [_hold(run.game, rules, part, results) for part in run.finished_components]
@@ -136,15 +134,15 @@ def judge(run: FinishedRun) -> dict[str, Any]:
 
 
 def play_rounds(found: Mapping[str, Any], diameter: int) -> int:
-    """Rounds of play among all, by what a result says."""
-    # After the last step's factor nothing moves any more.
+    """Return the number of rounds spent in the mechanism's steps, computed from a result's fields."""
+    # The last step makes no extra price moves.
     more = (found["steps"] - 1) * (found["moves"] - 1) * found["depth"]
     return int(found["steps"] * (found["depth"] + diameter) + more)
 
 
 @dataclass(frozen=True, slots=True)
 class _NetworkComparison:
-    """One part of the network, held against the optimum of all that took part in it."""
+    """The comparison of one connected component's outcome with the optimum for its agents."""
 
     allocation: dict[str, float]
     link_prices: dict[str, float]
@@ -182,11 +180,11 @@ def _hold(
         if ZERO * largest < t < (1.0 - ZERO) * contracts[i].highest
     }
     slopes = {i: contracts[i].valuation.slope(t) for i, t in inside.items()}
-    # Slopes vanish where there is enough for all; their change over the optimal amount does not.
+    # Slopes are 0 if capacity is abundant, so price errors are also scaled by curvature times amount.
     bends = [contracts[i].valuation.curvature(t) * t for i, t in inside.items()]
     price_error = max((abs(prices[i] - slopes[i]) for i in part.reported if i in slopes), default=0.0)
     exempt = find_monopolists(contracts, optimum)
-    # What those have said and paid who were gone before they told is not known.
+    # Regrets need all final quotes, so skip the search if any agent did not report.
     searched = [i for i in part.reported if i not in exempt][:SEARCHES] if not part.unheard else []
     stand, lonely, imbalance = dict[str, AgentIncentives](), list[str](), 0.0
     if not part.unheard:
@@ -221,8 +219,11 @@ def _hold(
 
 
 def _no_deficit(rules: Mapping[str, Any], contracts: Mapping[str, NetworkContract], total: float) -> bool:
-    """True if only "no deficit" is promised, and holds. With groups nothing is: members that dislike a public
-    good are paid by those who like it, and by nobody if nobody is charged."""
+    """Return whether the run uses weak balance and satisfies it.
+
+    Weak balance guarantees nothing for groups of the linear mechanism: members that dislike a public good
+    receive payments, which the charges to other members need not cover.
+    """
     if rules["balance"] != "weak":
         return False
     return total >= 0.0 or any(

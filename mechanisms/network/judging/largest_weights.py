@@ -1,13 +1,12 @@
-"""Whether eta and xi are small enough: nobody gains by leaving the optimum, or loses by taking part.
+"""Check that the tax weights eta and xi are small enough for the optimum to be an equilibrium.
 
-In chapters 1 and 2 slack terms reward whoever makes room on a link and quotes less for it, so that no
-equilibrium exists if they weigh too much (erratum 2). How much is too much depends on utilities, capacities
-and units: slack terms go by eta^2 and by the square of prices, what a deviation costs by the first power, so
-in a unit of money that is 10^3 times smaller eta must be 30 times smaller. In chapter 3 equilibria exist for
-every eta; with balance "everywhere" it must be small for nobody to lose by taking part (erratum 12).
+In unicast and multicast, the slack terms reward an agent that leaves room on a link and quotes a lower price.
+No equilibrium exists if their weights are too large (erratum E2). The limit depends on utilities, capacities
+and units. The reward is quadratic in eta and in prices, while the cost of deviating is linear in prices, so a
+unit of money 1,000 times smaller needs an eta about 30 times smaller. The linear mechanism has equilibria for
+every eta, but with balance "everywhere" individual rationality needs a small one (erratum E12).
 
-The agents cannot find out: nobody of them knows the optimum. The runner knows all utilities, so it
-can before a run, by a search.
+Agents cannot check this, because none knows the optimum. The runner searches before the run.
 """
 
 from __future__ import annotations
@@ -33,22 +32,22 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentId
 
 
-# A weight that weighs nothing: what goes wrong with it as well is not the weights' fault.
+# A negligible weight. A violation that persists at this weight is not caused by the weights.
 NOTHING = sys.float_info.min
-# The decade in which the largest good weight lies is halved so often, to a part in 2 ** 8.
+# The number of bisection steps within the decade that contains the largest valid weight.
 HALVINGS = 8
 
 
 @dataclass(frozen=True, slots=True)
 class Excess:
-    """Weights of slack terms that are too large.
+    """A diagnosis that the weights of the slack terms are too large.
 
     Attributes:
-        agent: who is most tempted to leave the equilibrium, or to stay away.
-        gain: what it gains by leaving, in money; 0 if it would rather stay away.
-        loss: what it loses by taking part.
-        weights: those to blame, "eta", "xi" or both: making them smaller helps.
-        largest: what they may be, all alike times as small, as far as the search can tell; rounded down.
+        agent: the agent with the strongest incentive to deviate or opt out.
+        gain: its gain from deviating, in money; 0 if it would opt out instead.
+        loss: its loss from participating.
+        weights: the weights that must be reduced: "eta", "xi" or both.
+        largest: their largest valid values found by scaling them together, rounded down.
     """
 
     agent: AgentId
@@ -59,10 +58,10 @@ class Excess:
 
 
 def excess(contracts: Mapping[AgentId, NetworkContract], optimum: NetworkOptimum) -> Excess | None:
-    """Which weights are too large for the claimed equilibrium; None if none is.
+    """Return which weights are too large for the optimum to be an equilibrium, or None if none is.
 
-    The search is one of best responses, a lower bound on what there is to gain. Somebody who gains whatever
-    the weights are, as where (A4) fails, is not counted.
+    The best-response search gives only a lower bound on gains. Agents that gain at any weight, as when (A4)
+    fails, are ignored.
     """
     found = _at(contracts, optimum, {}, sorted(set(contracts) - set(find_monopolists(contracts, optimum))))
     suspects = sorted(i for i, standing in found.items() if not _good(standing))
@@ -82,7 +81,7 @@ def excess(contracts: Mapping[AgentId, NetworkContract], optimum: NetworkOptimum
 
     alone = [(name,) for name in every if good((name,), 0.0)]
     blamed = alone[0] if alone else every
-    # Gains grow with every weight, so who is content with larger ones need not be asked again.
+    # Gains grow with the weights, so only agents that failed at the current weights need to be checked again.
     exponent = 0.0
     while not good(blamed, 10.0**exponent):
         exponent -= 1.0
@@ -107,7 +106,7 @@ def _at(
     weights: Mapping[str, float],
     agents: Iterable[AgentId],
 ) -> dict[AgentId, AgentIncentives]:
-    """How agents stand at the claimed equilibrium, with other weights than theirs where given."""
+    """Return the agents' incentives at the theoretical equilibrium, with ``weights`` overriding their own."""
     sides = {i: _weighted(c, weights) for i, c in contracts.items()} if weights else contracts
     tables = gather(claimed(sides, optimum))
     least = min(best_response.limits(sides, tables).values(), default=1.0)
@@ -127,6 +126,6 @@ def _good(standing: AgentIncentives) -> bool:
 
 
 def _rounded(number: float) -> float:
-    """Down to two digits."""
+    """Round down to two significant digits."""
     step = 10.0 ** (math.floor(math.log10(number)) - 1)
     return float(f"{math.floor(number / step) * step:.2g}")

@@ -1,8 +1,7 @@
-"""The naive dual price iteration of the slides: the price-taking baseline, which is no mechanism.
+"""The naive dual price iteration, a baseline that is not incentive compatible.
 
-Announce prices, let everybody reply with its demand, raise the price where demand exceeds the capacity. It
-finds the optimum if all are honest, and pays an agent that is not (spec of chapters 1-3, sections 4 and 6):
-nothing keeps it from answering with less than it wants, and the price that this brings about suits it better.
+Prices are announced, agents reply with their demands, and the price rises on each overloaded link. This finds
+the optimum if all agents are honest, but an agent can gain by understating its demand to lower the price.
 """
 
 from __future__ import annotations
@@ -36,13 +35,13 @@ def iterate(
     start: float = 1.0,
     reports: Mapping[AgentId, float] | None = None,
 ) -> Iterator[Round]:
-    """Rounds of (prices of the links, demands replied to them), for ever.
+    """Yield the link prices and the resulting demands of each round, indefinitely.
 
     Args:
-        contracts: for their links and valuations; nothing is paid by their rules.
-        gamma: the step, > 0, money per unit of excess.
-        start: the first price of every link.
-        reports: agent -> what it multiplies its demand by; 1, the truth, for all others.
+        contracts: supply the links and valuations. Their tax rules are not used.
+        gamma: the positive step size, in money per unit of excess demand.
+        start: the initial price of every link.
+        reports: the factor by which each deviating agent multiplies its true demand.
     """
     links: dict[str, LinkConstraint] = {
         name: link for c in contracts.values() for name, link in c.links.items()
@@ -61,12 +60,12 @@ def iterate(
 
 
 def price_of(contract: UnicastContract, prices: Mapping[str, float]) -> float:
-    """What a unit costs an agent on its route."""
+    """Return an agent's price per unit along its route."""
     return math.fsum(link.coefficients[contract.me] * prices[name] for name, link in contract.links.items())
 
 
 def payoff(contract: UnicastContract, prices: Mapping[str, float], demands: Mapping[AgentId, float]) -> float:
-    """What an agent has when it gets its reported demand at the price: v(x) - P x."""
+    """Return the payoff v(x) - P x of an agent that gets its reported demand."""
     x = demands[contract.me]
     return contract.valuation.value(x) - price_of(contract, prices) * x
 
@@ -74,30 +73,30 @@ def payoff(contract: UnicastContract, prices: Mapping[str, float], demands: Mapp
 def projected(
     contracts: Mapping[AgentId, UnicastContract], demands: Mapping[AgentId, float]
 ) -> dict[AgentId, float]:
-    """The demands scaled down until every capacity holds; in transients they do not hold by themselves."""
+    """Scale the demands down to fit all capacities, which they may exceed before convergence."""
     links = {name: link for c in contracts.values() for name, link in c.links.items()}
     factor = min(1.0, *(limit(link, demands) for link in links.values()))
     return {i: factor * y for i, y in demands.items()}
 
 
 STRATEGIES = ("scale", "shift", "exaggerate")
-# Prices that move by less than this part of themselves stand still; so many rounds are waited for it.
+# The iteration has converged when the relative price change is below STILL. It fails after LIMIT rounds.
 STILL, LIMIT = 1e-12, 200_000
 
 
 def applies(game: Game, strategy: str = "scale") -> bool:
-    """Whether there are links with prices, and the strategy says anything among them."""
+    """Return whether the baseline applies: the game is unicast and the strategy changes demands."""
     return strategy in STRATEGIES and all(isinstance(c, UnicastContract) for c in contracts_of(game).values())
 
 
 def payoffs(game: Game, deviators: Mapping[str, Strategy]) -> dict[str, float]:
-    """Agent -> v_i(x_i) - P_i x_i with its true utility, at the prices at which the iteration stands still.
+    """Return each agent's true payoff v_i(x_i) - P_i x_i at the fixed point of the iteration.
 
     Args:
-        game: of unicast.
-        deviators: agent -> what it does; all others are honest.
+        game: a unicast game.
+        deviators: the strategy of each deviating agent. All others are honest.
     Raises:
-        RunFailed: if prices do not come to a stand.
+        RunFailed: if the prices do not converge.
     """
     true = {i: c for i, c in contracts_of(game).items() if isinstance(c, UnicastContract)}
     said = dict(true)
@@ -121,7 +120,10 @@ def payoffs(game: Game, deviators: Mapping[str, Strategy]) -> dict[str, float]:
 
 
 def _step(contracts: Mapping[str, UnicastContract]) -> float:
-    """1 / L of the dual gradient, by the least curvature that is met: at the largest useful amount."""
+    """Return the step size 1/L, where L is a Lipschitz constant of the dual gradient.
+
+    L uses each agent's smallest curvature, which occurs at its largest feasible amount.
+    """
     bend = {i: 1.0 / c.valuation.curvature(c.highest) for i, c in contracts.items()}
     rows: dict[str, float] = {}
     for i, c in contracts.items():

@@ -1,10 +1,9 @@
-"""What a planner who knows every utility would choose: the yardstick, never used by agents.
+"""Compute the central planner's optimum, the reference solution for network runs.
 
-An interior-point method of its own, independent of the mechanisms' dynamics, polished by Newton's method on
-the constraints found active (spec of chapters 1-3, section 0). Its first steps are quick ones, predictor and
-corrector, which settle nearly always. Where a utility saturates they may go round in circles: the curvature
-at a point says little about the next one. Then the central path is followed instead, every point of it by
-Newton's method with a line search, which converges for every strictly convex function.
+The solver is an interior-point method that is independent of the price dynamics, followed by Newton's method
+on the active constraints. It first tries predictor-corrector steps, which nearly always converge. They can
+cycle if a utility saturates, because the curvature then changes quickly. In that case it follows the central
+path by Newton's method with a line search, which converges for every strictly convex function.
 """
 
 from __future__ import annotations
@@ -31,31 +30,31 @@ if TYPE_CHECKING:
 ITERATIONS = 200
 # How often the problem is solved again for saturated agents; each level resolves at least seven more digits.
 _LEVELS = 40
-# The largest part of the size of its terms by which a KKT condition may be missed; and by which it is missed
-# if only rounding is left. Where a utility saturates, amounts are determined by prices as small as the first.
+# Relative KKT residuals: ENOUGH is the largest accepted, and EXACT is the level of rounding error. With
+# saturating utilities, prices as small as ENOUGH can determine the amounts.
 ENOUGH, EXACT = 1e-7, 1e-13
-# Slopes below this part of those at the start are those of agents that have nearly all they want.
+# A slope below this fraction of the steepest initial slope indicates a nearly saturated agent.
 SATED = 1e-3
-# Of the central path: by how much the weight of the barrier falls from point to point, where it ends,
-# relative to the money at stake, and Newton's steps to a point at most.
+# Central path: the barrier weight shrinks by FALL per point, down to END times the money at stake. Each point
+# takes at most STEPS Newton steps.
 FALL, END, STEPS = 0.1, 1e-16, 60
 
 
 class NotSolved(Exception):
-    """The planner's problem was not solved to the accuracy that judging needs."""
+    """The planner's problem could not be solved accurately enough to verify a run."""
 
 
 @dataclass(frozen=True, slots=True)
 class WelfareProgram:
-    """max sum of utilities subject to rows x <= limits and x >= 0.
+    """The problem of maximising the sum of utilities subject to rows @ x <= limits and x >= 0.
 
     Attributes:
-        sharing: for every variable the agents that get it; none for an auxiliary variable.
-        rows: shape (rows, variables).
-        limits: shape (rows,).
-        names: of the channel whose capacity a row is; empty for a row that only ties auxiliary variables.
-        start: a point strictly inside, shape (variables,).
-        ties: row -> (link, receiver) if it is a x <= m of multicast.
+        sharing: for each variable, the agents that get this amount; empty for an auxiliary variable.
+        rows: the constraint matrix, shape (rows, variables).
+        limits: the right-hand side, shape (rows,).
+        names: each row's channel; empty for an auxiliary row.
+        start: a strictly feasible point, shape (variables,).
+        ties: the link and receiver of each multicast row a x <= m, by row index.
     """
 
     sharing: tuple[tuple[AgentId, ...], ...]
@@ -68,14 +67,14 @@ class WelfareProgram:
 
 @dataclass(frozen=True, slots=True)
 class NetworkOptimum:
-    """What the planner would choose.
+    """The planner's optimal allocation and its Lagrange multipliers.
 
     Attributes:
         allocation: agent -> x_i*.
         prices: link or row -> its multiplier.
         welfare: sum of v_i(x_i*).
         residual: the largest violation of a KKT condition, relative to the size of its terms.
-        receivers: of multicast, link -> receiver -> the multiplier of a x <= m_k.
+        receivers: in multicast, link -> receiver -> the multiplier of a x <= m_k.
     """
 
     allocation: Mapping[AgentId, float]
@@ -86,10 +85,10 @@ class NetworkOptimum:
 
 
 def program(contracts: Mapping[AgentId, NetworkContract]) -> WelfareProgram:
-    """The planner's problem over everybody's side of one mechanism.
+    """Build the planner's problem from all agents' contracts.
 
     Raises:
-        TypeError: if the agents play different mechanisms.
+        TypeError: if the contracts belong to different mechanisms.
     """
     kinds = {type(contract) for contract in contracts.values()}
     if len(kinds) != 1:
@@ -131,7 +130,8 @@ def program(contracts: Mapping[AgentId, NetworkContract]) -> WelfareProgram:
         names.append(name)
     rows = _dense(entries, len(sharing))
     start = np.empty(len(sharing))
-    # Half the capacity of every link to its groups in equal parts, half of that to each member.
+    # Start strictly inside: the groups split half of each capacity, and each member gets at most half of
+    # that.
     for i, k in at.items():
         own = contracts[i]
         assert isinstance(own, UnicastContract | MulticastContract)
@@ -152,7 +152,7 @@ def _linear(contracts: Mapping[AgentId, LinearContract]) -> WelfareProgram:
     at = {i: k for k, members in enumerate(sharing) for i in members}
     rows = {name: row for c in contracts.values() for name, row in c.rows.items()}
     entries = [{at[on[0]]: a for a, on in rows[name].reduced} for name in sorted(rows)]
-    # Amounts without a row are held by their ceilings; so is everybody, which changes nothing else.
+    # Amounts that are in no row need their ceiling as a constraint. Adding it for all amounts is harmless.
     ceilings = [min(contracts[i].highest for i in members) for members in sharing]
     limits = [rows[name].capacity for name in sorted(rows)]
     matrix = np.vstack([_dense(entries, len(sharing)), np.eye(len(sharing))])
@@ -177,7 +177,7 @@ def solve(problem: WelfareProgram, valuations: Mapping[AgentId, Valuation]) -> N
     """Solve the planner's problem.
 
     Raises:
-        NotSolved: if the KKT conditions are missed by more than 1e-7 of the size of their terms.
+        NotSolved: if the KKT conditions are violated by more than 1e-7 of the size of their terms.
     """
     x, prices, residual = _solve_by_levels(problem, valuations, _LEVELS)
     allocation = {i: float(x[k]) for k, members in enumerate(problem.sharing) for i in members}
@@ -196,7 +196,7 @@ def solve(problem: WelfareProgram, valuations: Mapping[AgentId, Valuation]) -> N
 def _solve_by_levels(
     problem: WelfareProgram, valuations: Mapping[AgentId, Valuation], levels: int
 ) -> tuple[Vector, Vector, float]:
-    """Return amounts, prices and residual. Agents whose slopes vanish beside the others' are solved again."""
+    """Return amounts, prices and residual. Agents with negligible slopes are solved again at their scale."""
     scaled, utilities, amount, price_units = rescale(problem, valuations)
     planner = _Planner(scaled, utilities)
     best, residual = planner.polished(planner.interior())
@@ -204,7 +204,7 @@ def _solve_by_levels(
         last = None
         for point in planner.central_path():
             found, off = planner.polished(point, last)
-            # Of exact points the last one: the nearer to the end, the plainer it is what is scarce.
+            # Prefer the last exact point, since active constraints are clearer near the end of the path.
             if off <= EXACT or not residual <= off:
                 best, residual = found, off
             last = point
@@ -226,7 +226,7 @@ Point = tuple["Vector", "Vector", "Vector"]
 
 
 class _Planner:
-    """The numbers of one problem; x, prices of the rows, and multipliers of x >= 0."""
+    """The solver for one problem. A point consists of x, the row prices, and the multipliers of x >= 0."""
 
     def __init__(self, problem: WelfareProgram, valuations: Mapping[AgentId, Valuation]) -> None:
         self.problem = problem
@@ -245,7 +245,7 @@ class _Planner:
         )
 
     def _scale(self, slope: Vector) -> float:
-        """The size of prices. Where everybody has all it wants slopes are rounding, and say nothing."""
+        """Return the scale of prices, bounded below because saturated agents' slopes are only noise."""
         return max(float(np.abs(slope).max()), SATED * self._steepest) + 1e-300
 
     def residual(self, x: Vector, prices: Vector, bounds: Vector) -> float:
@@ -259,10 +259,10 @@ class _Planner:
         signs = max(0.0, float((-prices).max()), float((-bounds).max())) / scale
         return max(float(free), over, loose, signs)
 
-    # A step that overflows ends the search, and is judged by the residual like all others.
+    # Overflow needs no warning: it ends the search, and the residual decides whether the result is usable.
     @np.errstate(over="ignore", invalid="ignore", divide="ignore")
     def interior(self) -> Point:
-        """Predictor and corrector steps from the start until the residual no longer falls."""
+        """Take predictor-corrector steps until the residual stops falling, and return the best point."""
         x = self.problem.start.copy()
         scale = max(1e-9, float(np.abs(self.slope(x)).max()))
         matrix = np.vstack([self.rows, -np.eye(x.size)])
@@ -289,13 +289,13 @@ class _Planner:
                 dx, ds, dd = step(-dual * slack)
                 mean = float(dual @ slack) / slack.size
                 if not mean > 0.0:
-                    break  # nothing is left to divide by
+                    break  # the complementarity gap is 0, and the corrector would divide by it
                 reach = min(_reach(slack, ds), _reach(dual, dd))
                 then = float((dual + reach * dd) @ (slack + reach * ds)) / slack.size
                 target = (then / mean) ** 3 * mean - dual * slack - ds * dd
                 dx, ds, dd = step(target)
             except np.linalg.LinAlgError:
-                break  # as far as the conditioning lets it come; judged by the residual
+                break  # the system is singular; the caller checks the residual
             reach = 0.995 * min(_reach(slack, ds), _reach(dual, dd))
             x, slack, dual = x + reach * dx, slack + reach * ds, dual + reach * dd
             found = (x, dual[: self.limits.size], dual[self.limits.size :])
@@ -304,7 +304,7 @@ class _Planner:
                 best, least, since = found, residual, 0
             else:
                 since += 1
-            # Newton polishes what is left; near the end conditioning lets the residual wander.
+            # Near the optimum, ill-conditioning makes the residual fluctuate. Leave the rest to ``polish``.
             if least < 1e-9 and since >= 3:
                 break
             if residual < 1e-13 or not np.isfinite(residual) or residual > 1e3 * max(least, 1e-9):
@@ -313,7 +313,7 @@ class _Planner:
 
     @np.errstate(over="ignore", invalid="ignore", divide="ignore")
     def central_path(self) -> Iterator[Point]:
-        """What minimises -sum v_i - weight sum log(slack), for smaller and smaller weights."""
+        """Yield the minimisers of -sum v_i - weight sum log(slack) for decreasing barrier weights."""
         x = self.problem.start.copy()
         matrix = np.vstack([self.rows, -np.eye(x.size)])
         limits = np.concatenate([self.limits, np.zeros(x.size)])
@@ -329,21 +329,21 @@ class _Planner:
                 try:
                     step = -size * np.linalg.solve(size[:, None] * bent * size, size * gradient)
                 except np.linalg.LinAlgError:
-                    return  # as far as the conditioning lets it come
+                    return  # the system has become singular
                 falls = -float(gradient @ step)
                 narrower = -matrix @ step
                 part = min(1.0, 0.99 * _reach(slack, narrower, math.inf))
                 value = self._barrier(x, slack, weight)
-                # Halved until the value falls by a part of what the slope promises, but for rounding.
+                # Backtracking line search with the Armijo condition, allowing for rounding.
                 while part > 1e-12:
                     found = self._barrier(x + part * step, slack + part * narrower, weight)
                     if found <= value - 0.1 * part * falls + 1e-15 * (abs(value) + money):
                         break
                     part *= 0.5
-                # Slack is changed, not worked out anew: near 0 the difference would be rounding alone.
+                # Update the slack incrementally. Recomputing it near 0 would give only rounding error.
                 x, slack = x + part * step, slack + part * narrower
                 if not falls > 1e-8 * weight:
-                    break  # that was the last step: its error is the square of this one
+                    break  # convergence is quadratic, so the remaining error is negligible
             yield x, weight / slack[:m], weight / slack[m:]
 
     def _barrier(self, x: Vector, slack: Vector, weight: float) -> float:
@@ -352,7 +352,7 @@ class _Planner:
 
     @np.errstate(over="ignore", invalid="ignore")
     def polished(self, found: Point, last: Point | None = None) -> tuple[Point, float]:
-        """The point, or a better one that ``polish`` makes of it, and its residual."""
+        """Return the better of the point and its polished version, with its residual."""
         residual, polished = self.residual(*found), self.polish(*found, last)
         if polished is not None and (off := self.residual(*polished)) < max(
             residual, EXACT * (last is not None)
@@ -361,12 +361,12 @@ class _Planner:
         return found, residual
 
     def polish(self, x: Vector, prices: Vector, bounds: Vector, last: Point | None = None) -> Point | None:
-        """Newton on the stationarity of what is free and the tightness of what is scarce.
+        """Refine a point by Newton's method on the KKT equations of its active set; None on failure.
 
         Args:
             x, prices, bounds: the point.
-            last: the one before it on the central path. What falls from there to here, slack or price, tells
-                what is scarce however small the price is; without it sizes have to do.
+            last: the previous point on the central path. If given, a constraint is active if its slack fell
+                faster than its price, which works for tiny prices. Otherwise their sizes are compared.
         """
         slack = self.limits - self.rows @ x
         scale, size = self._scale(self.slope(x)), float(np.abs(x).max())
@@ -380,7 +380,7 @@ class _Planner:
         for _ in range(8):
             slope = self.slope(x)
             if not np.isfinite(slope).all():
-                return None  # an amount of 0 for a utility that is infinitely steep there
+                return None  # an amount is 0, where its utility has infinite slope
             errors = np.concatenate(
                 [slope[free] - rows.T @ prices[scarce], (self.limits - self.rows @ x)[scarce]]
             )
@@ -402,6 +402,6 @@ class _Planner:
 
 
 def _reach(values: Vector, change: Vector, most: float = 1.0) -> float:
-    """The largest step up to ``most`` that keeps values >= 0."""
+    """Return the largest step up to ``most`` that keeps all values >= 0."""
     falling = change < 0.0
     return min(most, float((-values[falling] / change[falling]).min())) if falling.any() else most

@@ -1,4 +1,4 @@
-"""What the network mechanisms promise, held against a run; and what else a person wants to see of it."""
+"""The checks and statistics in the result table of a network run."""
 
 from __future__ import annotations
 
@@ -25,13 +25,12 @@ if TYPE_CHECKING:
 
     from vicinal.runner.judge.result import Result
 
-# A proved gap, relative to the welfare and an agent, that is made of rounding errors: N times those of one
-# agent.
+# A duality gap below this fraction of the welfare, times the number of agents, is rounding error.
 ROUNDED = 4.0 * ROUNDINGS
 
 
 def outcome(found: Result) -> Iterator[Check]:
-    """What came out, against the planner's optimum."""
+    """Yield the table rows that compare the outcome with the planner's optimum."""
     group = "outcome against the planner's optimum"
     off, missing = found.allocation_error, found.optimal_welfare - found.welfare
     text = f"relative to the largest; tolerance {found.tolerance:.1e}"
@@ -47,8 +46,8 @@ def outcome(found: Result) -> Iterator[Check]:
     )
     text = f"{abs(missing):.1e} {'below' if missing >= 0 else 'above'} the optimum, in money"
     yield shown("welfare", found.welfare, text, group=group)
-    # Welfare of all, and that of some is not known. The guard against rounding takes 1e-12 of every share, by
-    # concavity at most that part of the welfare.
+    # The gap bounds the total welfare loss, so it can be checked only if all agents reported. The rounding
+    # margin takes 1e-12 of every share, and by concavity at most that fraction of the welfare.
     known = not any(part.unheard for part in found.components)
     scale = found.numbers.get("welfare_scale", abs(found.optimal_welfare))
     most = found.gap + 2e-12 * scale
@@ -67,15 +66,15 @@ def outcome(found: Result) -> Iterator[Check]:
 
 
 def promises(found: Result) -> Iterator[Check]:
-    """What the mechanism promises, measured."""
+    """Yield the checks of feasibility, budget balance, individual rationality and deviations."""
     group = f"{found.mechanism}: guarantees"
     busiest = max(found.used, key=lambda name: found.used[name], default="-")
     text = f"largest relative overload in any round; fullest link: {busiest}"
     yield measured(FEASIBILITY, found.overshoot, 0.0, text, group=group)
     text = f"sum of taxes; relative imbalance {found.imbalance:.1e} ({found.balance} balance)"
     yield measured(TAXES, found.imbalance, checks.BALANCED, text, value=f"{found.tax_sum:.1e}", group=group)
-    # With balance "everywhere" what is handed back depends on everybody's demand and price, so it is as near
-    # to what it is at the equilibrium as these are.
+    # With balance "everywhere", refunds depend on all demands and prices, so they are only as accurate as the
+    # run's tolerance.
     most = max(NEGLIGIBLE, found.tolerance if found.balance == "everywhere" else 0.0)
     value, text = f"{found.worst_payoff or 0.0:.3g}", "smallest gain of any agent from participating"
     for name, reason in found.numbers.get("waivers", {}).items():
@@ -93,7 +92,7 @@ def promises(found: Result) -> Iterator[Check]:
         f"{whole} agents" if found.regret_agents == whole else f"{found.regret_agents} of {whole} agents"
     )
     text = f"best one-shot deviation found, {searched}; {_kind(found)}"
-    # Of play that did not come to rest the distance explains nearly every regret.
+    # If the run did not converge, its distance from equilibrium explains almost any regret, so show no pass.
     steady = found.temptation is None or found.temptation <= NEGLIGIBLE
     if found.temptation is None or not found.regret_agents or (steady and found.stopped_unsatisfied):
         yield shown(DEVIATION, found.regret, text, value=value, group=group)
@@ -102,7 +101,7 @@ def promises(found: Result) -> Iterator[Check]:
 
 
 def _accuracy(found: Result) -> str:
-    # Whoever gave up, or was ended by ``max_rounds``, has neither proved the accuracy nor come to rest.
+    # A run that stalled or hit ``max_rounds`` has neither proved nor observed the accuracy.
     if found.proved:
         return "proved"
     return "not reached" if found.stopped_unsatisfied else "observed"
@@ -115,7 +114,7 @@ def _kind(found: Result) -> str:
 
 
 def _reach(errors: Mapping[int, float], tolerance: float) -> str:
-    errors = {int(step): error for step, error in errors.items()}  # texts, as JSON has them
+    errors = {int(step): error for step, error in errors.items()}  # JSON keys are strings
     late = max((step for step, error in errors.items() if error >= tolerance), default=-1)
     return (
         f"never within {tolerance:g}"

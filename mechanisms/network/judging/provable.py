@@ -1,7 +1,7 @@
-"""Which accuracy of shares can be proved at all, in double precision.
+"""Find the best accuracy of shares that agents can prove in double precision.
 
-Agents prove by the duality gap, which is never below the rounding errors of their own sums. Where a utility
-hardly bends, shares that differ a lot differ in worth by less than that.
+The proof uses the duality gap, which cannot fall below the rounding error of the agents' sums. If a utility
+is nearly flat, very different shares can differ in value by less than that error.
 """
 
 from __future__ import annotations
@@ -18,14 +18,14 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.judging.optimum import NetworkOptimum
     from vicinal.node.protocol.part import AgentId
 
-# Of the largest share: an agent that gets less counts as one that gets nothing, of which more can be proved.
+# Shares below this fraction of the largest are skipped as 0, where a tighter proof is possible.
 NOTHING = 1e-9
 
 
 def least(contracts: Mapping[AgentId, NetworkContract], optimum: NetworkOptimum) -> tuple[float, AgentId]:
-    """The least error of a share, relative to the largest, that a proof can exclude, and whose share it is.
+    """Return the smallest provable error relative to the largest share, and the agent that limits it.
 
-    It is a lower bound: no run can prove less, as the gap of none is below what is taken here.
+    This is a lower bound, because no run has a smaller duality gap than the one assumed here.
     """
     shares, worth = optimum.allocation, {i: c.valuation for i, c in contracts.items()}
     largest = max(shares.values())

@@ -1,4 +1,4 @@
-"""What the record of a network run shows, step by step: errors, regrets, and whether capacities held."""
+"""Compute errors, regrets and capacity violations for each step in the record of a network run."""
 
 from __future__ import annotations
 
@@ -19,13 +19,16 @@ if TYPE_CHECKING:
     from vicinal.runner.record.parquet import Record
 
 
-# Best responses searched over all recorded steps of a run; about a millisecond each.
+# The budget of best-response searches over all recorded steps, at about 1 ms each.
 RECORDED = 4000
 
 
 def with_record(run: FinishedRun, found: Mapping[str, Any]) -> dict[str, Any]:
-    """What the record shows: feasibility of every epoch (``overshoot``), and ``errors`` and ``regrets``, step
-    by step, of the last one of the largest part that has a result."""
+    """Return the result fields that are computed from the record.
+
+    ``overshoot`` covers all epochs. ``errors`` and ``regrets`` cover each step in the last epoch of the
+    largest component that has a result.
+    """
     from vicinal.mechanisms.network.judging.judge import contracts_of  # which asks for this
 
     assert run.record is not None
@@ -41,7 +44,7 @@ def with_record(run: FinishedRun, found: Mapping[str, Any]) -> dict[str, Any]:
     unsatisfied = sum(not r["satisfied"] for r in run.results.values())
     optimal = {i: x[0] for i, x in found["optimal_allocation"].items() if i in chosen.reported}
     largest = checks._amount_scale(sides[0], optimal)
-    # Parts end after different numbers of steps, of which the result holds the largest.
+    # The result holds only the largest step count of any component, so trim only if there is just one.
     last = last_step(found["steps"], unsatisfied) if len(parts) == 1 else None
     rounds, allocations, agents = to_outcome(record, last).series("allocation", chosen.epoch)
     errors: dict[int, float] = {}
@@ -61,15 +64,15 @@ def with_record(run: FinishedRun, found: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def overshoot_of(record: Record, contracts: Mapping[str, NetworkContract], epochs: Collection[int]) -> float:
-    """The largest excess over a capacity, relative to it, of what was allocated and of what was in use.
+    """Return the largest relative excess of recorded allocations or amounts in use over any capacity.
 
-    Whoever has no row in a round counts as one that uses nothing; rows of the linear mechanism with groups of
-    which only some have one are left out.
+    An agent with no record in a round counts as using nothing. A constraint of the linear mechanism is
+    skipped in rounds where one of its groups is only partly recorded.
 
     Args:
-        record: of the run.
-        contracts: of those whose rows count.
-        epochs: in which.
+        record: the run's record.
+        contracts: the contracts of the agents to include.
+        epochs: the epochs to check.
     """
     most = 0.0
     for epoch in epochs:
@@ -88,8 +91,10 @@ def overshoot_of(record: Record, contracts: Mapping[str, NetworkContract], epoch
 def _regrets(
     contracts: Mapping[str, NetworkContract], record: Record, rounds: list[int], epoch: int
 ) -> dict[int, float]:
-    """Step -> largest regret. Of every step, or of every k-th and the last one, with the smallest k by which
-    no more than ``RECORDED`` best responses and those of the last step are searched."""
+    """Return the largest regret of every k-th step and of the last step.
+
+    k is the smallest stride that needs at most ``RECORDED`` searches, not counting the last step.
+    """
     if not rounds:
         return {}
     stride = max(1, math.ceil(len(rounds) * len(contracts) / RECORDED))
@@ -129,7 +134,7 @@ def _members(contracts: Mapping[str, NetworkContract]) -> dict[str, list[str]]:
 def largest_regret(
     contracts: Mapping[str, NetworkContract], tables: Tables, agents: tuple[str, ...]
 ) -> float:
-    """The largest gain of a one-shot deviation found, over these agents."""
+    """Return the largest gain that any of these agents is found to make by a one-shot deviation."""
     every = best_response.limits(contracts, tables)
     return max(
         best_response.best_response(
@@ -142,25 +147,25 @@ def largest_regret(
 
 
 def last_step(steps: int, unsatisfied: int) -> int:
-    """The number, from 0, of the step whose allocations are the outcome.
+    """Return the zero-based index of the step whose allocations are the outcome.
 
-    Agents prove in a step that the step two before it was good enough, and it is that one that counts. What
-    is recorded of the step in between is not what came out, so curves and errors leave it out.
+    Agents finish proving a step's accuracy two steps later. The step in between is recorded but is not the
+    outcome, so plots and errors omit it.
 
     Args:
-        steps: that were played.
-        unsatisfied: agents that were not satisfied in the end. They gave up, or were ended by ``max_rounds``,
-            and keep the last step that was over before the last one.
+        steps: the number of steps in the run.
+        unsatisfied: the number of agents that stalled or hit ``max_rounds``. If there are any, the outcome is
+            the second-to-last step.
     """
     return max(0, steps - (2 if unsatisfied else 3))
 
 
 def to_outcome(record: Record, step: int | None) -> Record:
-    """A record without what each agent measured after a step, in the last epoch in which it measured any.
+    """Return the record with each agent's last recorded epoch truncated after the given step.
 
     Args:
-        record: of a run.
-        step: the last one that stays; None: all of it.
+        record: the run's record.
+        step: the last step to keep; None keeps everything.
     """
     if step is None or "step" not in record.names:
         return record

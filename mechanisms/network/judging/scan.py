@@ -1,8 +1,8 @@
-"""Payoffs of many demands at once: how the search for a best response looks around.
+"""Vectorised payoffs of many demands, for the best-response search.
 
-The same formulas as the contracts', with what the others say taken out of the loop, so that a demand costs
-its links and not everybody on them. Only *where* to look is decided by these numbers; what is found is then
-priced by the contract itself.
+The formulas are those of the contracts, with the other agents' quotes aggregated in advance. The cost per
+demand thus grows with the number of links, not of their members. These values only guide the search; the
+contract itself evaluates the final candidate.
 """
 
 from __future__ import annotations
@@ -32,14 +32,14 @@ if TYPE_CHECKING:
 
 
 def payoffs(contract: NetworkContract, tables: Tables, rest: float) -> Callable[[Vector], Vector] | None:
-    """The payoff as a function of own demands > 0, each with its best prices and guess.
+    """Return the agent's payoff as a function of its demand > 0, with the best prices and guess for each.
 
     Args:
-        contract: the agent's side.
-        tables: the profile; own entries do not matter.
-        rest: the factor that the channels of others allow.
+        contract: the agent's contract.
+        tables: the profile of quotes. The agent's own entries are ignored.
+        rest: the scaling factor that the other channels allow.
     Returns:
-        A function from shape (n,) to (n,); None for a contract of which this form is not known.
+        A function from shape (n,) to (n,), or None if the contract has no vectorised form.
     """
     match contract:
         case UnicastContract():
@@ -56,8 +56,8 @@ def _values(contract: NetworkContract, x: Vector) -> Vector:
 
 
 def _unicast(c: UnicastContract, tables: Tables, rest: float) -> Callable[[Vector], Vector]:
-    # Of every link: capacity, own coefficient, load and mean price of the others, whether any demands, and
-    # what comes back to the agent whatever it says.
+    # ``links`` holds each link's capacity, the agent's coefficient, the others' load and mean price, and
+    # whether the link may be filled. ``back`` is the refund, which does not depend on the agent's message.
     links: list[tuple[float, float, float, float, bool]] = []
     back = 0.0
     for name, link in c.links.items():
@@ -141,7 +141,7 @@ def _linear(c: LinearContract, tables: Tables, rest: float) -> Callable[[Vector]
     for name, row in c.rows.items():
         table = tables[name]
         without = {j: quote[Y] for j, quote in table.items()} | {c.me: 0.0}
-        # What a unit more of the own demand adds: the reduced coefficient, shared by the group's mean.
+        # The load per unit of this agent's demand: the reduced coefficient divided by the size of its group.
         share = next(a / len(on) for a, on in row.reduced if c.me in on)
         own = row.coefficients[c.me] if row.charges(c.me) else 0.0
         mean = 0.0
@@ -156,7 +156,7 @@ def _linear(c: LinearContract, tables: Tables, rest: float) -> Callable[[Vector]
         table, size = tables[c.group.name], len(c.group.members)
         peers = math.fsum(table[j][Y] for j in c.group.members if j != c.me)
         last, after = neighbours(c.group, c.me)
-        # The partners' prices, which the best own ones equal.
+        # The agent's best pair prices equal its partners', so only the net payment remains.
         net += table[after][UP_LAST] - table[after][DOWN_LAST] if after is not None else 0.0
         net += table[last][DOWN_NEXT] - table[last][UP_NEXT] if last is not None else 0.0
 

@@ -1,1 +1,1 @@
-"""How agents of the network mechanisms find prices."""
+"""The price dynamics of the network mechanisms."""

@@ -1,7 +1,7 @@
-"""The minimum of a quadratic model over prices that must not be negative: active sets, in plain floats.
+"""An active-set solver that minimises a quadratic model over non-negative prices.
 
-Plain floats in a fixed order, so that all agents find the same bits: libraries of linear algebra may differ
-in the last bit between machines.
+It uses Python floats in a fixed order so that all agents get the same bits. Linear algebra libraries can
+differ in the last bit between machines.
 """
 
 from __future__ import annotations
@@ -12,7 +12,8 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-# Active sets tried all at once; it takes a handful. Then one price after the other, which always ends.
+# Limit on block updates of the active set; a few usually suffice. After that the solver changes one price at
+# a time, which always terminates.
 ACTIVE_SETS = 50
 
 
@@ -22,15 +23,15 @@ def minimise(
     start: Sequence[float],
     signed: Sequence[bool] | None = None,
 ) -> tuple[list[float], float]:
-    """(the point that minimises -excess d + d H d / 2, d = point - start; how much lower that is).
+    """Minimise -excess d + d H d / 2 with d = point - start, and return the point and the decrease.
 
-    By active sets: prices that would fall below 0 are put there, and let go again where the model falls.
+    Prices that would become negative are fixed at 0, and released again if that lowers the objective.
 
     Args:
-        hessian: positive definite.
-        excess, start: of the same length.
-        signed: which prices may be negative, those of equalities; None: none. The others are >= 0, also in
-            ``start``.
+        hessian: the positive definite matrix H.
+        excess, start: vectors of the same length.
+        signed: marks the prices of equalities, which may be negative; by default none. All other prices are
+            >= 0, also in ``start``.
     """
     n = len(start)
     bound = [True] * n if signed is None else [not s for s in signed]
@@ -60,8 +61,10 @@ def _one_by_one(
     start: Sequence[float],
     bound: Sequence[bool],
 ) -> list[float]:
-    """d, as ``minimise``, by the active sets of Lawson and Hanson: every point on the way is allowed, and is
-    lower than the one before, so that no set comes twice."""
+    """Return the step d of ``minimise``, using the active-set method of Lawson and Hanson.
+
+    Every iterate is feasible and lowers the objective, so no active set repeats.
+    """
     n = len(start)
     free = [not bound[k] or start[k] > 0.0 for k in range(n)]
     d = [0.0] * n
@@ -75,7 +78,7 @@ def _one_by_one(
             part = min((start[k] + d[k]) / (d[k] - towards[k]) for k in blocking)
             d = [d[k] + part * (towards[k] - d[k]) for k in range(n)]
             for k in blocking:
-                # The first one to get there, and whatever rounding leaves a hair above 0.
+                # Fix the first price that reaches 0, and any price within rounding error of 0.
                 if start[k] + d[k] <= 1e-15 * max(1.0, start[k]):
                     d[k], free[k] = -start[k], False
         slopes = {k: _slope(hessian, excess, d, k) for k in range(n) if not free[k]}
@@ -89,7 +92,7 @@ def _one_by_one(
 def _change(
     hessian: Sequence[Sequence[float]], excess: Sequence[float], start: Sequence[float], free: Sequence[bool]
 ) -> list[float]:
-    """d that minimises the model if the prices that are not free are 0 and the others take any value."""
+    """Return the step that minimises the model with the free prices unconstrained and the others at 0."""
     n = len(start)
     d = [0.0 if free[k] else -start[k] for k in range(n)]
     inside = [k for k in range(n) if free[k]]
@@ -104,7 +107,7 @@ def _slope(hessian: Sequence[Sequence[float]], excess: Sequence[float], d: Seque
 
 
 def solve(matrix: list[list[float]], right: list[float]) -> list[float]:
-    """x with matrix x = right, by Cholesky's factors of a symmetric positive definite matrix."""
+    """Solve matrix @ x = right for a symmetric positive definite matrix, by Cholesky factorisation."""
     n = len(right)
     lower = [[0.0] * n for _ in range(n)]
     for i in range(n):
@@ -122,8 +125,10 @@ def solve(matrix: list[list[float]], right: list[float]) -> list[float]:
 
 
 def solve_any(matrix: list[list[float]], right: list[float]) -> list[float]:
-    """Some x with matrix x = right, by elimination with the largest pivot; of equations that depend on others
-    no notice is taken, and unknowns that are not determined are 0. Both arguments are changed."""
+    """Return a solution of matrix @ x = right, by Gaussian elimination with complete pivoting.
+
+    Dependent equations are ignored, and undetermined unknowns are 0. Both arguments are overwritten.
+    """
     n = len(right)
     order, largest = list(range(n)), max((abs(v) for row in matrix for v in row), default=0.0)
     rank = 0

@@ -1,16 +1,17 @@
-"""STRATEGIC agents: every message is a best response to the others' last ones. This does not converge here.
+"""Strategic agents that send best responses to the others' last messages. This does not converge.
 
-Own price enters the payoff by squares and slack terms only, so the best one repeats what the others quote,
-lowered where there is slack and never raised. Prices come to rest near where they started, not at lambda*:
-at a price that is too low demands grow without end, at one that is too high they vanish while the common
-factor scales them up to the capacity (spec of chapters 1-3, section 5). In chapter 3 demands that are
-feasible stay as they are, so there the slack of a price that is too high lowers it, ever more slowly. In
-chapter 2 every member of a group closes the whole gap of the group's price alone: together they miss it by
-more than before. The contract is an equilibrium contract, not a rule of learning. This is played to show
-just that; to allocate, use the price-taking rules.
+An agent's own price enters its payoff only through squares and slack terms. Its best price therefore repeats
+the others' price, lowered if there is slack but never raised. Prices settle near their initial values instead
+of lambda*. If a price is too low, demands grow without bound. If it is too high, demands vanish while the
+common factor scales them up to the capacity.
 
-An agent knows what its own links allow, and the least of all links. Where that least is not on its own links
-it takes it for what the others allow; where it is, it believes that they allow anything.
+The linear mechanism does not scale up feasible demands, so slack lowers a price that is too high, but ever
+more slowly. In multicast, each member corrects the whole error of its group's price, so together they
+overshoot. The contracts define an equilibrium, not a way to learn it. This module only demonstrates that; use
+the price-taking rules to allocate.
+
+An agent knows the limits of its own links and the network-wide minimum. If that minimum comes from one of its
+own links, it assumes that the other links impose no limit.
 """
 
 from __future__ import annotations
@@ -43,7 +44,7 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.prices.row_price import Dynamics
     from vicinal.node.protocol.part import AgentId
 
-# Prices that diverge are quoted up to here: a message has to be finite, and so do the squares in a tax.
+# Diverging prices are capped here, so that messages and the squares in the tax stay finite.
 MOST_PRICE = 1e40
 
 
@@ -51,11 +52,11 @@ class Responder(Taker):
     """An agent that plays best responses.
 
     Args:
-        contract: its side.
-        dynamics: ``start`` is the price that it quotes first, ``kappa`` the part of the way that it goes from
-            its old message to the best one, at most 1.
+        contract: the agent's contract.
+        dynamics: ``start`` is the initial price, and ``kappa`` is the fraction of the step from the old
+            message to the best response.
     Raises:
-        ValueError: for ``kappa`` above 1.
+        ValueError: if ``kappa`` is above 1.
     """
 
     def __init__(self, contract: NetworkContract, dynamics: Dynamics) -> None:
@@ -70,23 +71,27 @@ class Responder(Taker):
 
     @abstractmethod
     def _opening(self) -> tuple[float, Mapping[str, Sequence[float]]]:
-        """(the net price of a unit at the start price, channel -> the quote behind the demand)."""
+        """Return the initial net unit price, and each channel's initial quote without the demand."""
 
     @abstractmethod
     def _net(self, tables: Tables) -> float:
-        """The net price of a unit, at prices that bound the planner from above: the same for all."""
+        """Return the agent's net unit price, from dual prices that all members derive alike from
+        the quotes.
+        """
 
     @abstractmethod
     def _excess(self, tables: Tables) -> float:
-        """The largest projected excess of the own channels, relative to their capacities."""
+        """Return the largest projected excess demand on the agent's channels, relative to capacity."""
 
     def announce(self, guess: float) -> dict[str, Quote]:
-        """The quote, 0, 0 on every channel; rho is part of the response, so the guess is not used."""
+        """Return each channel's quote, padded with two zeros. ``guess`` is unused: the response sets rho."""
         return {name: (*quote, 0.0, 0.0) for name, quote in self._quotes.items()}
 
     def claim(self, tables: Tables, least: float) -> tuple[GapContribution, float]:
-        """As for price-takers, at prices made of what is quoted: any bound the planner from above, if they
-        are the same for all on a channel."""
+        """Return the agent's contribution to the duality gap, at dual prices derived from the quotes.
+
+        Any prices give an upper bound on welfare, provided that all members of a channel use the same ones.
+        """
         self._least = least
         self.demand = next(iter(self._quotes.values()))[0]
         self.price = self._net(tables)
@@ -94,11 +99,14 @@ class Responder(Taker):
         return super().claim(tables, least)
 
     def update(self, tables: Tables) -> float:
-        """Respond; the largest projected excess, as for price-takers. Needs ``claim`` of the same tables."""
+        """Move towards the best response, and return the largest projected excess demand.
+
+        ``claim`` must have been called with the same tables.
+        """
         contract, worst = self.contract, self._excess(tables)
         own = min(contract.limits(tables).values(), default=FREE)
         rest = self._least if self._least < own else FREE
-        # Demands would grow without end, and a message has to be finite.
+        # Cap the demand, which would otherwise diverge, because messages must be finite.
         most = best_response.MOST * contract.highest
         best = best_response.best_response(contract, tables, rest, most).quotes
         part = self.dynamics.kappa
@@ -112,7 +120,7 @@ class Responder(Taker):
         return worst
 
     def state(self) -> tuple[Any, ...]:
-        """What is said next, channel by channel."""
+        """Return the next quote of each channel, for a snapshot."""
         return tuple(self._quotes.values())
 
     def restore(self, state: tuple[Any, ...]) -> None:
@@ -121,7 +129,7 @@ class Responder(Taker):
 
 
 class UnicastResponder(Responder):
-    """A flow. The planner's bound is taken at the mean of what is quoted on a link."""
+    """A best-responding unicast flow. The duality gap uses the mean quoted price of each link."""
 
     contract: UnicastContract
 
@@ -144,7 +152,7 @@ class UnicastResponder(Responder):
         )
 
     def idle_value(self, tables: Seen, factor: float) -> float:
-        """Mean price times what is left free, on the links that this agent leads."""
+        """Return the unused capacity times the mean price, over links whose first member is this agent."""
         return unicast_taker.left_idle(self.contract, self._means(tables), tables, factor)
 
     def _means(self, tables: Seen) -> dict[str, float]:
@@ -155,7 +163,10 @@ class UnicastResponder(Responder):
 
 
 class MulticastResponder(Responder):
-    """A receiver. The planner's bound is taken at everybody's own q1, the largest sum of a group a link's."""
+    """A best-responding multicast receiver.
+
+    The duality gap uses each receiver's q1, and takes the largest sum of any group as the link's price.
+    """
 
     contract: MulticastContract
 
@@ -184,13 +195,13 @@ class MulticastResponder(Responder):
         return worst
 
     def idle_value(self, tables: Tables, factor: float) -> float:
-        """Price times capacity, less what is paid for, on the links that this agent leads."""
+        """Return price times capacity minus payments, over links whose first member is this agent."""
         mu = {name: {j: quote[Q1] for j, quote in table.items()} for name, table in tables.items()}
         return multicast_taker.left_idle(self.contract, mu, tables, factor)
 
 
 class LinearResponder(Responder):
-    """An agent under linear constraints, with or without a group; means as for a flow, pairs have theirs.
+    """A best-responding agent of the linear mechanism. The duality gap uses the mean quoted prices.
 
     Prices of the pairs in a group start at 0: only their differences matter.
     """
@@ -231,7 +242,7 @@ class LinearResponder(Responder):
         return worst
 
     def idle_value(self, tables: Tables, factor: float) -> float:
-        """Mean price times what is left free, on the rows that this agent leads."""
+        """Return the unused capacity times the mean price, over rows whose first member is this agent."""
         return linear_taker.left_idle(self.contract, self._means(tables), tables, factor)
 
     def _means(self, tables: Tables) -> dict[str, float]:
@@ -242,7 +253,7 @@ class LinearResponder(Responder):
 
 
 def _pair(table: Mapping[AgentId, Quote], one: AgentId, two: AgentId) -> float:
-    """What ``one``, just before ``two``, pays more by their pair of rows: the mean of what both quote."""
+    """Return the net price that ``one`` pays its successor ``two``, averaged over the quotes of both."""
     up = 0.5 * (table[one][UP_NEXT] + table[two][UP_LAST])
     return up - 0.5 * (table[one][DOWN_NEXT] + table[two][DOWN_LAST])
 
@@ -254,7 +265,7 @@ def _projected(excess: float, price: float, capacity: float) -> float:
 def responder(
     contract: UnicastContract | MulticastContract | LinearContract, dynamics: Dynamics
 ) -> Responder:
-    """The strategic agent over a contract."""
+    """Create the best-responding agent for a contract."""
     match contract:
         case MulticastContract():
             return MulticastResponder(contract, dynamics)

@@ -1,36 +1,36 @@
-"""Why the default dynamics converge: when the proved gap stops falling, proved steps take over for a while.
+"""Switch to provably convergent price steps while the default rule fails to shrink the duality gap.
 
-FAST-PADR has no proof. But every agent knows the same duality gap of every step, and so can all agents change
-the rule in the same step without a word. As long as the gap is halved again and again nothing happens. If
-that takes longer than ``PATIENCE`` price moves, all play ``proved`` steps until the gap is half of what it
-was; then momentum gets another chance. The next time the gap has to fall to a quarter, then to a sixteenth,
-and so on, the square of the part before: a rule that fails again and again is soon not asked any more.
+FAST-PADR has no convergence proof. All agents know the same duality gap, however, so they can switch rules in
+the same step without extra messages. If the gap does not halve within ``PATIENCE`` price moves, they use the
+rule ``proved`` until it has halved, and then return to momentum. The required reduction is squared each time
+(a quarter, then a sixteenth), so a fast rule that keeps failing is used less and less.
 
-Claim: under (A4) the gap comes as close to 0 as one likes, whatever the fast rule does. For proved steps are
-those of the primal-dual method of Chambolle and Pock, with scales for which every product of a demand's step
-and a price's stays below 1 / |A|^2 (Pock and Chambolle 2011, lemma 2). They ask for concave v and for a
-saddle point, and not for any curvature. If they are played for ever, prices converge to a minimiser of the
-dual function and demands to x*, and under (A4) the factor to 1, so the gap to 0: every call ends. So either
-calls go on for ever, each with a gap of at most half of the one before, or from some step on the fast rule
-halves the gap within its patience for ever.
+Claim: under (A4) the gap gets arbitrarily close to 0, regardless of the fast rule.
+
+Proof: the rule ``proved`` is the primal-dual method of Chambolle and Pock, scaled so that every product of a
+demand step and a price step is below 1 / |A|^2 (Pock and Chambolle 2011, lemma 2). It needs concave v and a
+saddle point, but no curvature bound. If it runs indefinitely, prices converge to a minimiser of the dual
+function, demands to x*, and under (A4) the factor to 1. The gap thus tends to 0, so every fallback phase
+ends. Either there are infinitely many phases, each of which at least halves the gap, or the fast rule
+eventually keeps halving it in time.
 """
 
 from __future__ import annotations
 
-# Price moves without the gap halved. The most that was seen is 23: docs/networks.md.
+# The number of price moves within which the gap must halve. See docs/networks.md for observed values.
 PATIENCE = 200
 
 State = tuple[bool, float, int, float]
 
 
 class Fallback:
-    """Decides from the common gap which rule all agents play; the same at every agent.
+    """The switch between the fast and the proved price rule, driven by the gap that all agents share.
 
     Args:
-        patience: price moves in which the fast rule has to halve the gap.
+        patience: the number of price moves within which the fast rule must halve the gap.
 
     Attributes:
-        calm: whether proved steps are played.
+        calm: whether the rule ``proved`` is active.
     """
 
     def __init__(self, patience: int = PATIENCE) -> None:
@@ -38,7 +38,7 @@ class Fallback:
         self._mark, self._since, self._part = 1e300, 0, 0.5
 
     def learn(self, gap: float, moves: int) -> bool:
-        """Take in the gap of a step and the price moves that it took; whether to change the rule."""
+        """Record a step's duality gap and number of price moves, and return whether to switch rules."""
         before = self.calm
         if self.calm and gap <= self._part * self._mark:
             self.calm, self._part = False, self._part**2
@@ -51,7 +51,7 @@ class Fallback:
         return self.calm != before
 
     def state(self) -> State:
-        """Between two steps; plain values."""
+        """Return the state between two steps, as plain values."""
         return (self.calm, self._mark, self._since, self._part)
 
     def restore(self, state: State) -> None:

@@ -1,12 +1,12 @@
-"""Net prices of a group that shares a public good, in place of a price for every pair of neighbours.
+"""Price offsets for a group that shares a public good, which replace one price per pair of members.
 
-Spec of chapters 1-3, section 5b, "Ch. 3 groups". Only pi_i, by how much a member pays more or less than the
-rows ask of it, moves demands. The sum over the group is 0. A step is that of FAST-PADR on the constraint that
-all demands are equal, projected in the metric of the scales:
+Demands depend only on the offset pi_i, the amount that member i pays per unit on top of its row prices. The
+offsets of a group sum to 0. An update is a FAST-PADR step on the constraint that all demands are equal,
+projected in the metric of the step sizes:
 
     w = pi + beta (pi - before),  pi_i := w_i + g_i (y_i - sum g y / sum g),  g_i = kappa |v_i''| / s_i
 
-with s_i = 1 + the sum of |A_li| over i's rows in use. Every member keeps a replica of all offsets.
+Here s_i = 1 + the sum of |A_li| over i's active rows. Every member keeps a replica of all offsets.
 """
 
 from __future__ import annotations
@@ -26,11 +26,11 @@ OffsetState = tuple[tuple[float, ...], tuple[float, ...], float, float, float, i
 
 
 class OffsetPrices:
-    """One agent's replica of all members' offsets.
+    """One agent's replica of the price offsets of all members of its group.
 
     Attributes:
-        announced: member -> w, what demands answer to this round.
-        pairs: by position m, the sum of w over the members up to m: the net price of the pair m, m+1.
+        announced: each member's offset w, including momentum, to which demands respond in this round.
+        pairs: at index m, the sum of w over the members up to m, which is the net price of the pair m, m+1.
     """
 
     def __init__(self, dynamics: Dynamics, members: Sequence[AgentId]) -> None:
@@ -44,9 +44,9 @@ class OffsetPrices:
         self.pairs: tuple[float, ...] = (0.0,) * (len(self._members) - 1)
 
     def state(self) -> OffsetState:
-        """Between two rounds."""
+        """Return the state between two rounds, for a snapshot."""
         guard = self._guard
-        best = guard.best if math.isfinite(guard.best) else -1.0  # infinities are no message
+        best = guard.best if math.isfinite(guard.best) else -1.0  # snapshots cannot contain infinity
         now, before = tuple(self._offsets.values()), tuple(self._before.values())
         demands = None if self._demands is None else tuple(self._demands[i] for i in self._members)
         return (now, before, self._counter, guard.kappa, best, guard.since, demands)
@@ -60,12 +60,12 @@ class OffsetPrices:
         self._guard.kappa, self._guard.best, self._guard.since = kappa, best if best >= 0 else math.inf, since
 
     def follow(self, dynamics: Dynamics) -> None:
-        """Go on from here by another rule; momentum starts anew."""
+        """Switch to another price rule and reset the momentum."""
         self._dynamics, self._before, self._counter = dynamics, dict(self._offsets), 1.0
         self._demands = None
 
     def announce(self) -> None:
-        """Set ``announced`` and ``pairs``. Call once a round."""
+        """Compute ``announced`` and ``pairs``. Call this once per round."""
         beta = 0.0
         if self._dynamics.fast:
             counter, self._counter = self._counter, 0.5 * (1.0 + math.sqrt(1.0 + 4.0 * self._counter**2))
@@ -75,8 +75,11 @@ class OffsetPrices:
         self.pairs = tuple(math.fsum(w[: m + 1]) for m in range(len(w) - 1))
 
     def quoted(self, member: AgentId) -> tuple[float, float, float, float]:
-        """The prices of the pairs that a member is in, each >= 0: of mine <= its and mine >= its towards the
-        successor, then of its <= mine and its >= mine towards the predecessor; 0 where there is none."""
+        """Return the four non-negative prices that a member quotes in its group.
+
+        They price x_m <= x_{m+1} and x_m >= x_{m+1}, first for the pair with the successor and then for the
+        pair with the predecessor. The prices of a missing pair are 0.
+        """
         k = self._members.index(member)
         after = self.pairs[k] if k < len(self.pairs) else 0.0
         last = self.pairs[k - 1] if k else 0.0
@@ -88,7 +91,7 @@ class OffsetPrices:
         counts: Mapping[AgentId, float],
         spreads: Mapping[AgentId, float],
     ) -> float:
-        """Move all offsets.
+        """Update all offsets from the members' demands.
 
         Args:
             demands: member -> y.

@@ -1,4 +1,4 @@
-"""Mehrotra's interior-point method for the model of ``group_model``, in plain floats."""
+"""Mehrotra's interior-point method for the quadratic model of ``ring_model``, in pure Python."""
 
 from __future__ import annotations
 
@@ -12,26 +12,26 @@ if TYPE_CHECKING:
 
     from vicinal.mechanisms.network.prices.ring_model import Pairs, ValueCurvature
 
-# By how much the optimum may be missed, see ``Interior.missed``. A step that is to come nearer than ``ROUGH``
-# and does not is taken back: near the end the equations of a step become singular.
+# ACCURACY is the target for ``Interior.missed``. Below ROUGH, a step that does not reduce the error is
+# undone, because the equations become singular near the optimum.
 ACCURACY, ROUGH = 1e-9, 1e-5
-# Part of the way to the boundary that a step goes.
+# Each step covers at most this fraction of the distance to the boundary.
 SHORT = 0.995
 
 
-# x, m, u, mu, t, lambda.
+# The solver's variables, in the order x, m, u, mu, t, lambda; see ``Interior``.
 Unknowns = tuple[list[float], list[float], list[float], list[float], list[float], list[float]]
 
 
 class Interior:
-    """The unknowns: x and m; u = m - a x and its price mu; t = c - sum of m and its price lambda.
+    """The interior-point solver and its current iterate.
 
     Attributes:
-        x: by receiver.
-        m: by group on a link.
-        u, mu: by pair of a receiver and a link.
-        t, price: by link.
-        scale: of prices.
+        x: each receiver's rate.
+        m: each group's rate on each link.
+        u, mu: the slack m - a x and its price, for each pair of a receiver and a link.
+        t, price: the slack c - sum of m and its price lambda, for each link.
+        scale: the typical size of a price.
     """
 
     def __init__(self, bends: Sequence[ValueCurvature], pairs: Pairs) -> None:
@@ -39,7 +39,7 @@ class Interior:
         self._begin()
 
     def _begin(self) -> None:
-        """Strictly inside of what is not an equation: equal parts of the capacities, and a common price."""
+        """Start strictly inside all inequalities, with equal shares of capacity and a common price."""
         steep = [b.price + (b.demand + 1e-3) / b.spread for b in self._bends]
         reach = [sum(self._p.a[q] for q in pairs) for pairs in self._p.of]
         self.scale = max(1e-9, max(b.price / r for b, r in zip(self._bends, reach, strict=True)))
@@ -52,7 +52,7 @@ class Interior:
         self.price = [self.scale] * len(self._p.capacities)
 
     def _residuals(self) -> tuple[list[float], list[float], list[float], list[float]]:
-        """By how much stationarity in x and in m, and the definitions of u and t, are missed."""
+        """Return the residuals of stationarity in x and m, and of the definitions of the slacks u and t."""
         r1 = [
             b.price - (x - b.demand) / b.spread - math.fsum(self._p.a[q] * self.mu[q] for q in pairs)
             for b, x, pairs in zip(self._bends, self.x, self._p.of, strict=True)
@@ -72,8 +72,10 @@ class Interior:
         return r1, r2, r3, r4
 
     def missed(self) -> float:
-        """The most by which an equation is missed, or the root of the mean product of a price and what it
-        leaves, which where both vanish is what they are off by; relative to the whole."""
+        """Return the relative error: the largest residual, or the root of the complementarity gap.
+
+        The root measures the error of a price and its slack when both tend to 0.
+        """
         r1, r2, r3, r4 = self._residuals()
         size = max(self._p.capacities)
         return max(
@@ -87,7 +89,7 @@ class Interior:
         return math.fsum(products) / len(products)
 
     def solve(self, steps: int) -> None:
-        """Up to so many steps, fewer if that is near enough or rounding lets it come no nearer."""
+        """Take at most ``steps`` steps, stopping early at ``ACCURACY`` or when rounding prevents progress."""
         missed = self.missed()
         for _ in range(steps):
             if missed <= ACCURACY:
@@ -103,7 +105,7 @@ class Interior:
                 break
 
     def _stepped(self, old: Unknowns) -> Unknowns | None:
-        """Predict, see how far one gets, and correct. None if rounding makes the equations singular."""
+        """Return the iterate after one predictor-corrector step, or None if the equations are singular."""
         missed, gap = self._residuals(), self._gap()
         straight = self._direction(
             missed,
@@ -135,7 +137,7 @@ class Interior:
         return (x, m, u, mu, t, price) if min(*u, *mu, *t, *price) > 0.0 else None
 
     def _reach(self, change: Unknowns, most: float = 1.0) -> float:
-        """The largest step up to ``most`` that keeps prices and what they leave >= 0."""
+        """Return the largest step up to ``most`` that keeps all prices and slacks >= 0."""
         _, _, *positive = change
         for values, moved in zip((self.u, self.mu, self.t, self.price), positive, strict=True):
             for v, d in zip(values, moved, strict=True):
@@ -149,8 +151,7 @@ class Interior:
         r5: Sequence[float],
         r6: Sequence[float],
     ) -> Unknowns | None:
-        """Newton's change: x, u, mu, t and lambda eliminated, m is solved for. None if rounding makes the
-        equations singular."""
+        """Return the Newton direction, by eliminating all variables except m; None if singular."""
         r1, r2, r3, r4 = missed
         a, who, group = self._p.a, self._p.who, self._p.group
         w = [p / u for p, u in zip(self.mu, self.u, strict=True)]

@@ -1,4 +1,4 @@
-"""Newton's prices of linear constraints: those of rows, and of the pairs of neighbours in a group."""
+"""Newton price updates for the linear mechanism, covering rows and the equalities within groups."""
 
 from __future__ import annotations
 
@@ -24,17 +24,18 @@ if TYPE_CHECKING:
 
 
 def pair(group: str, position: int) -> str:
-    """The name of the constraint that two neighbours of a group demand the same; no id has a bar in it."""
+    """Return the name of the equality between two adjacent group members. No link id can contain "|"."""
     return f"{group}|{position}"
 
 
 class LinearNewton(NewtonTaker):
-    """An agent under linear constraints, with or without a group.
+    """An agent of the linear mechanism that updates prices by Newton's method.
 
-    The price of a pair, of x_m <= x_{m+1} less that of the reverse, is one that may be negative.
+    Each pair of adjacent group members has one signed price: that of x_m <= x_{m+1} minus that of the
+    reverse.
 
-    Args: as ``NewtonTaker``; routes: own row or group -> member -> that member's rows and its coefficients
-        there. The pairs that it is in follow from the groups.
+    The arguments are those of ``NewtonTaker``, except that ``routes`` lists only each member's rows. Its
+    pairs are derived from the groups.
     """
 
     contract: LinearContract
@@ -86,5 +87,5 @@ class LinearNewton(NewtonTaker):
         return {name: quotes[name] for name in c.channels}
 
     def idle_value(self, tables: Tables, factor: float) -> float:
-        """z (c - A x) of the rows that this agent leads."""
+        """Return the value z (c - A x) of unused capacity, over rows whose first member is this agent."""
         return linear_taker.left_idle(self.contract, self._prices, tables, factor)

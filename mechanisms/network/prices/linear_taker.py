@@ -1,4 +1,4 @@
-"""An agent that takes prices as given over chapter 3's linear constraints: see ``taker``."""
+"""The price-taking agent of the linear mechanism; see ``taker`` for the dynamics."""
 
 from __future__ import annotations
 
@@ -26,11 +26,10 @@ if TYPE_CHECKING:
 
 
 class LinearTaker(Taker):
-    """An agent under linear constraints, with or without a group.
+    """A price-taking agent of the linear mechanism, with or without a group.
 
-    Every pair of neighbours in the group has two prices, of x_m <= x_{m+1} and of the reverse. With the rule
-    "fast" they are made of the members' offsets, of which all members keep all; else the two members of a
-    pair keep them, nobody else.
+    Each pair of adjacent group members has two prices, for x_m <= x_{m+1} and its reverse. The rule "fast"
+    derives them from offsets that all members replicate. With other rules, only the pair itself stores them.
     """
 
     contract: LinearContract
@@ -57,7 +56,7 @@ class LinearTaker(Taker):
                 self.ties |= {UP_LAST: RowPrice(dynamics, 0.0), DOWN_LAST: RowPrice(dynamics, 0.0)}
 
     def announce(self, guess: float) -> dict[str, Quote]:
-        """(y, p, s, 1/|v''|) on every row, (y, four prices, s, 1/|v''|) in the group."""
+        """Return the entries: (y, p, s, 1/|v''|) for each row, (y, four prices, s, 1/|v''|) for the group."""
         contract = self.contract
         own = {name: contract.rows[name].coefficients[contract.me] for name in self.prices}
         z = {name: price.announce() for name, price in self.prices.items()}
@@ -66,7 +65,7 @@ class LinearTaker(Taker):
             self.offsets.announce()
             four = self.offsets.quoted(contract.me)
             tied = dict(zip((UP_NEXT, DOWN_NEXT, UP_LAST, DOWN_LAST), four, strict=True))
-        # My coefficient is 1 in mine <= its and its >= mine, -1 in the other two.
+        # The coefficient is 1 in the two constraints that bound this agent's amount from above, else -1.
         sign = {UP_NEXT: 1.0, DOWN_NEXT: -1.0, UP_LAST: -1.0, DOWN_LAST: 1.0}
         terms = [a * z[name] for name, a in own.items()] + [sign[k] * p for k, p in tied.items()]
         self._ask(math.fsum(terms))
@@ -81,11 +80,11 @@ class LinearTaker(Taker):
         return {name: entries[name] for name in contract.channels}
 
     def read(self, tables: Tables) -> SeenRows:
-        """Sums are all that is needed of rows."""
+        """Reduce each row's table to its sums."""
         return self.contract.read(tables)
 
     def update(self, tables: SeenRows) -> float:
-        """Every row's price by its excess, every pair's by the difference of its demands."""
+        """Update row prices by excess demand, and pair prices by the difference between the two demands."""
         worst = 0.0
         for name, price in self.prices.items():
             sums, capacity = self.contract.sums(name, tables), self.contract.rows[name].capacity
@@ -108,7 +107,7 @@ class LinearTaker(Taker):
         return worst
 
     def idle_value(self, tables: SeenRows, factor: float) -> float:
-        """z (c - A x) of the rows that this agent leads."""
+        """Return the value z (c - A x) of unused capacity, over rows whose first member is this agent."""
         announced = {name: price.announced for name, price in self.prices.items()}
         return left_idle(self.contract, announced, tables, factor)
 
@@ -120,8 +119,10 @@ class LinearTaker(Taker):
 def left_idle(
     contract: LinearContract, prices: Mapping[str, float], tables: SeenRows, factor: float
 ) -> float:
-    """z (c - A x), >= 0, summed over the rows that the agent of the contract leads, z at ``prices``; x at the
-    groups' means, so ties have no slack."""
+    """Return the value of unused capacity at ``prices``, over rows whose first member is this agent.
+
+    Each group counts with its mean demand, so the constraints within groups have no slack.
+    """
     parts: list[float] = []
     for name, row in contract.rows.items():
         if next(iter(row.coefficients)) != contract.me:

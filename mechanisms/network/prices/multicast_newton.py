@@ -1,21 +1,23 @@
-"""Newton's prices of multicast: those of receivers on links, all groups of a link with one sum.
+"""Newton price updates for multicast, with one price per receiver and link.
 
-The dual function of chapter 2 is D(mu) = sum over receivers of max (v_i(y) - P_i y) + sum over links of
-c_l lambda_l, with P_i = sum over own links of a_il mu_il, over mu >= 0 whose sum is lambda_l in every group
-of link l: the amounts m_kl of groups have no utility, so their prices have to cancel. D bends only with the
-P_i, by 1/|v_i''|. So the model that is minimised (``group_model``) is
+The dual function is D(mu) = sum over receivers of max (v_i(y) - P_i y) + sum over links of c_l lambda_l,
+where P_i = sum over i's links of a_il mu_il. The prices mu >= 0 must sum to lambda_l in every group on link
+l, because the group rates m_kl have no utility of their own. D has curvature only in the P_i, namely
+1/|v_i''|. So ``ring_model`` minimises this model over the same set of mu:
 
     sum over receivers of -y_i dP_i + dP_i^2 / (2 |v_i''|)  +  sum over links of c_l lambda_l
 
-over the same mu. Nothing of it adds up over receivers: everybody is told of every receiver its demand,
-1/|v''| and surplus. Unlike the sums of unicast these are single quotes, and they leave the link.
+The model cannot be aggregated over receivers. Unlike in unicast, the whole network therefore learns each
+receiver's demand, 1/|v''| and surplus.
 
-Claim: every limit point of the kept points minimises D, so under (A4) allocations come to the optimum. The
-proof is that of ``newton``: 1/|v''| is bounded on [0, H_i], so with all parts 1 and some multiple of the
-curvatures the model is an upper bound of D on all of these mu, linear terms and all. It is bounded from
-below, though it does not bend in most directions: lambda_l >= 0, and in P it is a strictly convex quadratic.
-So it has a minimum, which is lower than D at a point that is no minimiser, by an amount that is bounded away
-from 0 near it. Only P and lambda matter for that; mu itself need not be unique.
+Claim: every limit point of the accepted points minimises D, so under (A4) allocations converge to the
+optimum.
+
+The proof follows that in ``newton``. 1/|v''| is bounded on [0, H_i], so with full weight for clipped agents
+and some multiple of the curvatures, the model bounds D from above for all feasible mu. Although it is flat in
+most directions, the model is bounded below, because lambda_l >= 0 and it is strictly convex in P. So it has a
+minimum. Near any non-optimal point, that minimum is below D by an amount bounded away from 0. The argument
+involves only P and lambda, so mu need not be unique.
 """
 
 from __future__ import annotations
@@ -46,14 +48,14 @@ _REPORT = row(POSITIVE, many(row(TEXT, _RECEIVER)))
 
 @dataclass(frozen=True, slots=True)
 class Receiver:
-    """A receiver as the network is told of it.
+    """The data about one receiver that is flooded to the whole network.
 
     Attributes:
-        group: of the receiver.
-        coefficient: a, on the link of the report.
-        price: mu, there.
-        demand: y.
-        clipped: 1 if its demand is 0 or the largest one, else 0.
+        group: the receiver's group.
+        coefficient: its coefficient a on the reported link.
+        price: its price mu on that link.
+        demand: its demand y.
+        clipped: 1 if the demand is at its lower or upper bound, else 0.
         spread: 1/|v''| at y.
         surplus: v(y) - P y.
     """
@@ -67,20 +69,22 @@ class Receiver:
     surplus: float
 
     def pack(self) -> tuple[Any, ...]:
-        """As plain values."""
+        """Return the fields as plain values for a message."""
         numbers = (self.coefficient, self.price, self.demand, self.clipped, self.spread, self.surplus)
         return (self.group, *numbers)
 
 
 @dataclass(frozen=True, slots=True)
 class MulticastLinkReport:
-    """What the network is told of a link: its capacity and its receivers, ids ascending."""
+    """The data about one link that is flooded to the network: its capacity and its receivers,
+    sorted by id.
+    """
 
     capacity: float
     receivers: Mapping[AgentId, Receiver]
 
     def pack(self) -> tuple[Any, ...]:
-        """As plain values."""
+        """Return the fields as plain values for a message."""
         return (self.capacity, tuple((i, r.pack()) for i, r in self.receivers.items()))
 
     @classmethod
@@ -91,7 +95,7 @@ class MulticastLinkReport:
 
     @staticmethod
     def accepts(name: str, packed: Any, groups: int = 2) -> bool:
-        """Whether a value may be a packed report with at least so many groups."""
+        """Return whether a value is a valid packed report with at least ``groups`` groups."""
         return (
             _REPORT(packed)
             and all(receiver[4] in (0.0, 1.0) for _, receiver in packed[1])
@@ -101,13 +105,13 @@ class MulticastLinkReport:
 
 
 class RingPath(NewtonPath[MulticastLinkReport, ReceiverPrices]):
-    """The points of a multicast network."""
+    """The Newton iteration for multicast prices."""
 
     unpack = staticmethod(MulticastLinkReport.unpack)
     rescale = False
 
     def value(self, found: Mapping[str, MulticastLinkReport]) -> float:
-        """D at a point."""
+        """Return the dual function D at the reported prices."""
         surplus: dict[AgentId, float] = {}
         paid: list[float] = []
         for report in found.values():
@@ -165,7 +169,9 @@ def _minimise_rescaled(
 
 
 def _largest_sum(report: MulticastLinkReport, prices: Mapping[AgentId, float]) -> float:
-    """lambda: the largest sum of a group; all are the same but for rounding."""
+    """Return the link price lambda as the largest price sum of any group. The sums differ only by
+    rounding.
+    """
     sums: dict[str, list[float]] = {}
     for i, r in report.receivers.items():
         sums.setdefault(r.group, []).append(prices[i])
@@ -173,11 +179,11 @@ def _largest_sum(report: MulticastLinkReport, prices: Mapping[AgentId, float]) -
 
 
 class MulticastNewton(Taker):
-    """A receiver.
+    """A multicast receiver that updates prices by Newton's method.
 
     Args:
-        contract: its side.
-        dynamics: ``start`` is the first sum of prices of every group on every link.
+        contract: the receiver's contract.
+        dynamics: ``start`` is the initial sum of each group's prices on every link.
     """
 
     contract: MulticastContract
@@ -194,11 +200,11 @@ class MulticastNewton(Taker):
         self._path.rescale = contract.corners
 
     def announce(self, guess: float) -> dict[str, Quote]:
-        """(y, q1 = mu, q2 = mu of the successor, rho) and whether y is clipped, 1/|v''|, v(y) - P y."""
+        """Return each link's entry: (y, mu, successor's mu, rho, clipped, 1/|v''|, v(y) - P y)."""
         c, mu = self.contract, self._prices
         self._ask(math.fsum(link.coefficients[c.me] * mu[name][c.me] for name, link in c.links.items()))
         clipped = float(self.demand <= 0.0 or self.demand >= c.highest)
-        # 0 can be demanded for nothing, so this is never negative but for rounding.
+        # Demanding 0 costs nothing, so only rounding can make the surplus negative.
         surplus = max(0.0, c.valuation.value(self.demand) - self.price * self.demand)
         rho = guess if c.strong else 0.0
         entries: dict[str, Quote] = {}
@@ -209,7 +215,7 @@ class MulticastNewton(Taker):
         return entries
 
     def summaries(self, tables: Tables) -> dict[str, tuple[Any, ...]]:
-        """Reports of the links whose first member this agent is."""
+        """Return the reports of the links whose first member is this agent."""
         found: dict[str, tuple[Any, ...]] = {}
         for name, link in self.contract.links.items():
             if link.members[0] != self.contract.me:
@@ -223,18 +229,18 @@ class MulticastNewton(Taker):
         return found
 
     def accepts(self, name: str, packed: Any) -> bool:
-        """Whether a value may be a packed report."""
+        """Return whether a received value is a valid packed report."""
         return MulticastLinkReport.accepts(name, packed, 1 if self.contract.corners else 2)
 
     def learn(self, summaries: Mapping[str, tuple[Any, ...]]) -> None:
-        """Everybody's reports of this round; ``update`` then makes the move."""
+        """Compute the next prices from all links' reports. ``update`` applies them."""
         moved = self._path.move(
             {name: MulticastLinkReport.unpack(packed) for name, packed in summaries.items()}
         )
         self._following = {name: moved[name] for name in self.contract.channels}
 
     def update(self, tables: Tables) -> float:
-        """Make the move that was learnt; the largest of what prices leave, relative to the capacity."""
+        """Apply the prices from ``learn``, and return the largest residual relative to capacity."""
         worst = 0.0
         for name, link in self.contract.links.items():
             mu, tops = self._prices[name], list[float]()
@@ -251,11 +257,11 @@ class MulticastNewton(Taker):
         return worst
 
     def idle_value(self, tables: Tables, factor: float) -> float:
-        """lambda c - sum mu a x of the links that this agent leads."""
+        """Return price times capacity minus payments, over links whose first member is this agent."""
         return left_idle(self.contract, self._prices, tables, factor)
 
     def state(self) -> tuple[Any, ...]:
-        """Prices of the own links and the path."""
+        """Return the prices of the agent's links and the state of the Newton iteration."""
         return (tuple(tuple(mu.values()) for mu in self._prices.values()), self._path.state())
 
     def restore(self, state: tuple[Any, ...]) -> None:

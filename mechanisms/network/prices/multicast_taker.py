@@ -1,4 +1,4 @@
-"""A receiver that takes prices as given (chapter 2): see ``taker``."""
+"""The price-taking agent of the multicast mechanism; see ``taker`` for the dynamics."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 class MulticastTaker(Taker):
-    """A receiver."""
+    """A price-taking multicast receiver."""
 
     contract: MulticastContract
 
@@ -32,7 +32,7 @@ class MulticastTaker(Taker):
         }
 
     def announce(self, guess: float) -> dict[str, Quote]:
-        """(y, q1 = mu, q2 = mu of the successor, rho, s, 1/|v''|) on every link."""
+        """Return each link's entry: (y, q1 = mu, q2 = the successor's mu, rho, s, 1/|v''|)."""
         me, links = self.contract.me, self.contract.links
         mu = {name: price.announce() for name, price in self.prices.items()}
         self._ask(math.fsum(link.coefficients[me] * mu[name][me] for name, link in links.items()))
@@ -47,7 +47,7 @@ class MulticastTaker(Taker):
         return entries
 
     def update(self, tables: Tables) -> float:
-        """Every link's prices by the projected step."""
+        """Update each link's prices by a projected gradient step, and return the largest residual."""
         worst = 0.0
         for name, link in self.contract.links.items():
             table = tables[name]
@@ -61,13 +61,16 @@ class MulticastTaker(Taker):
         return worst
 
     def idle_value(self, tables: Tables, factor: float) -> float:
-        """lambda c - sum mu a x of the links that this agent leads."""
+        """Return price times capacity minus payments, over links whose first member is this agent."""
         announced = {name: price.announced for name, price in self.prices.items()}
         return left_idle(self.contract, announced, tables, factor)
 
     def settle(self, quotes: Quotes) -> Quotes:
-        """With the prices that stand in place of those announced: momentum may carry one below 0, where it is
-        cut off; then the sums of groups differ, and only prices with one sum balance taxes."""
+        """Return the settlement quotes, using the current prices without momentum.
+
+        Taxes balance only if all groups have the same price sum. Announced prices can violate this, because a
+        price that momentum carries below 0 is clipped.
+        """
         said: dict[str, Quote] = {}
         for name, (y, _, _, rho) in quotes.items():
             mu = self.prices[name].prices
@@ -82,13 +85,13 @@ class MulticastTaker(Taker):
 def left_idle(
     contract: MulticastContract, prices: Mapping[str, Mapping[AgentId, float]], tables: Tables, factor: float
 ) -> float:
-    """lambda c - sum mu a x, >= 0, summed over the links that the agent of the contract leads.
+    """Return price times capacity minus payments (>= 0), over links whose first member is this agent.
 
     Args:
-        contract: the agent's side.
-        prices: link -> member -> mu. lambda is the largest sum of a group: with it, the planner's bound holds
-            for any mu >= 0.
-        tables, factor: of the round.
+        contract: the agent's contract.
+        prices: link -> member -> mu. The link price is the largest sum of any group, which makes the dual
+            bound valid for any mu >= 0.
+        tables, factor: the round's quotes and common factor.
     """
     parts: list[float] = []
     for name, link in contract.links.items():

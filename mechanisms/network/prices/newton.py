@@ -1,26 +1,27 @@
-"""Projected Newton on the dual function, from link sums that everybody knows (second-order prices).
+"""Second-order price updates: projected Newton steps on the dual function, from flooded link summaries.
 
-Of unicast: D(z) = sum over agents of max (v_i(y) - P_i y) + sum over links of z_l c_l is convex in prices
-z >= 0. Its slope is -excess, its curvature H_lm = sum over agents on l and m of a_l a_m / |v''|. The first
-member of a link adds up the link's part, and the whole network is told (``LinkSummary``), so that all make the
-same move:
+In unicast, the dual function D(z) = sum over agents of max (v_i(y) - P_i y) + sum over links of z_l c_l is
+convex in the prices z >= 0. Its gradient is minus the excess demand. Its Hessian is H_lm = sum over agents on
+l and m of a_l a_m / |v''|. The first member of each link floods a ``LinkSummary``, and all agents take the
+same step from the last accepted point, ``kept``:
 
     z+ = argmin over z+ >= 0 of  -excess d + d H d / 2,  d = z+ - kept
 
-Of linear constraints the same: y from [d_i, H_i], and beside the prices of rows, which are >= 0, those of
-the equalities x_m = x_{m+1} between neighbours of a group, which may be negative: the two prices of a pair in
-one. Coefficients, so also H_lm for l other than m, may be negative. An agent tells what it gains over its
-floor d_i, and c_l is counted less A_l d: D less a constant.
+The linear mechanism works the same way, with y in [d_i, H_i]. Each equality x_m = x_{m+1} in a group adds one
+signed price. Coefficients, and thus off-diagonal entries of H, may be negative. Agents report their surplus
+over the floor d_i, and A_l d is subtracted from c_l, which shifts D by a constant.
 
-An agent whose demand is clipped does not react, and counts with a part of its 1/|v''| only: see ``NewtonPath``.
-Multicast has another dual function, and a module of its own: ``multicast_newton``.
+An agent whose demand is clipped at a bound does not react to prices, so its 1/|v''| gets a reduced weight;
+see ``NewtonPath``. Multicast has a different dual function; see ``multicast_newton``.
 
-Claim: every limit point of the kept points minimises D, so under (A4) allocations come to the optimum. For
-1/|v''| is bounded on [d_i, H_i], below and above, so some multiple of H with all parts 1 makes the model an
-upper bound of D, and a trial with it is kept: finitely many trials lead on from every point that is no
-minimiser. What a kept trial gains is bounded away from 0 near such a point, because the multiples of H that
-are tried stay bounded; and D is bounded from below. The optimum is in the range of all y, d_i < x_i* <= H_i,
-so D has the minimum of the whole dual function there. Signs of coefficients do not matter.
+Claim: every limit point of the accepted points minimises D, so under (A4) allocations converge to the
+optimum.
+
+Proof: 1/|v''| is bounded above and below on [d_i, H_i]. With full weights, some multiple of H therefore makes
+the model an upper bound of D, and that trial is accepted. So every non-optimal point is left after finitely
+many trials. The multiples tried stay bounded, so the decrease near such a point is bounded away from 0, while
+D is bounded below. Since d_i < x_i* <= H_i, restricting y does not change the minimum of D. The signs of the
+coefficients do not matter.
 """
 
 from __future__ import annotations
@@ -38,24 +39,24 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
 LEAST_PART = 0.05
-# Of what the model says a kept point has to gain so much.
+# A trial point is accepted if it achieves this fraction of the decrease that the model predicts.
 GAIN = 0.1
-# Roundings of D that are no reason to reject a point.
+# The relative rounding error of the dual function that the acceptance test tolerates.
 ROUNDINGS = 8.0 * sys.float_info.epsilon
 _SUMMARY = row(REAL, REAL, REAL, many(row(TEXT, REAL, REAL)), FLAG)
 
 
 @dataclass(frozen=True, slots=True)
 class LinkSummary:
-    """What the network is told of a link.
+    """The sums over one link that are flooded to the whole network.
 
     Attributes:
-        price: z.
-        excess: sum of a y, less c.
-        value: the link's part of D: z c, and the surplus of the agents whose first link it is.
-        curvature: link m, not before this one -> (sum of a_l a_m / |v''| over agents on both that react, the
-            same over those that are clipped).
-        signed: whether the price may be negative: that of an equality.
+        price: the link's price z.
+        excess: the sum of a y, minus c.
+        value: the link's contribution to D: z c plus the surplus of the agents whose first link it is.
+        curvature: for this link and each later link m in name order, two sums of a_l a_m / |v''| over the
+            agents on both links: one for unclipped and one for clipped demands.
+        signed: whether the constraint is an equality, whose price may be negative.
     """
 
     price: float
@@ -65,7 +66,7 @@ class LinkSummary:
     signed: bool = False
 
     def pack(self) -> tuple[Any, ...]:
-        """As plain values."""
+        """Return the fields as plain values for a message."""
         rows = tuple((m, free, clipped) for m, (free, clipped) in self.curvature.items())
         return (self.price, self.excess, self.value, rows, self.signed)
 
@@ -77,7 +78,7 @@ class LinkSummary:
 
     @staticmethod
     def accepts(name: str, packed: Any) -> bool:
-        """Whether a value may be the packed summary of the link or row of that name."""
+        """Return whether a value is a valid packed summary of the named link or row."""
         return (
             _SUMMARY(packed)
             and (packed[0] >= 0.0 or packed[4])
@@ -87,10 +88,10 @@ class LinkSummary:
 
 
 class LinkReport(Protocol):
-    """What the network is told of a link."""
+    """The interface of the per-link data that is flooded for a Newton step."""
 
     def pack(self) -> tuple[Any, ...]:
-        """As plain values."""
+        """Return the fields as plain values for a message."""
         ...
 
 
@@ -99,10 +100,10 @@ Prices = TypeVar("Prices")
 
 
 class NewtonPath(ABC, Generic[T, Prices]):
-    """The points that are tried, one after the other; the same bits at every agent.
+    """A safeguarded Newton iteration, which every agent replicates bit for bit.
 
-    A point is kept if D falls by a tenth of what the model says. Otherwise the part with which clipped agents
-    count grows fourfold, up to 1, and then the curvature is doubled again and again.
+    A trial point is accepted if the dual function D falls by a tenth of the predicted decrease. Each
+    rejection quadruples the weight of clipped agents, up to 1. Further rejections double the curvature.
     """
 
     def __init__(self) -> None:
@@ -111,19 +112,19 @@ class NewtonPath(ABC, Generic[T, Prices]):
 
     @abstractmethod
     def value(self, found: Mapping[str, T]) -> float:
-        """D at a point."""
+        """Return the dual function D at the reported prices."""
 
     @abstractmethod
     def _trial(self, kept: Mapping[str, T], part: float, times: float) -> tuple[Prices, float]:
-        """(the prices that minimise the model at a kept point, how much lower it is there)."""
+        """Return the prices that minimise the model around an accepted point, and the predicted decrease."""
 
     @staticmethod
     @abstractmethod
     def unpack(values: tuple[Any, ...]) -> T:
-        """From plain values."""
+        """Rebuild a link report from plain values."""
 
     def move(self, found: Mapping[str, T]) -> Prices:
-        """Take in what was found at the last point; the prices to try next."""
+        """Accept or reject the last trial point from its reports, and return the prices to try next."""
         value, before = self.value(found), self.value(self._kept)
         if not self._kept or value <= before - GAIN * self._promised + ROUNDINGS * abs(before):
             self._kept, self._part, self._times = dict(found), max(LEAST_PART, 0.5 * self._part), 1.0
@@ -135,7 +136,7 @@ class NewtonPath(ABC, Generic[T, Prices]):
         return prices
 
     def state(self) -> tuple[Any, ...]:
-        """Between two moves; plain values."""
+        """Return the state between two moves, as plain values."""
         kept = tuple((name, told.pack()) for name, told in self._kept.items())
         return (self._part, self._times, self._promised, kept)
 
@@ -146,12 +147,12 @@ class NewtonPath(ABC, Generic[T, Prices]):
 
 
 class LinkPath(NewtonPath[LinkSummary, dict[str, float]]):
-    """Of prices of links and rows, from sums."""
+    """The Newton iteration for the prices of unicast links and linear rows."""
 
     unpack = staticmethod(LinkSummary.unpack)
 
     def value(self, found: Mapping[str, LinkSummary]) -> float:
-        """D at a point; of linear constraints less a constant."""
+        """Return the dual function D at the reported prices; in the linear mechanism, up to a constant."""
         return math.fsum(s.value for s in found.values())
 
     def _trial(
@@ -165,7 +166,7 @@ class LinkPath(NewtonPath[LinkSummary, dict[str, float]]):
                 entry = times * (free + part * clipped)
                 hessian[at[name]][at[other]] = hessian[at[other]][at[name]] = entry
         for k, name in enumerate(names):
-            # Rows may depend on each other, and all agents of a link may be clipped.
+            # Regularise the Hessian, because rows may be dependent and all agents of a link may be clipped.
             hessian[k][k] += 1e-9 * sum(kept[name].curvature[name])
         start = [kept[name].price for name in names]
         excess = [kept[name].excess for name in names]

@@ -1,8 +1,8 @@
-"""Agents whose prices move by projected Newton, from sums of all links that the whole network knows.
+"""Agents that update prices by projected Newton steps, using the flooded summaries of all links.
 
-An entry is a quote of the contract, followed by whether y is clipped, 1/|v''|, and by how much v(y) - P y is
-above its value at the floor (0 in chapter 1). The agents on a link are told each other's other links, for the
-curvature between links; the sums are then known to everybody. Single quotes stay within the link, as ever.
+An entry is a quote followed by three numbers: whether y is clipped, 1/|v''|, and the surplus v(y) - P y over
+its value at the floor (0 in unicast). Members of a link know each other's routes, which they need for the
+off-diagonal Hessian entries. All agents learn the sums, but individual quotes stay within the link.
 """
 
 from __future__ import annotations
@@ -27,13 +27,13 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class PricedConstraint:
-    """A constraint sum A_j y_j <= c with a price: a link, a row, or two neighbours of a group, y_j = y_k.
+    """A constraint with a price: a link or row sum A_j y_j <= c, or an equality y_j = y_k in a group.
 
     Attributes:
-        channel: whose table has all its members.
-        coefficients: member -> A_j; the first one adds up.
-        capacity: c; 0 for neighbours.
-        taken: A d, what the floors take of it.
+        channel: the channel whose table contains all its members.
+        coefficients: each member's A_j. The first member computes the summary.
+        capacity: c; 0 for an equality.
+        taken: the load A d of the floors.
         signed: whether it is an equality.
     """
 
@@ -45,13 +45,13 @@ class PricedConstraint:
 
 
 class NewtonTaker(Taker):
-    """An agent of any mechanism whose capacities are linear.
+    """Base class for unicast and linear agents that update prices by Newton's method.
 
     Args:
-        contract: its side.
-        dynamics: ``start`` is the first price of every link.
-        priced: the own constraints by name, ascending.
-        routes: own channel -> member -> all constraints that the member is in, and its coefficients there.
+        contract: the agent's contract.
+        dynamics: ``start`` is the initial price of every link.
+        priced: the agent's constraints, sorted by name.
+        routes: channel -> member -> that member's coefficient in each of its constraints.
     """
 
     def __init__(
@@ -69,22 +69,22 @@ class NewtonTaker(Taker):
 
     @abstractmethod
     def _quotes(self, guess: float) -> Quotes:
-        """Channel -> the quote of this round's demand and prices."""
+        """Return each channel's quote for this round's demand and prices."""
 
     def announce(self, guess: float) -> dict[str, Quote]:
-        """The quotes, and behind them the same tail on every channel."""
+        """Return each channel's quote, followed by the clipping flag, 1/|v''| and the surplus."""
         c = self.contract
         own = {n: p.coefficients[c.me] for n, p in self._priced.items() if c.me in p.coefficients}
         self._ask(math.fsum(a * self._prices[n] for n, a in own.items()))
         clipped = float(self.demand <= c.lowest or self.demand >= c.highest)
-        # The floor can always be demanded, so this is never negative but for rounding.
+        # The agent can always demand its floor, so only rounding can make the surplus negative.
         gained = c.valuation.value(self.demand) - c.valuation.value(c.lowest)
         surplus = max(0.0, gained - self.price * (self.demand - c.lowest))
         tail = (clipped, self.spread, surplus)
         return {name: (*quote, *tail) for name, quote in self._quotes(guess).items()}
 
     def summaries(self, tables: Tables) -> dict[str, tuple[Any, ...]]:
-        """Those of the constraints whose first member this agent is."""
+        """Return the summaries of the constraints whose first member is this agent."""
         found: dict[str, tuple[Any, ...]] = {}
         for name, p in self._priced.items():
             if next(iter(p.coefficients)) != self.contract.me:
@@ -104,16 +104,16 @@ class NewtonTaker(Taker):
         return found
 
     def accepts(self, name: str, packed: Any) -> bool:
-        """Whether a value may be a packed summary."""
+        """Return whether a received value is a valid packed summary."""
         return LinkSummary.accepts(name, packed)
 
     def learn(self, summaries: Mapping[str, tuple[Any, ...]]) -> None:
-        """Everybody's summaries of the tables of this round; ``update`` then makes the move."""
+        """Compute the next prices from all links' summaries. ``update`` applies them."""
         moved = self._path.move({name: LinkSummary.unpack(packed) for name, packed in summaries.items()})
         self._following = {name: moved[name] for name in self._priced}
 
     def update(self, tables: Tables) -> float:
-        """Make the move that was learnt."""
+        """Apply the prices from ``learn``, and return the largest relative excess demand."""
         worst = 0.0
         for name, p in self._priced.items():
             excess = _excess(p, tables)
@@ -125,7 +125,7 @@ class NewtonTaker(Taker):
         return worst
 
     def state(self) -> tuple[Any, ...]:
-        """Own prices and the path."""
+        """Return the prices of the agent's constraints and the state of the Newton iteration."""
         return (tuple(self._prices.values()), self._path.state())
 
     def restore(self, state: tuple[Any, ...]) -> None:
@@ -141,10 +141,7 @@ def _excess(p: PricedConstraint, tables: Tables) -> float:
 
 
 class UnicastNewton(NewtonTaker):
-    """A flow.
-
-    Args: as ``NewtonTaker``; routes: own link -> member -> that member's links and its coefficients there.
-    """
+    """A unicast flow that updates prices by Newton's method. See ``NewtonTaker`` for the arguments."""
 
     contract: UnicastContract
 
@@ -165,5 +162,5 @@ class UnicastNewton(NewtonTaker):
         return {name: (self.demand, z, rho) for name, z in self._prices.items()}
 
     def idle_value(self, tables: Tables, factor: float) -> float:
-        """z (c - r Y) of the links that this agent leads."""
+        """Return the value z (c - r Y) of unused capacity, over links whose first member is this agent."""
         return unicast_taker.left_idle(self.contract, self._prices, tables, factor)

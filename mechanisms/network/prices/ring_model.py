@@ -1,16 +1,16 @@
-"""The minimum of the dual function's quadratic model in multicast.
+"""Minimise the quadratic model of the multicast dual function.
 
-Over prices mu_il >= 0 of receivers on links, all groups of a link with one sum lambda_l:
+The variables are the receivers' prices mu_il >= 0, which must sum to lambda_l in every group on link l:
 
     min  sum over receivers of -y_i dP_i + s_i dP_i^2 / 2  +  sum over links of c_l lambda_l,
-         dP_i = sum over own links of a_il mu_il - P_i
+    dP_i = sum over i's links of a_il mu_il - P_i
 
-It is the dual of a problem like the planner's: maximise the sum of P_i x_i - (x_i - y_i)^2 / (2 s_i) subject
-to a_il x_i <= m_kl and, on every link, sum over k of m_kl at most c_l. An interior-point method
-(``interior``) finds both sides, and with them which prices vanish; then the others follow from linear
-equations. Where prices are not unique the method ends in the middle of them.
+This is the dual of maximising the sum of P_i x_i - (x_i - y_i)^2 / (2 s_i) subject to a_il x_i <= m_kl and
+sum over k of m_kl <= c_l. ``interior_point`` solves both problems and so identifies the zero prices. The
+other prices then follow from linear equations. If prices are not unique, the method returns a central
+solution.
 
-Plain floats in a fixed order, as in ``quadratic``, so that all agents find the same bits.
+As in ``active_set``, Python floats are used in a fixed order so that all agents get the same bits.
 """
 
 from __future__ import annotations
@@ -27,15 +27,15 @@ if TYPE_CHECKING:
 
     from vicinal.node.protocol.part import AgentId
 
-# Steps of the interior-point method; it takes about ten.
+# The iteration limit of the interior-point method, which typically takes about ten steps.
 ITERATIONS = 60
-# The linear equations are believed if they change prices by no more than this part of the largest.
+# Accept the linear solution only if no price changes by more than this fraction of the largest price.
 CLOSE = 1e-5
 
 
 @dataclass(frozen=True, slots=True)
 class ValueCurvature:
-    """How a receiver's best value bends with its price: value(P + d) = value - y d + s d^2 / 2.
+    """A quadratic model of a receiver's surplus in its price: value(P + d) = value - y d + s d^2 / 2.
 
     Attributes:
         price: P.
@@ -50,7 +50,7 @@ class ValueCurvature:
 
 @dataclass(frozen=True, slots=True)
 class Capacity:
-    """A link.
+    """A multicast link's capacity and its receivers.
 
     Attributes:
         amount: c > 0.
@@ -63,14 +63,16 @@ class Capacity:
 
 @dataclass(slots=True)
 class Pairs:
-    """Everything by numbers: receivers, links, groups on links, and pairs of a receiver and a link.
+    """Index tables for receivers, links, groups on links, and (receiver, link) pairs.
 
     Attributes:
-        agents: the receivers.
-        capacities: of the links.
-        who, group, a: of every pair the receiver, the group on the link, and the coefficient.
-        link: of every group on a link, the link.
-        of: of every receiver its pairs; members: of every group its pairs; groups: of every link its groups.
+        agents: the receivers' ids.
+        capacities: the links' capacities.
+        who, group, a: each pair's receiver, group and coefficient.
+        link: each group's link.
+        of: each receiver's pairs.
+        members: each group's pairs.
+        groups: each link's groups.
     """
 
     agents: list[AgentId]
@@ -85,7 +87,7 @@ class Pairs:
 
 
 def numbered(agents: list[AgentId], links: Mapping[str, Capacity]) -> Pairs:
-    """The pairs, in the order of the links, their groups and the groups' members."""
+    """Build the index tables, with the pairs ordered by link, group and member."""
     at = {i: k for k, i in enumerate(agents)}
     pairs = Pairs(agents, [link.amount for link in links.values()], of=[[] for _ in agents])
     for number, link in enumerate(links.values()):
@@ -106,9 +108,10 @@ def numbered(agents: list[AgentId], links: Mapping[str, Capacity]) -> Pairs:
 def minimise(
     bends: Mapping[AgentId, ValueCurvature], links: Mapping[str, Capacity]
 ) -> dict[str, dict[AgentId, float]]:
-    """Link -> receiver -> mu. Receivers and links ascending; every receiver on a link.
+    """Return the prices that minimise the model, as link -> receiver -> mu.
 
-    Prices that vanish are exactly 0, and all groups of a link have one sum but for rounding.
+    Receivers and links must be sorted, and every receiver must be on a link. Inactive prices are exactly 0,
+    and all groups on a link have the same price sum up to rounding.
     """
     pairs, receivers = numbered(list(bends), links), list(bends.values())
     found = Interior(receivers, pairs)
@@ -118,7 +121,7 @@ def minimise(
     price = [p if use else 0.0 for p, use in zip(found.price, used, strict=True)]
     mu = [0.0] * len(pairs.a)
     for on, number in zip(pairs.members, pairs.link, strict=True):
-        # A price that is smaller than what it leaves, in their units, is 0.
+        # Set a price to 0 if it is smaller than its constraint's slack, each relative to its scale.
         kept = [q for q in on if found.mu[q] * size >= found.u[q] * found.scale] or on
         total = math.fsum(found.mu[q] for q in kept)
         for q in kept:
@@ -134,8 +137,11 @@ def minimise(
 def _polished(
     bends: list[ValueCurvature], pairs: Pairs, mu: list[float], m: list[float], price: list[float]
 ) -> list[float]:
-    """mu once more, from what holds with equality: a x = m where mu > 0; sum of mu = lambda in every group,
-    and sum of m = c, on every link where lambda > 0; x = y + s (P - sum of a mu)."""
+    """Refine the prices mu by solving the active constraints as linear equations.
+
+    With x = y + s (P - sum of a mu), these are a x = m where mu > 0 and, on each link with lambda > 0, sum of
+    m = c and sum of mu = lambda in every group.
+    """
     for _ in range(2):
         free = [q for q, value in enumerate(mu) if value > 0.0]
         links = [number for number, value in enumerate(price) if value > 0.0]

@@ -1,4 +1,4 @@
-"""Prices of a multicast link: one a member, all groups with one sum (spec of chapters 1-3, section 5)."""
+"""Price updates on a multicast link, where each member has a price and all groups' sums are equal."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ def project(
 def _level(
     line: Sequence[tuple[float, str]], points: Mapping[str, float], scales: Mapping[str, float], price: float
 ) -> tuple[float, float]:
-    """(nu with sum of [u + g nu]_+ = price, and the slope of that sum to the right of it)."""
+    """Return the nu at which the sum of [u + g nu]_+ equals ``price``, and that sum's right derivative."""
     total_u = total_g = 0.0
     for k, (_, i) in enumerate(line):
         total_u, total_g = total_u + points[i], total_g + scales[i]
@@ -70,7 +70,7 @@ def _level(
 
 
 def ahead(now: Mapping[str, float], last: Mapping[str, float] | None) -> Mapping[str, float]:
-    """Where members are going: as far beyond where they are as that is beyond where they were."""
+    """Extrapolate each member's value by one step, to 2 * now - last."""
     return now if last is None else {i: 2.0 * y - last[i] for i, y in now.items()}
 
 
@@ -78,13 +78,13 @@ class RingPrices:
     """One agent's replica of all members' prices mu on a multicast link.
 
     Attributes:
-        announced: member -> z, what is quoted this round.
-        busy: whether the groups' maxima exceeded the capacity last round.
+        announced: each member's price z, as quoted in this round.
+        busy: whether the groups' total load exceeded the capacity in the last round.
     """
 
     def __init__(self, dynamics: Dynamics, capacity: float, groups: Mapping[str, Sequence[str]]) -> None:
         self._dynamics, self._capacity, self._groups = dynamics, capacity, groups
-        # Equal prices within a group; every group's sum is the start price of the link.
+        # Each group splits the link's initial price equally among its members.
         start = {i: dynamics.start / len(members) for members in groups.values() for i in members}
         self._members = tuple(sorted(start))
         self.prices = {i: start[i] for i in self._members}
@@ -95,9 +95,9 @@ class RingPrices:
         self._loads: Mapping[str, float] | None = None
 
     def state(self) -> RingState:
-        """Between two rounds."""
+        """Return the state between two rounds, for a snapshot."""
         guard = self._guard
-        best = guard.best if math.isfinite(guard.best) else -1.0  # infinities are no message
+        best = guard.best if math.isfinite(guard.best) else -1.0  # snapshots cannot contain infinity
         prices, before = tuple(self.prices.values()), tuple(self._before.values())
         loads = None if self._loads is None else tuple(self._loads[i] for i in self._members)
         return (prices, before, self._counter, self.busy, guard.kappa, best, guard.since, loads)
@@ -111,12 +111,12 @@ class RingPrices:
         self._guard.kappa, self._guard.best, self._guard.since = kappa, best if best >= 0 else math.inf, since
 
     def follow(self, dynamics: Dynamics) -> None:
-        """Go on from here by another rule; momentum starts anew."""
+        """Switch to another price rule and reset the momentum."""
         self._dynamics, self._before, self._counter = dynamics, dict(self.prices), 1.0
         self._loads = None
 
     def announce(self) -> Mapping[str, float]:
-        """z of this round, all members'. Call once a round."""
+        """Return all members' prices z for this round. Call this once per round."""
         if not self._dynamics.fast:
             self.announced = dict(self.prices)
             return self.announced
@@ -126,7 +126,7 @@ class RingPrices:
         return self.announced
 
     def in_use(self, member: str) -> bool:
-        """Whether the link counts in the scale of this member's other links."""
+        """Return whether the link is active for this member, and so affects its other links' step sizes."""
         return not self._dynamics.fast or self.announced[member] > 0.0 or self.busy
 
     def update(
@@ -136,7 +136,7 @@ class RingPrices:
         counts: Mapping[str, float],
         spreads: Mapping[str, float],
     ) -> float:
-        """Move all members' prices.
+        """Update all members' prices by one projected gradient step.
 
         Args:
             loads: member -> a y.

@@ -1,8 +1,8 @@
-"""How prices answer to excess demand: PADR and FAST-PADR (spec of chapters 1-3, sections 5 and 5b).
+"""The PADR and FAST-PADR rules, which adjust a link's price in response to excess demand.
 
-Price-taking dynamics, not best responses of the game: agents demand D_i(price) as if they could not move it.
-The price of a link is a deterministic function of sums that all its agents hold alike, so each of them keeps
-a replica and no one is asked.
+These are price-taking dynamics, not best responses: agents choose demands as if they could not affect prices.
+A link's price is a deterministic function of sums that all its members know, so each member keeps a replica
+and no coordinator is needed.
 """
 
 from __future__ import annotations
@@ -12,9 +12,9 @@ from dataclasses import dataclass, replace
 
 # Rounds without progress after which the safeguard restarts a link and halves its step.
 PATIENCE = 50
-# Below this excess, relative to the capacity, rounding is all that is left to improve.
+# Excess demand below this fraction of the capacity is rounding noise.
 NOISE = 1e-13
-# A load this close to the capacity, relative to it, equals it up to a few roundings.
+# A load within this relative distance of the capacity counts as equal to it.
 _TIE = 1e-15
 
 RULES = ("fast", "newton", "padr", "proved", "constant", "strategic")
@@ -24,20 +24,19 @@ RowState = tuple[float, float, float, bool, float, float, int, float | None]
 
 @dataclass(frozen=True, slots=True)
 class Dynamics:
-    """Which price dynamics is played; the same at every agent.
+    """The price rule and its parameters, which are the same at every agent.
 
     Attributes:
-        rule: ``fast``: FAST-PADR, momentum with a restart and a safeguard per link; needs synchronous rounds.
-            Agents turn to ``proved`` while that is called for (``fallback``). ``padr``: plain steps scaled by
-            the curvature at the current demands. ``proved``: primal-dual steps (``taker``), which provably
-            converge, however little a utility bends. ``constant``: plain steps of ``gamma``.
-            ``newton``: projected Newton, from the sums of all links (module ``newton``); kappa does not
-            matter. ``strategic``: no price dynamics but best responses of the game, which do not converge.
-        kappa: multiplies the scaled step; 1 is the default, 2 the limit of stability.
-        gamma: the constant step, money per unit of excess; with ``constant`` only.
-        start: the price of every link before the first round, >= 0.
-        corners: whether the optimum may be at a corner. The excess can then stay constant while prices
-            travel, which the safeguard would take for a cycle, so only the fallback guards against cycles.
+        rule: ``fast`` is FAST-PADR, which uses momentum with a restart and a safeguard per link. It needs
+            synchronous rounds and can fall back to ``proved`` (see ``fallback``). ``padr`` takes gradient
+            steps scaled by the current curvature. ``proved`` takes primal-dual steps (see ``taker``), which
+            converge for any curvature. ``constant`` takes steps of size ``gamma``. ``newton`` takes projected
+            Newton steps and ignores ``kappa``. ``strategic`` plays best responses, which do not converge.
+        kappa: the multiplier of the scaled step. The default is 1, and the limit of stability is 2.
+        gamma: the step size of ``constant``, in money per unit of excess demand.
+        start: the initial price of every link, >= 0.
+        corners: whether the optimum may be at a corner. The excess can then stay constant while prices move,
+            which the safeguard would mistake for a cycle, so only the fallback guards against cycles.
     Raises:
         ValueError: for an unknown rule or a number out of range.
     """
@@ -62,32 +61,34 @@ class Dynamics:
 
     @property
     def fast(self) -> bool:
-        """Whether prices have momentum and idle links are left out of the scale."""
+        """Whether prices have momentum and step sizes ignore idle links."""
         return self.rule == "fast"
 
     def excess(self, load: float, capacity: float) -> float:
-        """Return load - capacity. With ``corners`` rounding counts as 0, so a tie is one in every unit."""
+        """Return load - capacity. With ``corners``, rounding noise becomes 0, so ties survive unit
+        changes.
+        """
         return 0.0 if self.corners and abs(load - capacity) <= _TIE * capacity else load - capacity
 
     @property
     def held(self) -> bool:
-        """Whether demands are held back, so that prices answer to where they are going."""
+        """Whether demands take proximal steps and prices respond to extrapolated demands."""
         return self.rule == "proved"
 
     @property
     def calm(self) -> Dynamics:
-        """The steps that are proved to converge, which they are for kappa <= 1."""
+        """The fallback dynamics: the rule ``proved`` with kappa <= 1, as its convergence proof requires."""
         return replace(self, rule="proved", kappa=min(1.0, self.kappa))
 
 
 class Safeguard:
-    """Halves a link's step when its excess has not reached a new minimum for ``PATIENCE`` rounds."""
+    """A guard that halves a link's step size after ``PATIENCE`` rounds without a new minimum of |excess|."""
 
     def __init__(self, kappa: float) -> None:
         self.kappa, self.best, self.since = kappa, math.inf, 0
 
     def watch(self, excess: float, noise: float) -> bool:
-        """Take in |excess| of a link in use; whether to restart it now."""
+        """Record an active link's |excess|, and return whether to restart its momentum."""
         if excess < self.best or excess <= noise:
             self.best, self.since = min(self.best, excess), 0
             return False
@@ -102,9 +103,9 @@ class RowPrice:
     """One agent's replica of the price of a row sum A_j x_j <= c.
 
     Attributes:
-        price: p, the newest.
-        announced: z, what is quoted this round: p, with momentum a point beyond it.
-        busy: whether demand exceeded the capacity last round.
+        price: the current price p.
+        announced: the price z quoted in this round: p plus any momentum.
+        busy: whether demand exceeded the capacity in the last round.
     """
 
     def __init__(self, dynamics: Dynamics, capacity: float, start: float | None = None) -> None:
@@ -116,9 +117,9 @@ class RowPrice:
         self._load: float | None = None
 
     def state(self) -> RowState:
-        """Between two rounds; a new replica is made from it by ``restore``."""
+        """Return the state between two rounds, for ``restore``."""
         guard = self._guard
-        best = guard.best if math.isfinite(guard.best) else -1.0  # infinities are no message
+        best = guard.best if math.isfinite(guard.best) else -1.0  # snapshots cannot contain infinity
         rest = (guard.kappa, best, guard.since, self._load)
         return (self.price, self._before, self._counter, self.busy, *rest)
 
@@ -128,11 +129,11 @@ class RowPrice:
         self._guard.kappa, self._guard.best, self._guard.since = kappa, best if best >= 0 else math.inf, since
 
     def follow(self, dynamics: Dynamics) -> None:
-        """Go on from here by another rule; momentum starts anew."""
+        """Switch to another price rule and reset the momentum."""
         self._dynamics, self._before, self._counter, self._load = dynamics, self.price, 1.0, None
 
     def announce(self) -> float:
-        """z of this round. Call once a round."""
+        """Return the price z to quote in this round. Call this once per round."""
         if not self._dynamics.fast:
             self.announced = self.price
             return self.price
@@ -142,11 +143,11 @@ class RowPrice:
         return self.announced
 
     def in_use(self) -> bool:
-        """Whether the row counts in the scale of its agents' other rows, given z and the round before."""
+        """Return whether the row is active, and so affects the step sizes of its members' other rows."""
         return not self._dynamics.fast or self.announced > 0.0 or self.busy
 
     def update(self, load: float, shared: float, alone: float) -> float:
-        """Move the price by the excess of this round's raw demands.
+        """Update the price from the excess of this round's unscaled demands.
 
         Args:
             load: sum of A_j y_j.

@@ -1,19 +1,20 @@
-"""Price-taking agents of the network mechanisms: demand at a price, the price by excess demand.
+"""The base class of price-taking agents, and their proof of accuracy from the duality gap.
 
-PRICE-TAKING, not strategic (spec of chapters 1-3, section 5): an agent says the demand that is best if prices
-stand, and all agents of a link move its price together. Fixed points are exactly the equilibrium messages
-with s = 1: y = x*, p = lambda*, rho = r = 1. For the strategic best responses see ``strategic``.
+A price taker announces its best demand at the current prices, and all members of a link update its price by
+the excess demand. The fixed points are exactly the equilibrium messages y = x*, p = lambda*, rho = r = 1. For
+strategic agents, see ``best_responder``.
 
-With the rule ``proved`` a demand is held back, and prices answer to where demands are going (Chambolle and
-Pock's primal-dual method, preconditioned):
+The rule ``proved`` is the preconditioned primal-dual method of Chambolle and Pock. Demands take proximal
+steps, and prices respond to extrapolated demands:
 
     y_i := argmax over y of v_i(y) - P_i y - (y - y_i)^2 / (2 tau_i)
     p_l := [p_l + sigma_l (A_l (2 y - before) - c_l)]_+,  sigma_l = 1 / sum over i of |A_li| s_i tau_i
 
-with tau_i the mean of 1/|v''| over prices. Nothing in it vanishes, or grows, where a utility saturates.
+Here tau_i is the mean of 1/|v''| over prices, so step sizes neither vanish nor blow up if a utility
+saturates.
 
-An entry is a quote of the contract, followed by s, the sum of the agent's coefficients on rows in use, and
-1/|v''(y)|: what the step scaled by curvature needs (section 5b, step 2).
+A table entry is a quote followed by two numbers that determine step sizes: s, the sum of the agent's
+coefficients on active rows, and 1/|v''(y)|.
 """
 
 from __future__ import annotations
@@ -37,25 +38,26 @@ if TYPE_CHECKING:
 
     Replica = RowPrice | RingPrices | OffsetPrices
 
-# Roundings that a gap is trusted to no better than: two values of v, 1.5 units in the last place each, and P.
+# The relative rounding error of a duality gap: 1.5 ulp for each of two values of v, and 1 ulp for the price.
 ROUNDINGS = 4.0 * sys.float_info.epsilon
-# Of the spread by which the proved rule holds demands back, so much: the proof wants a product of steps below
-# 1.
+# The proximal step is shortened by this factor, because the convergence proof needs the product of the primal
+# and dual step sizes to be strictly below 1.
 HOLD = 0.99
-# The least curvature that scales a step, relative to the problem. A saturated utility's underflows to 0.
+# A relative lower bound on the curvature in step sizes, since a saturated utility's curvature underflows to
+# 0.
 _FLATTEST = 1e-150
 
 
 @dataclass(frozen=True, slots=True)
 class GapContribution:
-    """One agent's side of a proof that an allocation is near the optimum.
+    """One agent's data for proving from the duality gap that its allocation is nearly optimal.
 
     Attributes:
-        valuation: its private v.
-        price: P, the net price of a unit.
-        ideal: the amount in [0, highest] that maximises v - P amount.
-        highest: no feasible amount is larger.
-        allocation: x of that round, before the guard.
+        valuation: its private valuation v.
+        price: its net unit price P.
+        ideal: the amount in [0, highest] that maximises v(x) - P x.
+        highest: an upper bound on its feasible amounts.
+        allocation: its amount x in that round, without the rounding margin.
         precise: whether differences of v are computed without cancellation.
     """
 
@@ -67,7 +69,7 @@ class GapContribution:
     precise: bool = False
 
     def missed(self, x: float) -> float:
-        """B(x) = max over amounts of v - P amount, minus v(x) - P x; >= 0, and convex in x."""
+        """Return B(x), the surplus lost by getting x instead of the ideal amount. B is convex and >= 0."""
         v = self.valuation
         if self.precise:
             return _gain(v, x, self.ideal)[0] - self.price * (self.ideal - x)
@@ -75,20 +77,20 @@ class GapContribution:
 
     @property
     def rounding(self) -> float:
-        """What rounding may add to ``missed``, in money."""
+        """A bound on the rounding error of ``missed``, in money."""
         v = self.valuation
         size = _gain(v, self.allocation, self.ideal)[1] if self.precise else abs(v.value(self.ideal))
         return ROUNDINGS * (size + abs(self.price) * self.ideal)
 
     def holds(self, gap: float, error: float) -> bool:
-        """Whether a duality gap of the whole network proves |x - x*| <= error.
+        """Return whether the network's duality gap proves |x - x*| <= error for this agent.
 
-        The sum over agents of B_i(x_i*) is at most the gap, so B_i(x_i*) is; B_i is convex with its minimum
-        at the ideal amount, so x_i* lies between the two points where B_i passes the gap.
+        The terms B_i(x_i*) sum to at most the gap, so each is at most the gap. B_i is convex with its minimum
+        at the ideal amount, so x_i* lies between the two points where B_i equals the gap.
         """
         if self.precise and (gap == 0.0 or isinstance(self.valuation, _Indifferent)):
             return abs(self.allocation - self.ideal) <= error
-        # What is used is the guarded x, a hair below.
+        # The actual allocation is smaller by the rounding margin, which uses up some of the allowed error.
         error -= self.allocation * (1.0 - GUARD)
         low, high = self.allocation - error, self.allocation + error
         return (
@@ -99,14 +101,14 @@ class GapContribution:
 
 
 class Taker(ABC):
-    """One agent's behaviour over its contract.
+    """Base class for an agent's behaviour: choosing its quotes and updating prices.
 
     Attributes:
-        contract: the agent's side of the mechanism.
-        price: P, the net price of a unit that it faces this round.
-        demand: y of this round.
-        ideal: the same without the floor of chapter 3: the optimum need not be above it.
-        spread: 1/|v''| at y; with the rule ``proved`` tau, that of the whole range on average.
+        contract: the agent's contract.
+        price: its net unit price P in this round.
+        demand: its demand y in this round.
+        ideal: its demand without the floor of the linear mechanism, since the optimum may be below the floor.
+        spread: 1/|v''| at y; with the rule ``proved``, its mean tau over the whole range.
     """
 
     contract: NetworkContract
@@ -117,58 +119,57 @@ class Taker(ABC):
 
     @abstractmethod
     def announce(self, guess: float) -> dict[str, Quote]:
-        """This round's entries: channel -> quote, s, 1/|v''|. Call once a round.
+        """Return each channel's entry: the quote, s and 1/|v''|. Call this once per round.
 
         Args:
-            guess: rho, the agent's guess of r: that of the round before.
+            guess: the agent's guess rho of the common factor, which is the previous step's factor.
         """
 
     def read(self, tables: Tables) -> Any:
-        """What the agent needs of its tables; ``claim`` and ``update`` take it in their place."""
+        """Reduce the tables to the data that ``claim`` and ``update`` need."""
         return tables
 
     def summaries(self, tables: Tables) -> dict[str, tuple[Any, ...]]:
-        """What this agent has to tell the whole network of its links, as plain values; nothing, but for
-        Newton's prices."""
+        """Return the link summaries that this agent floods, as plain values. Only Newton prices use any."""
         return {}
 
     def accepts(self, name: str, packed: Any) -> bool:
-        """Whether a value may be what somebody tells the network of a link."""
+        """Return whether a received value is a valid link summary."""
         return False
 
     def learn(self, summaries: Mapping[str, tuple[Any, ...]]) -> None:
-        """What everybody told the network in this round; for Newton's prices."""
+        """Process the link summaries flooded in this round. Only Newton prices use them."""
         if summaries:
             raise ValueError(f"{type(self).__name__} moves prices by its own links alone")
 
     @abstractmethod
     def update(self, tables: Any) -> float:
-        """Move the prices of the own channels; the largest projected excess, relative to the capacity."""
+        """Update the agent's prices, and return the largest projected excess demand relative to capacity."""
 
     def settle(self, quotes: Quotes) -> Quotes:
-        """What the agent says in the settlement; the demands are no matter of choice.
+        """Return the quotes to send in the settlement. Changes to the demand are ignored.
 
         Args:
-            quotes: what the contract's ``settled`` makes of the step that counts.
+            quotes: the result of the contract's ``settled`` for the final step.
         """
         return quotes
 
     @abstractmethod
     def idle_value(self, tables: Any, factor: float) -> float:
-        """Price times what is left free, over the channels whose first member this agent is; >= 0."""
+        """Return the value (>= 0) of unused capacity, over channels whose first member is this agent."""
 
     def _replicas(self) -> tuple[Replica, ...]:
-        """Everything that has a state, in a fixed order."""
+        """Return the agent's price replicas, in a fixed order."""
         return ()
 
     def follow(self, dynamics: Dynamics) -> None:
-        """Go on by another rule."""
+        """Switch to another price rule."""
         self.dynamics = dynamics
         for replica in self._replicas():
             replica.follow(dynamics)
 
     def state(self) -> tuple[Any, ...]:
-        """Between two rounds; plain values."""
+        """Return the state between two rounds, as plain values."""
         return (self.demand, *(replica.state() for replica in self._replicas()))
 
     def restore(self, state: tuple[Any, ...]) -> None:
@@ -178,12 +179,13 @@ class Taker(ABC):
             replica.restore(saved)
 
     def _ask(self, price: float) -> None:
-        """Set price, demand and spread."""
+        """Set ``price``, and compute the agent's ``ideal``, ``demand`` and ``spread`` at that price."""
         valuation, contract = self.contract.valuation, self.contract
         self.price = price
         self.ideal = demand(valuation, price, 0.0, contract.highest)
         if contract.corners and not valuation.curvature(0.0):
-            # The demand of an indifferent agent never moves, but steps need a positive spread.
+            # An indifferent agent's demand is constant, but step sizes divide by ``spread``, so keep it
+            # positive.
             self.demand, self.spread = contract.lowest, contract.equal_share**2 / contract.money
             return
         if self.dynamics.held:
@@ -206,16 +208,16 @@ class Taker(ABC):
         self.spread = 1.0 / curvature
 
     def claim(self, tables: Any, least: float) -> tuple[GapContribution, float]:
-        """What a proof that this round's allocation is accurate needs of this agent, and its part of the gap.
+        """Return the agent's data for this round's accuracy proof, and its contribution to the duality gap.
 
-        The prices z bound the best welfare W* from above by sum max(v_i - P_i x) + sum z_l c_l. The
-        allocation is feasible, so W* is at least its welfare. The difference, the duality gap, is the sum
-        over agents of what each one misses and what its links leave idle; rounding errors are included. It
-        is taken at the factor without guard, or the guard would be all that can be seen near the end.
+        The optimal welfare is at most sum max(v_i - P_i x) + sum z_l c_l, and at least the welfare of the
+        current feasible allocation. The difference is the duality gap. It is the sum over agents of lost
+        surplus, the value of unused capacity, and a bound on rounding errors. It uses the factor without the
+        rounding margin, which would otherwise dominate near convergence.
 
         Args:
-            tables: of this round, or what ``read`` makes of them.
-            least: the least limit of the network.
+            tables: this round's tables, or the result of ``read``.
+            least: the smallest limit of any link in the network.
         """
         factor = self.contract.exact(least)
         x = self.contract.allocation(tables, factor)

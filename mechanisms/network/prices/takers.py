@@ -1,4 +1,4 @@
-"""Which agent plays over a contract: one class for every mechanism and kind of rule."""
+"""Select the agent class for a given mechanism and price rule."""
 
 from __future__ import annotations
 
@@ -28,15 +28,15 @@ def taker(
     dynamics: Dynamics,
     routes: Mapping[str, Mapping[AgentId, Mapping[str, float]]] | None = None,
 ) -> Taker:
-    """The agent over a contract: a price-taking one, or with the rule "strategic" one of ``responder``.
+    """Create the behaviour for a contract: a price taker, or a best responder for the rule "strategic".
 
     Args:
-        contract: its side of the mechanism.
-        dynamics: the rule.
-        routes: with the rule "newton", but in multicast: own channel -> member -> that member's links or
-            rows and its coefficients there.
+        contract: the agent's contract.
+        dynamics: the price rule.
+        routes: channel -> member -> that member's coefficient on each of its links or rows. The rule "newton"
+            needs this, except in multicast.
     Raises:
-        ValueError: for "newton" without the routes that it needs.
+        ValueError: if ``routes`` is needed but missing.
     """
     if dynamics.rule == "newton":
         if isinstance(contract, MulticastContract):

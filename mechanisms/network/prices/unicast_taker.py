@@ -1,4 +1,4 @@
-"""A flow that takes prices as given (chapter 1): see ``taker``."""
+"""The price-taking agent of the unicast mechanism; see ``taker`` for the dynamics."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 class UnicastTaker(Taker):
-    """A flow."""
+    """A price-taking unicast flow."""
 
     contract: UnicastContract
 
@@ -28,7 +28,7 @@ class UnicastTaker(Taker):
         self.prices = {name: RowPrice(dynamics, link.capacity) for name, link in contract.links.items()}
 
     def announce(self, guess: float) -> dict[str, Quote]:
-        """(y, p, rho, s, 1/|v''|) on every link."""
+        """Return each link's entry: (y, p, rho, s, 1/|v''|)."""
         own = {name: link.coefficients[self.contract.me] for name, link in self.contract.links.items()}
         z = {name: price.announce() for name, price in self.prices.items()}
         self._ask(math.fsum(a * z[name] for name, a in own.items()))
@@ -37,11 +37,11 @@ class UnicastTaker(Taker):
         return {name: (self.demand, z[name], rho, count, self.spread) for name in own}
 
     def read(self, tables: Tables) -> dict[str, LinkSums]:
-        """Sums are all that a flow needs."""
+        """Reduce each link's table to its sums."""
         return self.contract.read(tables)
 
     def update(self, tables: Seen) -> float:
-        """Every link's price by its excess."""
+        """Update each link's price by its excess demand, and return the largest residual."""
         worst = 0.0
         for name, link in self.contract.links.items():
             sums = self.contract.sums(name, tables)
@@ -50,7 +50,7 @@ class UnicastTaker(Taker):
         return worst
 
     def idle_value(self, tables: Seen, factor: float) -> float:
-        """z (c - r Y) of the links that this agent leads."""
+        """Return the value z (c - r Y) of unused capacity, over links whose first member is this agent."""
         announced = {name: price.announced for name, price in self.prices.items()}
         return left_idle(self.contract, announced, tables, factor)
 
@@ -59,7 +59,7 @@ class UnicastTaker(Taker):
 
 
 def left_idle(contract: UnicastContract, prices: Mapping[str, float], tables: Seen, factor: float) -> float:
-    """z (c - r Y), >= 0, summed over the links that the agent of the contract leads, z at ``prices``."""
+    """Return the value of unused capacity at ``prices``, over links whose first member is this agent."""
     return math.fsum(
         prices[name] * max(0.0, link.capacity - factor * contract.sums(name, tables).load)
         for name, link in contract.links.items()
