@@ -14,6 +14,7 @@ from vicinal.interface.checks import (
     inapplicable,
     measured,
     shown,
+    unchecked,
 )
 from vicinal.mechanisms.maxmin.deviations import amounts, reports_of
 from vicinal.mechanisms.trading import optimum
@@ -102,13 +103,16 @@ def laws(found: Result) -> Iterator[Check]:
     yield shown(name, found.welfare, f"{found.optimal_welfare:.9g} at most", group=group)
     yield measured(EFFICIENCY, found.off, limit, text, group=group)
     group = "guarantees"
-    yield measured(
-        DEVIATION,
-        found.gain,
-        limit,
-        "largest gain from reporting one extra link; there must be none",
-        group=group,
-    )
+    if any(component.unheard for component in found.components) and found.gain <= limit:
+        yield unchecked(DEVIATION, "some agents took part but reported no result")
+    else:
+        yield measured(
+            DEVIATION,
+            found.gain,
+            limit,
+            "largest gain from reporting one extra link; there must be none",
+            group=group,
+        )
     yield measured(
         FEASIBILITY,
         found.overshoot,
