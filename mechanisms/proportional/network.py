@@ -100,12 +100,17 @@ def sending(part: AgentConfig, resume: Any = None, claim: Claim | None = None) -
         _edge(part, routes, accuracy) if own["role"] == RESOURCE else _player(part, routes, claim, accuracy)
     )
     result = yield from together(lambda _: main, lambda _: counters(routes.diameter))
-    if safeguarded and result.play_rounds != stopping.get("max_rounds"):
+    if safeguarded:
         # The counters stop play when every agent has converged or given up. Find out which it was.
         (gave_up,) = yield from maximum((float(not result.satisfied),), routes.diameter)
         if gave_up:
-            why = f"the prices of edges made no progress in {_WINDOW * _PATIENCE} rounds"
-            return replace(result, satisfied=False, stalled=f"{why}; try a larger stopping.tolerance")
+            why = "the prices of edges made no progress, or did not stay converged"
+            if result.play_rounds == stopping.get("max_rounds"):
+                why = (
+                    f"the prices of edges did not converge within stopping.max_rounds = {result.play_rounds}"
+                )
+            advice = "try a larger stopping.tolerance, or capacities closer to the flow on parallel routes"
+            return replace(result, satisfied=False, stalled=f"{why}; {advice}")
     return result
 
 

@@ -62,7 +62,7 @@ class MarketSection(Section):
     )
     players: dict[AgentId, PlayerSection] = Field(
         default_factory=dict,
-        description="a table of players, each with a valuation or a cost; replaces randomly generated players",
+        description="a table of players, each with a valuation or a cost; replaces random players",
     )
 
 

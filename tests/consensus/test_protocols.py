@@ -176,7 +176,7 @@ def test_a_free_run_over_a_network_with_loss_ends_with_the_right_result(primitiv
 
 
 def test_a_primitive_that_needs_rounds_is_refused_in_free_mode():
-    with pytest.raises(ValueError, match="tree is right in rounds mode only"):
+    with pytest.raises(ValueError, match="tree is correct in rounds mode only"):
         consensus_freely(part("n00", {"primitive": "tree"}))
 
 
@@ -218,7 +218,7 @@ def test_drawn_values_come_from_the_seed_and_load_again(tmp_path):
         (
             "consensus-trimmed-12",
             'topology={generator="ring", agents=12}',
-            "not 5-robust: nobody in {a00} hears 5",
+            "not 5-robust: no agent in {a00} has 5",
         ),
         ("consensus-trimmed-12", "mechanism.f=-1", "mechanism.f: got -1; expected a whole number"),
         ("consensus-trimmed-12", "stopping={}", "stopping.max_rounds: missing"),

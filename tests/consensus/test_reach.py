@@ -53,7 +53,7 @@ def test_a_scenario_with_a_diameter_that_is_too_small_is_refused():
         load_scenario(PATH, ["mechanism.diameter=29"])
     with pytest.raises(ScenarioError, match=r"mechanism\.diameter: got 0"):
         load_scenario(PATH, ["mechanism.diameter=0"])
-    with pytest.raises(ScenarioError, match="what is to be found"):
+    with pytest.raises(ScenarioError, match="computes the diameter"):
         load_scenario(PATH, ["mechanism.primitive=diameter", "mechanism.diameter=30"])
 
 

@@ -172,7 +172,7 @@ def test_a_claim_that_is_not_proved_is_refused():
     from vicinal.runner.errors import UserError
 
     steep = ["mechanism.guarantee=true", 'environment.costs=[{form="linear", slope=0.2}]']
-    with pytest.raises(UserError, match="the cost of supplier s0 rises from the first unit on"):
+    with pytest.raises(UserError, match="the cost of supplier s0 has the positive slope 0.2 at 0"):
         play(LOG, steep)
     hollow = ["mechanism.guarantee=true", 'environment.costs=[{form="power", factor=1, exponent=1.5}]']
     with pytest.raises(UserError, match="has a concave slope"):
@@ -191,7 +191,7 @@ class Cost:
     ("value", "slope", "said"),
     [
         ("s*s", "2*s", None),
-        ("1 + s*s", "2*s", r"value\(0\) is 1.0; expected 0: who supplies nothing has no cost"),
+        ("1 + s*s", "2*s", r"value\(0\) is 1.0; expected 0: supplying nothing must cost nothing"),
         ("s**0.5", "0.5/(s+1e-9)**0.5", "expected a convex curve"),
         ("-s", "-1.0", "expected a strictly increasing curve"),
         ("s*s", "3*s", "expected slope.x. to be the derivative"),
@@ -276,5 +276,5 @@ def test_the_largest_bids_of_liars_overflow_nothing():
 
     assert Market(2, 10.0).price(65_536 * LARGEST) < float("inf")
     assert Market(2, 10.0).price(2.0**1000) < float("inf")
-    with pytest.raises(ScenarioError, match="a first unit is worth or costs 1e\\+30"):
+    with pytest.raises(ScenarioError, match="the slope at 0 is 1e\\+30"):
         load_scenario(LOG, ['environment.valuations=[{form="log", weight=1.0, scale=1e-30}]'])

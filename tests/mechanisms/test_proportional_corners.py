@@ -111,13 +111,13 @@ def test_capacities_in_any_unit_give_mutual_best_responses(tmp_path, name):
     assert max(rounds) - min(rounds) <= 1
 
 
-def assert_all_stalled(out):
+def assert_all_stalled(out, reason="no progress"):
     accounts = gather(out).accounts.values()
     ((_, satisfied, why),) = {
         (a["rounds"], a["result"]["satisfied"], a["result"]["stalled"]) for a in accounts
     }
     assert not satisfied
-    assert "no progress" in why
+    assert reason in why
 
 
 @pytest.mark.parametrize("more", [{}, {"name": GOSSIP, "sums": "tree"}])
@@ -130,6 +130,12 @@ def test_stuck_edge_prices_stall(tmp_path, monkeypatch):
     monkeypatch.setattr(IncrementalPricing, "hear", lambda self, excess: None)
     trade(tmp_path / "r", [buyer(1), seller(1), seller(1)], NETWORK)
     assert_all_stalled(tmp_path / "r")
+
+
+def test_the_round_limit_of_a_network_is_reported(tmp_path, monkeypatch):
+    monkeypatch.setattr("vicinal.mechanisms.proportional.network_mechanism.MOST_ROUNDS", 5)
+    trade(tmp_path / "r", [buyer(1), seller(1), seller(1)], NETWORK)
+    assert_all_stalled(tmp_path / "r", "within stopping.max_rounds = 5")
 
 
 @pytest.mark.parametrize("excess", [1.0, -1.0])

@@ -116,14 +116,14 @@ def test_flows_are_as_large_as_they_can_be_and_answers_the_best(capacities, othe
     [
         (lambda env: env["players"].pop("a-1"), r"edges.a: one supplier, .* expected at least 2"),
         (lambda env: env["players"]["q"].update(sink="x"), r'players.q.sink: got "x", the source'),
-        (lambda env: env["players"]["q"].update(source="z", sink="x"), r"no way leads from z to x"),
+        (lambda env: env["players"]["q"].update(source="z", sink="x"), r"no route leads from z to x"),
         (
             lambda env: env["players"]["q"].update(sink="w"),
             r'players.q.sink: got "w"; expected one of x, y, z',
         ),
-        (lambda env: env["players"]["a-1"].pop("edge"), r"players.a-1.edge: missing; .* this is a supplier"),
+        (lambda env: env["players"]["a-1"].pop("edge"), r"players.a-1.edge: missing; .* is a supplier"),
         (lambda env: env["players"]["a-1"].update(sink="x"), r"players.a-1.sink: given"),
-        (lambda env: env["edges"].update(c=["z", "x"]), r"edges.c: is on no consumer's way"),
+        (lambda env: env["edges"].update(c=["z", "x"]), r"edges.c: is on no consumer's route"),
     ],
 )
 def test_a_mistake_on_a_network_is_named(tmp_path, change, said):
