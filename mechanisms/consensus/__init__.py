@@ -1,4 +1,4 @@
-"""Agents that agree on a number: a primitive of gossip as a run of its own."""
+"""The consensus mechanism, which runs a single gossip primitive on the agents' private values."""
 
 FAMILIES = {"consensus": "mechanism:Consensus"}
 ENVIRONMENTS = {"consensus": "environment:PrivateValues"}

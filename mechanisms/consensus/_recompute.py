@@ -19,9 +19,9 @@ if TYPE_CHECKING:
 
 
 def recompute(evidence: RecordedRun) -> Iterator[ExpectedField]:
-    """Yield the fields that the primitive gives on the scenario's graph and values.
+    """Yield the expected result fields for the scenario's graph and values.
 
-    The values of all primitives but trimmed averaging are left to the line ``efficiency``.
+    The computed value is included only for trimmed averaging. The ``efficiency`` check covers the others.
     """
     game = evidence.loaded.game()
     primitive = game.rules["primitive"]
@@ -52,7 +52,7 @@ def _setup_rounds(rules: Rules, diameter: int) -> int:
 
 
 def _build_tree(graph: nx.DiGraph) -> dict[str, dict[str, Any]]:
-    """Return each agent's place in the breadth-first tree in which the smallest id wins every tie."""
+    """Return each agent's position in the breadth-first tree, with ties broken by the smallest id."""
     root = min(graph)
     hops = nx.single_source_shortest_path_length(graph, root)
     places = {i: {"root": root, "parent": None, "height": 0} for i in graph}

@@ -1,4 +1,4 @@
-"""What agents play in a consensus run, in the form of all lives."""
+"""Protocol entry points for consensus runs, with the signature that all mechanisms share."""
 
 from __future__ import annotations
 
@@ -14,10 +14,10 @@ __all__ = ["consensus", "consensus_freely"]
 
 
 def consensus(part: AgentConfig, resume: Any = None) -> Protocol:
-    """As ``vicinal.node.consensus.run``, which has no snapshots: it is replayed from the start.
+    """Return the consensus protocol. It takes no snapshots, so a restarted agent replays its log.
 
     Raises:
-        ValueError: if there is one.
+        ValueError: if ``resume`` is a snapshot.
     """
     if resume is not None:
         raise ValueError("consensus takes no snapshots of its own; it is replayed from the start")

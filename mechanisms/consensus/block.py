@@ -1,8 +1,7 @@
-"""Many agents of a consensus run as one program.
+"""Vectorised consensus, which runs many agents as one generator.
 
-It measures and returns what ``consensus`` does for each of them, bit for bit. The survey is a census, and
-averages are computed as arrays. Exact primitives, which take few rounds, and trimmed averaging are played by
-the agents' own protocols, one by one.
+Measurements and results are bit-identical to those of ``consensus``. Discovery uses ``census``, and averages
+use arrays. The exact primitives, which take few rounds, and trimmed averaging run each agent's own protocol.
 """
 
 from __future__ import annotations
@@ -37,13 +36,14 @@ IN_ARRAYS = ("ratio", "metropolis", "flow")
 
 
 def fits(part: AgentConfig) -> bool:
-    """Whether this program plays by these public rules: not if the survey itself is what is recorded, nor an
-    agent that is left alone."""
+    """Return whether the agent can be vectorised. Isolated agents cannot, nor can the ``diameter`` primitive,
+    which records discovery itself.
+    """
     return bool(part.rules["primitive"] != "diameter" and part.in_neighbours)
 
 
 def longest(part: AgentConfig, agents: int) -> int:
-    """See ``vicinal.interface.registry.longest``."""
+    """Estimate the size of the agent's largest message; see ``vicinal.interface.registry.longest``."""
     entry = len(part.agent) + 16 + 16 * len(part.private["value"])
     if part.rules["primitive"] in ("set", "diameter") or "diameter" in part.rules:
         return 600 + agents * entry
@@ -52,13 +52,13 @@ def longest(part: AgentConfig, agents: int) -> int:
 
 
 def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
-    """Play agents as ``consensus`` would.
+    """Run a group of agents with the same results as ``consensus``.
 
     Args:
-        parts: member -> what it knows; the public rules are some that ``fits``.
+        parts: the configuration of each agent. ``fits`` must accept all of them.
     Raises:
-        Misaligned: if members stop in different rounds.
-        ValueError, DiameterTooSmall, NotRobust: as ``consensus``.
+        Misaligned: if the agents stop in different rounds.
+        ValueError, DiameterTooSmall, NotRobust: in the same cases as ``consensus``.
     """
     parts = dict(sorted(parts.items()))
     first = next(iter(parts.values()))
@@ -86,7 +86,7 @@ def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
 def _averaging(
     parts: Mapping[AgentId, AgentConfig], edges: Edges, agents: int, diameter: int, bounds: Bounds
 ) -> Block:
-    """An average beside its stopping rule."""
+    """Run an averaging primitive together with its stopping rule."""
     first = next(iter(parts.values()))
     primitive, stopping, rule = first.contract["primitive"], first.contract["stopping"], run.rule_of(first)
     x = np.array([finite_input(run.primitive_of(part)[1][0]) for part in parts.values()])
@@ -128,7 +128,7 @@ def _averaging(
         )
         beside = {j: outside[j].body[1] for j in edges.outside}
         told = {(i, j): pair[0] for j in edges.outside for i, pair in outside[j].to.items()}
-        with np.errstate(all="ignore"):  # both branches of a choice are computed
+        with np.errstate(all="ignore"):  # np.where also evaluates the branch that it discards
             if rule == "windows":
                 over = side.hear(main.report, beside, round_)
             else:

@@ -1,4 +1,4 @@
-"""Consensus scenarios: what their sections mean together, the draws, and what the graph must be."""
+"""Validation of consensus scenarios and their graphs, and generation of the private values."""
 
 from __future__ import annotations
 
@@ -26,17 +26,18 @@ if TYPE_CHECKING:
     from vicinal.topologies.model import Scenario
 
 AVERAGES = ("ratio", "metropolis", "flow", "trimmed")
-# What sums up along links in both directions, and is wrong where they have one.
+# These primitives need edges in both directions and give wrong results on directed graphs.
 UNDIRECTED = ("ratio", "metropolis", "flow", "tree", "set")
-# Agents for whom a given diameter is held against the graph before a run: a second. More find out themselves.
+# A given diameter is verified before the run for up to this many agents, which takes about a second. On
+# larger graphs only the agents verify it.
 MOST_MEASURED = 2000
 
 
 def check_rules(spec: Scenario) -> None:
-    """Whether the sections of a consensus scenario belong together.
+    """Check that the sections of a consensus scenario are consistent.
 
     Raises:
-        Invalid: naming the key that does not.
+        Invalid: naming the offending key.
     """
     environment, mechanism = spec.environment, spec.mechanism
     if spec.utilities != QuadraticFamily():
@@ -90,11 +91,11 @@ def check_rules(spec: Scenario) -> None:
 
 
 def check_graph(spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
-    """Whether the primitive is right on this graph.
+    """Check that the primitive is correct on this graph.
 
     Raises:
-        Invalid: for directed edges where both directions are needed, for a graph that cannot bear the liars
-            it is to bear, with the cut that shows it, and for a diameter that is less than the graph's.
+        Invalid: if the primitive needs an undirected graph, if the graph cannot tolerate ``f`` Byzantine
+            agents (the message shows a cut), or if the given diameter is too small.
     """
     mechanism = spec.mechanism
     if directed and mechanism.primitive in UNDIRECTED:
@@ -123,7 +124,7 @@ def check_graph(spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
 
 
 def robustness(f: int, graph: nx.DiGraph) -> tuple[int, tuple[Cut | None, bool]]:
-    """The robustness that trimmed averaging needs for ``f`` liars, and what ``find_cut`` says of it."""
+    """Return the robustness needed for ``f`` Byzantine agents, and the result of ``find_cut`` for it."""
     need = 2 * f + 1
     return need, find_cut({agent: sorted(graph.successors(agent)) for agent in graph}, need)
 
@@ -131,9 +132,9 @@ def robustness(f: int, graph: nx.DiGraph) -> tuple[int, tuple[Cut | None, bool]]
 def draw_values(
     environment: ConsensusEnvironment, agents: Sequence[str], seed: int
 ) -> dict[str, dict[str, Any]]:
-    """One private value per agent, ``{"family": "value", "value": [numbers]}``.
+    """Return each agent's private input, ``{"family": "value", "value": [numbers]}``.
 
-    Drawn ones come from ``numpy.random.default_rng(seed)``, agents ascending, one number each.
+    Random values come from ``numpy.random.default_rng(seed)``, one per agent in order of id.
 
     Raises:
         Invalid: for unknown agents, agents without a value, and values of different lengths.
@@ -157,7 +158,7 @@ def draw_values(
 
 
 def contract(spec: Scenario) -> dict[str, Any]:
-    """The public rules of a consensus run; ``rho``, ``f``, ``diameter``, ``max_rounds`` only where given."""
+    """Return the public rules. ``rho``, ``f``, ``diameter`` and ``max_rounds`` appear only if set."""
     mechanism, stopping = spec.mechanism, spec.stopping
     optional = ("rho", "f", "diameter")
     extra = {key: value for key in optional if (value := getattr(mechanism, key)) is not None}
@@ -186,7 +187,7 @@ def _has_relative_tolerance(spec: Scenario) -> bool:
 
 
 class PrivateValues(Environment):
-    """One or several numbers an agent, which nobody else is told."""
+    """An environment in which each agent holds one or more private numbers."""
 
     kind = "consensus"
     agent_table = "environment.values"
@@ -194,16 +195,17 @@ class PrivateValues(Environment):
     mechanism = "consensus"
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
-        """Drawn or given."""
+        """Return each agent's values, either sampled or as listed in the scenario."""
         return environment.draw_values(spec.environment, tuple(graph), spec.seed)
 
     def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
-        """Agent by agent."""
+        """Return scenario sections that list every agent's values explicitly."""
         sections = {"environment": {"kind": self.kind, "values": {i: o["value"] for i, o in own.items()}}}
-        if environment._has_relative_tolerance(spec):  # written out, it would be read back as absolute
+        # Omit the default tolerance: an explicit one would be read back as absolute.
+        if environment._has_relative_tolerance(spec):
             sections["stopping"] = spec.stopping.model_dump(exclude_none=True, exclude={"tolerance"})
         return sections
 
     def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
-        """The value."""
+        """Return a heading and the agent's value for display."""
         return "[environment.values]  private", {"value": own["value"]}

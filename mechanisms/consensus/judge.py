@@ -1,4 +1,4 @@
-"""How a consensus run ended, judged against what somebody who knows all values would say."""
+"""Compare the results of a consensus run with the centrally computed values."""
 
 from __future__ import annotations
 
@@ -20,35 +20,36 @@ if TYPE_CHECKING:
     from vicinal.interface.game import FinishedRun, Rules
     from vicinal.runner.judge.result import Result
 
-# Of a network that fell apart, a line each.
+# The most connected components that get their own line in the output.
 PARTS = 8
-# Averages whose every estimate is a mean of inputs with weights >= 0, whatever the round.
+# Primitives whose estimates are convex combinations of the inputs in every round.
 CONVEX = ("ratio", "metropolis", "trimmed")
-# What rounding may carry such a mean beyond its inputs, relative to the largest of them.
+# Allowed rounding error of a convex combination, relative to the largest input.
 ROUNDING = 1e-12
 
 
 def judge(run: FinishedRun) -> dict[str, Any]:
-    """Compare what the agents found with the truth, in each part of the network by itself.
+    """Compare the agents' values with the exact ones, separately in each connected component.
 
     Returns:
-        primitive: which one.
-        primitive_rounds: its rounds (or ticks) among all.
-        values: agent -> what it found; empty if it never had an estimate.
-        expected: what it should have found; where the network fell apart, in the largest part.
-        expected_in: likewise in each of ``components``; [] of one without a result.
-        inputs_in: trimmed averaging: the smallest and the largest input in each of ``components``; else [].
-        error: largest |found - expected| (trimmed averaging: distance from the range of the inputs); None if
-            some agent found nothing.
-        spread: largest minus smallest value found in a part of the network, over coordinates; None likewise.
-        identical: whether all agents of a part hold the same bits.
-        exact: whether the primitive promises that.
-        tolerance: the promised bound on ``error``; 0 for exact primitives.
-        diameters: that agents found, if one of them is wrong.
-        beyond: how far a recorded estimate was beyond all inputs, relative to the largest of them; None for
-            what is no mean of inputs in every round, or without a record.
-        rounds_to_tolerance: rounds of the primitive until every estimate was within ``tolerance`` of the mean
-            for the first time; None for what is no average of all, or without a complete record.
+        primitive: the name of the primitive.
+        primitive_rounds: the rounds (or ticks) spent in the primitive itself.
+        values: each agent's value; empty if it never had an estimate.
+        expected: the exact value for the largest component.
+        expected_in: the exact value for each of ``components``; [] for one without a result.
+        inputs_in: for trimmed averaging, the smallest and largest input of each component; otherwise [].
+        error: the largest absolute error, or for trimmed averaging the distance from the range of the inputs.
+            None if an agent has no value.
+        spread: the largest difference between two agents of a component in any coordinate. None if an agent
+            has no value.
+        identical: whether the values are bit-identical within each component.
+        exact: whether the primitive guarantees identical values.
+        tolerance: the guaranteed bound on ``error``; 0 for exact primitives.
+        diameters: the diameters that agents reported, if any of them is wrong.
+        beyond: the largest distance of a recorded estimate from the range of the inputs, relative to the
+            largest input. None without a record, or if estimates need not be convex combinations.
+        rounds_to_tolerance: the rounds of the primitive until all estimates were first within ``tolerance``
+            of the mean. None without a complete record, or if the run does not average over all agents.
     """
     rules, results, parts = run.game.rules, run.results, run.finished_components
     primitive = rules["primitive"]
@@ -93,7 +94,7 @@ def judge(run: FinishedRun) -> dict[str, Any]:
 
 
 def _tolerance(rules: Rules, low: float, high: float) -> float:
-    """Return the promised absolute error for inputs between ``low`` and ``high``."""
+    """Return the guaranteed absolute error for inputs between ``low`` and ``high``."""
     if rules["primitive"] in (*EXACT, "trimmed"):
         return 0.0
     tolerance = float(rules["stopping"]["tolerance"])
@@ -127,13 +128,13 @@ def _converged(run: FinishedRun, found: dict[str, Any]) -> int | None:
     if not close.any():
         return None
     first = int(rounds[np.argmax(close)])
-    # What an agent says in a round is recorded with the round before, which it has just heard.
+    # An estimate sent in one round is recorded under the previous round, which produced it.
     before = max(part.rounds or 0 for part in run.finished_components) - int(found["primitive_rounds"])
     return first + 1 - before
 
 
 def laws(found: Result) -> Iterator[Check]:
-    """The result is as accurate, and as equal among agents, as the primitive promises."""
+    """Yield the checks of accuracy and agreement that the primitive guarantees."""
     group, loose = f"{found.primitive} compared with the exact value", bool(found.inputs_in)
     value = "an agent has no value" if found.error is None else f"{found.error:.1e}"
     promised = "must be exact" if not found.tolerance else f"tolerance {found.tolerance:.1e}"
@@ -172,7 +173,7 @@ def laws(found: Result) -> Iterator[Check]:
 
 
 def _found(found: Result, group: str) -> Iterator[Check]:
-    """What was found and what should have been; where the network fell apart, in each part."""
+    """Yield output lines with the computed and the expected value of each component."""
     word, wanted = ("inputs from", found.inputs_in) if found.inputs_in else ("expected", found.expected_in)
     parts = [
         (part, own) for part, own in zip(found.components, wanted, strict=False) if own and part.reported
@@ -200,7 +201,7 @@ def _range(expected: list[float], word: str) -> str:
 
 
 def targets(found: Result) -> dict[str, list[float]]:
-    """Agent -> what it should have found, in its own part of the network."""
+    """Return each agent's expected value, which depends on its connected component."""
     if not found.expected_in:
         return dict.fromkeys(found.values, found.expected)
     parts = zip(found.components, found.expected_in, strict=True)

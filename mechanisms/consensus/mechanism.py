@@ -1,4 +1,4 @@
-"""Private values as an environment, and one primitive of gossip on them as a family."""
+"""The mechanism class for consensus runs."""
 
 from __future__ import annotations
 
@@ -22,13 +22,13 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.recorded_run import RecordedRun
     from vicinal.runner.judge.result import Result
 
-# Those that count agents, and have no estimate on the way.
+# Primitives that have no intermediate estimate. They record how many agents they have counted instead.
 COUNTED = ("set", "tree")
 EXTREMA = ("minimum", "maximum", "diameter")
 
 
 class Consensus(Mechanism):
-    """Minimum, maximum, sums and means by messages to neighbours."""
+    """A mechanism that computes a minimum, maximum, sum or mean by messages between neighbours."""
 
     outcome = OutcomeSpec(allocation=None, payment=None, extra=(Column("value", "values"),))
     name = "consensus"
@@ -38,7 +38,7 @@ class Consensus(Mechanism):
     protocols: ClassVar[Mapping[str, str]] = {
         "rounds": "",
         "free": "",
-    }  # ``mechanisms.registry`` has them by name
+    }  # ``interface.registry`` finds the protocols by the mechanism's name
     agreed = ("primitive", "rounds")
     not_applicable: ClassVar[Mapping[str, str]] = {
         NASH: "consensus is not a game, so it has no equilibrium",
@@ -53,8 +53,10 @@ class Consensus(Mechanism):
     rules = staticmethod(environment.contract)
 
     def forecast(self, game: Game, *, thorough: bool = False) -> Precheck | None:
-        """Of trimmed averaging whether the graph bears the liars. One that does not is no scenario at all; of
-        some nobody can tell."""
+        """Warn if the graph's robustness for trimmed averaging could be neither proved nor refuted.
+
+        A graph that is provably not robust is already refused when the scenario is loaded.
+        """
         rules = game.rules
         if rules["primitive"] != "trimmed" or not rules["f"]:
             return None
@@ -76,22 +78,22 @@ class Consensus(Mechanism):
     checks = later("vicinal.mechanisms.consensus.judge:laws")
 
     def verify(self, evidence: RecordedRun) -> Iterator[Check]:
-        """Recompute the agents' results, and judge again."""
+        """Recompute the agents' results and evaluate the checks again."""
         from vicinal.mechanisms.consensus._recompute import recompute
 
         yield compare_fields(evidence.results, recompute(evidence))
         yield from self.checks(evidence.judged())
 
     def silent(self, rules: Rules) -> bool:
-        """Exact primitives measure nothing."""
+        """Return True: an exact primitive may finish without recording anything."""
         return True
 
     def upgraded(self, found: Mapping[str, Any]) -> dict[str, Any]:
-        """Rounds of play had a name of their own."""
+        """Add ``play_rounds``, which older results stored only as ``primitive_rounds``."""
         return {"play_rounds": found["primitive_rounds"], **found}
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
-        """Estimates on the way, or how many agents somebody has counted; and how far agents are from rest."""
+        """Yield the quantities to display: estimates or counts of agents, and residuals."""
         from vicinal.mechanisms.consensus.judge import targets
 
         several = len(found.components) > 1
@@ -107,7 +109,7 @@ class Consensus(Mechanism):
         yield Quantity("residual", "residuals", "Residuals", "unit of the values", log=True)
 
     def target(self, game: Game) -> Quantity | None:
-        """The truth; of the diameter, which nobody has measured, and of trimmed averaging there is none."""
+        """Return the exact value, or None for the diameter (not yet computed) and trimmed averaging."""
         from vicinal.node.consensus.expected import ConsensusProblem
 
         primitive = game.rules["primitive"]

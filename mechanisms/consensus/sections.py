@@ -1,4 +1,4 @@
-"""The sections of a scenario in which agents agree on a number."""
+"""The scenario sections of a consensus run."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def _values(value: Any) -> str:
 
 
 class ConsensusEnvironment(Section):
-    """Private values, one or several numbers an agent, and something that all of them want to know of all."""
+    """The [environment] section: one or more private numbers per agent."""
 
     kind: Literal["consensus"] = Field(description="the name of an environment")
     values: Annotated[
@@ -39,7 +39,7 @@ class ConsensusEnvironment(Section):
 
 
 class ConsensusMechanism(Section):
-    """One primitive of gossip as a run of its own (docs/consensus.md)."""
+    """The [mechanism] section: the gossip primitive to run and its options (docs/consensus.md)."""
 
     name: Literal["consensus"] = Field(description="the name of a mechanism")
     primitive: Literal[

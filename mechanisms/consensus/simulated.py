@@ -1,4 +1,4 @@
-"""Consensus in simulation: how a run is drawn, and what its results promise."""
+"""Random consensus instances for ``vicinal simulate``, and the checks of their results."""
 
 from __future__ import annotations
 
@@ -21,9 +21,9 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.goods.simulated import Records
     from vicinal.node.protocol import AgentConfig, AgentId, Say
 
-# Estimates of one run differ from exact arithmetic by the roundings of some hundred rounds.
+# Allowance for the rounding error that estimates accumulate over a few hundred rounds.
 ROUNDING = 1e-9
-# What a sum over links may be off, relative to its terms.
+# Allowed error of a sum over links, relative to the size of its terms.
 BALANCED = 1e-9
 
 
@@ -66,7 +66,7 @@ def _free_consensus(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[
 def consensus(
     parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
 ) -> Iterator[str]:
-    """The value is the true one: exactly where that is promised, else within the tolerance."""
+    """Yield a violation if an exact result is wrong, or an average is outside the tolerance."""
     rules = next(iter(parts.values())).contract
     primitive = rules["primitive"]
     columns = list(zip(*(parts[i].utility["value"] for i in parts), strict=True))
@@ -92,7 +92,7 @@ def consensus(
 def free_consensus(
     parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
 ) -> Iterator[str]:
-    """The same in free mode."""
+    """Yield the violations of an asynchronous run: wrong values, size, diameter or stop round."""
     yield from consensus(parts, results, records)
     first = next(iter(results.values()))
     if (first.agents, first.diameter) != (len(parts), diameter(parts)):
@@ -102,7 +102,7 @@ def free_consensus(
 
 
 def averages(parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any]) -> Iterator[str]:
-    """Whoever is satisfied has a mean within the tolerance."""
+    """Yield a violation if agents report convergence but their estimates are outside the tolerance."""
     rules = next(iter(parts.values())).contract
     primitive = rules["primitive"]
     values = [parts[i].utility["value"][0] for i in parts]
@@ -110,7 +110,7 @@ def averages(parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any
     if len({results[i].satisfied for i in parts}) != 1:
         yield f"{primitive}: only some agents had converged when they stopped"
     if not all(results[i].satisfied for i in parts):
-        return  # ended by max_rounds, and says so
+        return  # max_rounds ended the run, and the agents did not claim convergence
     estimates = [value[0] for value in found.values() if value]
     if len(estimates) != len(parts):
         yield f"{primitive}: converged without an estimate"
@@ -120,8 +120,8 @@ def averages(parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any
     else:
         mean, limit = math.fsum(values) / len(values), _tolerance(dict(rules), min(values), max(values))
         rounding = ROUNDING * 0.5 * (max(values) - min(values))
-        # Chebyshev's two-step recursion and flows are not monotone: what was within the tolerance when it
-        # was asked may be a little further apart when all stop.
+        # Chebyshev acceleration and flow updating are not monotone. Estimates that were within the tolerance
+        # when tested may be slightly further apart when the agents stop.
         slack = (
             1.0 if primitive == "ratio" or (rules.get("rho") is None and primitive == "metropolis") else 4.0
         )
@@ -134,7 +134,7 @@ def averages(parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any
 
 
 def balance(part: AgentConfig, say: Say) -> str | None:
-    """Ratio consensus, section 3.1: y + sum S - sum RS = x, and the same for z, at every instant."""
+    """Check the invariant of ratio consensus: y + sum S - sum RS = x, and likewise for z."""
     if part.rules["primitive"] != "ratio" or say.snapshot is None:
         return None
     y, z, _, _, _, _, links = say.snapshot[0][2]
@@ -149,7 +149,7 @@ def balance(part: AgentConfig, say: Say) -> str | None:
 
 
 WORKLOADS: Mapping[str, Workload] = {
-    # A graph of few is not robust, so nobody may leave where liars are borne.
+    # No agent may leave during trimmed averaging, because a smaller graph may not be robust.
     "rounds": Workload(
         _consensus, consensus, directed=True, may_lose=lambda rules: rules["primitive"] != "trimmed"
     ),
