@@ -1,6 +1,6 @@
-"""The largest least amount, by mechanisms in which agents say what they need and bid nothing.
+"""Mechanisms that maximise the smallest amount. Agents report their needs and do not bid.
 
-The environment is that of the trading post.
+These mechanisms use the same ``bandwidth`` environment as the trading post.
 """
 
 FAMILIES = {"maxmin": "mechanism:Maxmin"}

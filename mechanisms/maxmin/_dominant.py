@@ -21,21 +21,24 @@ if TYPE_CHECKING:
 
 # The level of a link whose users all have their final share.
 UNLIMITED = sys.float_info.max
-# Links that fill at levels this close, relatively, fill in the same stage.
+# Links fill in the same stage if their levels differ by less than this fraction.
 TIE = 1e-13
 _SUPPLIES, _LINKS = many(row(TEXT, POSITIVE)), many(TEXT)
-# Link; the fraction of it used per unit of dominant share; the final dominant share, once there is one.
+# Each entry holds a link, the fraction of it used per unit of dominant share, and the agent's final dominant
+# share once that is known.
 _DEMANDS = many(row(TEXT, real(5e-324, 1.0), optional(real(0.0, 1.0))))
 
 
 def fill(
     part: AgentConfig, wanted: Mapping[str, str], agents: int, diameter: int
 ) -> Generator[Say, Heard, tuple[float, int]]:
-    """Return this agent's number of jobs, and the rounds taken: D + 2 for each stage, and for a last one.
+    """Run progressive filling, and return this agent's number of jobs and the rounds taken.
+
+    Each stage takes D + 2 rounds, as does a final stage that detects the end.
 
     Args:
         wanted: link -> its holder, for the links that this agent reports.
-        agents, diameter: as surveyed.
+        agents, diameter: the size and diameter of the graph, from discovery.
     """
     me, holds, coefficients = part.agent, part.private["holds"], part.private.get("coefficients", {})
 

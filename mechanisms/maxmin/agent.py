@@ -1,4 +1,4 @@
-"""What agents and links play to find the largest least amount: reports, and a minimum over all links."""
+"""The maxmin protocol: agents report their links, and the smallest share of any link is flooded."""
 
 from __future__ import annotations
 
@@ -21,21 +21,23 @@ if TYPE_CHECKING:
     from vicinal.interface.strategies import Strategy
     from vicinal.node.protocol.part import AgentConfig
 
-# Said by who holds no link that anybody reports.
+# The share sent by an agent that holds no reported link. It never wins the minimum.
 NOTHING = sys.float_info.max
 _LINKS = many(TEXT)
-_TESTIMONY = row(many(row(TEXT, _LINKS)), many(row(TEXT, POSITIVE)))  # who needs which links; supplies
+# A message of the Nash variant: the links that each agent needs, and the sender's supplies.
+_TESTIMONY = row(many(row(TEXT, _LINKS)), many(row(TEXT, POSITIVE)))
 
 
 @dataclass(frozen=True, slots=True)
 class MaxminResult:
-    """What an agent knows at the end.
+    """One agent's result of a maxmin run.
 
     Attributes:
-        allocation: (u_i,), what it gets of each link that it needs; () of one that only holds a link.
-        reports: agent -> links, as it reported them: its own, or everybody's.
-        agents, diameter: as surveyed, links included. play_rounds: after the survey.
-        satisfied: always.
+        allocation: (u_i,), the amount of each needed link; () for an agent that only holds links.
+        reports: agent -> links, as this agent reported them, for itself or for all agents.
+        agents, diameter: the size and diameter of the graph, including the agents that represent links.
+        play_rounds: the rounds after discovery.
+        satisfied: always true, because the protocol is exact.
     """
 
     allocation: tuple[float, ...]
@@ -49,10 +51,10 @@ class MaxminResult:
 def maxmin(
     part: AgentConfig, resume: Any = None, strategy: Strategy | None = None
 ) -> Generator[Say, Heard, MaxminResult]:
-    """Survey, then the mechanism that the rules name.
+    """Discover the graph, then run the variant of the mechanism that the rules select.
 
     Raises:
-        ValueError: if there is a snapshot: it takes none, and is replayed from the start.
+        ValueError: if ``resume`` is a snapshot. This protocol takes none and is replayed from the start.
     """
     if resume is not None:
         raise ValueError("maxmin takes no snapshots of its own; it is replayed from the start")
@@ -62,7 +64,7 @@ def maxmin(
     if needs:
         reports[part.agent] = tuple(sorted(played))
     if part.rules["truth"] == "dominant":
-        # A link whose holder is gone carries nothing, and whoever needs it has no use for the others either.
+        # A link is unusable if its holder is gone. An agent that needs it cannot use its other links either.
         there = all(holder in (part.agent, *part.in_neighbours) for holder in played.values())
         if needs and not there:
             reports[part.agent] = ()
@@ -86,7 +88,7 @@ def maxmin(
 
 
 def _report(part: AgentConfig, wanted: Mapping[str, str], diameter: int) -> Generator[Say, Heard, float]:
-    """Mechanism 1: links count reports, and the least share of all links is flooded."""
+    """Run Plaut's mechanism 1: links count their users, and the smallest share is flooded."""
     to: dict[str, tuple[str, ...]] = {}
     for link, holder in wanted.items():
         to[holder] = (*to.get(holder, ()), link)
@@ -111,7 +113,7 @@ def _report(part: AgentConfig, wanted: Mapping[str, str], diameter: int) -> Gene
 def _witness(
     part: AgentConfig, reports: Mapping[str, tuple[str, ...]], diameter: int
 ) -> Generator[Say, Heard, float]:
-    """Mechanism 2: everybody's reports about everybody, and all supplies, are flooded to all."""
+    """Run Plaut's mechanism 2: flood all supplies and each agent's report on all agents' needs."""
     said = tuple(sorted(reports.items())) if part.private["needs"] else ()
     every = yield from set_flooding(
         part.agent,
@@ -122,7 +124,7 @@ def _witness(
     )
     supplies = {link: supply for _, held in every.values() for link, supply in held}
     tables = {i: {k: frozenset(links) for k, links in told} for i, (told, _) in every.items()}
-    # Whoever needs a link whose holder is gone has no use for the others either.
+    # Exclude agents that need a link whose holder is gone, since they cannot use their other links.
     served = [i for i, table in tables.items() if i in table and table[i] <= supplies.keys()]
     tables = {i: {k: tables[i].get(k, frozenset()) for k in served} for i in served}
     return by_witnesses(supplies, tables).get(part.agent, 0.0)

@@ -1,4 +1,4 @@
-"""Lies about needs: what one pays while all others keep their reports."""
+"""Payoffs from misreporting needs while the other agents' reports stay fixed."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ Reports = dict[str, dict[str, frozenset[str]]]
 
 
 def amounts(game: Game, reports: Reports) -> dict[str, float]:
-    """What everybody gets of each link that it reports."""
+    """Return the amount that each agent gets of every link that it reports."""
     links = links_of(game.private)
     if "coefficients" in game.rules:
         given = {i: game.private[i].get("coefficients", {}) for i in reports}
@@ -32,7 +32,7 @@ def amounts(game: Game, reports: Reports) -> dict[str, float]:
 
 
 def reports_of(results: Results) -> Reports:
-    """Agent -> what it said of whom; of those that have a utility."""
+    """Return reporter -> agent -> reported links, for the reporters that need links."""
     return {
         i: {k: frozenset(links) for k, links in result["reports"].items()}
         for i, result in results.items()
@@ -41,13 +41,13 @@ def reports_of(results: Results) -> Reports:
 
 
 class MaxminDeviations(DeviationModel):
-    """Another report about oneself."""
+    """Deviations in which an agent misreports its own needs."""
 
     protocol = "vicinal.mechanisms.maxmin.agent:maxmin"
     strategies: ClassVar[Mapping[str, type[Any]]] = {"need": Need}
 
     def unilateral_payoffs(self, game: Game, results: Results, agents: Sequence[str]) -> Mapping[str, Payoff]:
-        """Every agent against the others' reports; a link has nothing to gain."""
+        """Return each agent's payoff function against the others' reports. A link's payoff is 0."""
         reports = reports_of(results)
 
         def held(agent: str) -> Payoff:

@@ -1,4 +1,4 @@
-"""How a maxmin run ended: exactly at the optimum, and no other report would have paid."""
+"""Check that a maxmin run reached the exact optimum and that no misreport would have gained."""
 
 from __future__ import annotations
 
@@ -28,23 +28,23 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.maxmin.deviations import Reports
     from vicinal.runner.judge.result import Result
 
-# A sum of as many equal parts of a supply as it was divided into.
+# Allowed rounding error when the equal shares of a supply are added up again.
 ROUNDING = 1e-12
 # Progressive filling subtracts from supplies stage by stage, which amplifies rounding.
 _FILLING = 1e-9
 
 
 def judge(run: FinishedRun) -> dict[str, Any]:
-    """Judge each part of the network by itself.
+    """Evaluate the outcome separately in each connected component.
 
     Returns:
         allocation, optimal_allocation: agent -> [amount].
-        off: largest difference between them.
-        welfare, optimal_welfare: the least amount.
-        gain: the most that an agent gains by a report about itself with one link more or less.
-        overshoot: largest excess over a supply, relative.
-        dominant_shares: present under dominant resource fairness. Welfare is then the least dominant share,
-            and ``off`` and ``gain`` are relative to each agent's own amount.
+        off: the largest difference between an amount and its optimum.
+        welfare, optimal_welfare: the smallest amount.
+        gain: the largest gain from reporting one link more or fewer.
+        overshoot: the largest relative excess over a supply.
+        dominant_shares: present under dominant resource fairness. Welfare is then the smallest dominant
+            share, and ``off`` and ``gain`` are relative to each agent's own amount.
     """
     got: dict[str, list[float]] = {}
     best: dict[str, list[float]] = {}
@@ -82,11 +82,11 @@ def _difference(game: Game, amount: float, reference: float) -> float:
 
 
 def _gain(game: Game, reports: Reports) -> float:
-    """By reports with one link more; with one less than it needs an agent has nothing."""
+    """Return the largest gain from reporting one extra link. Omitting a needed link yields nothing."""
     before, found, there = amounts(game, reports), 0.0, optimum.links_of(game.private)
     for i, said in reports.items():
         if not said[i] >= game.private[i]["needs"].keys():
-            continue  # somebody that holds a link of its own is gone: nothing is of use to it
+            continue  # the holder of a needed link is gone, so the agent cannot gain
         for link in game.private[i].get("reach", {}).keys() & there:
             after = amounts(game, {**reports, i: {**said, i: said[i] | {link}}})
             found = max(found, _difference(game, after[i], before[i]))
@@ -94,7 +94,7 @@ def _gain(game: Game, reports: Reports) -> float:
 
 
 def laws(found: Result) -> Iterator[Check]:
-    """Exact, and safe from lies."""
+    """Yield the checks of optimality, truthfulness and feasibility."""
     group = "outcome against the planner's optimum"
     name, limit, text = "least amount", 0.0, "largest |amount - optimum|; exact"
     if found.numbers.get("dominant_shares"):

@@ -1,4 +1,4 @@
-"""Maxmin as a family: the environment of the trading post, and no money at all."""
+"""The maxmin mechanism class, which allocates the ``bandwidth`` environment without money."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 
 class MaxminMechanism(Section):
-    """Who says what."""
+    """The [mechanism] section, which selects whose needs each agent reports."""
 
     name: Literal["maxmin"] = Field(description="the name of a mechanism")
     truth: Literal["dominant", "nash"] = Field(
@@ -38,7 +38,7 @@ class MaxminMechanism(Section):
 
 
 class Maxmin(Mechanism):
-    """Everybody gets the least supply a user of any link."""
+    """A mechanism that gives every agent the same amount: the smallest supply per user of any link."""
 
     outcome = OutcomeSpec(payment=None)
     name = "maxmin"
@@ -55,7 +55,7 @@ class Maxmin(Mechanism):
     says = "the links that the sender reports needing, or the smallest share that it has seen"
 
     def check(self, spec: Scenario) -> None:
-        """Whoever is to report what others need must know it."""
+        """Validate the scenario. The Nash variant needs informed agents and no coefficients."""
         check_stopping(spec)
         if spec.mechanism.truth == "nash" and (tables := spec.environment._coefficients()):
             expected = f'"dominant", because environment.needs.{min(tables)} has coefficients'
@@ -79,19 +79,19 @@ class Maxmin(Mechanism):
         yield from self.checks(evidence.judged())
 
     def silent(self, rules: Mapping[str, Any]) -> bool:
-        """Nothing is approached step by step."""
+        """Return True: the protocol does not iterate, so it records no measurements."""
         return True
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
-        """Amounts."""
+        """Yield the agents' amounts and their optimal values for display."""
         yield amounts_of(found.allocation, found.optimal_allocation)
 
     def target(self, game: Game) -> Quantity:
-        """The optimum."""
+        """Return the centrally computed optimal amounts."""
         return amounts_of({}, Bandwidth().optimum(game))
 
     def workloads(self) -> Mapping[str, Workload]:
-        """As ``mechanisms.trading.simulated``."""
+        """Return simulation workloads on the same random instances as the trading post."""
         from vicinal.mechanisms.trading.simulated import workload
 
         return {

@@ -1,4 +1,4 @@
-"""Both mechanisms as somebody sees them who knows all reports.
+"""Central computation of both maxmin mechanisms from all reports.
 
 Source: Plaut, "Optimal Nash equilibria for bandwidth allocation", section 6. A report is a set of links.
 """
@@ -15,16 +15,16 @@ Links = frozenset[str]
 
 
 def share(supplies: Mapping[str, float], reports: Collection[Links]) -> float:
-    """What everybody gets of each link that it reports: the least supply a report; 0 if there are none.
+    """Return the smallest supply per reported user over all links, or 0 if no link is reported.
 
-    Surplus is not handed out: that is what makes the truth a dominant strategy.
+    Every agent gets this amount. Leaving the surplus unallocated makes truthful reports a dominant strategy.
     """
     counts = Counter(link for report in reports for link in report)
     return min((supplies[link] / count for link, count in counts.items()), default=0.0)
 
 
 def by_dominance(supplies: Mapping[str, float], reports: Mapping[str, Links]) -> dict[str, float]:
-    """Mechanism 1, in which everybody reports its own links: agent -> what it gets of each of them."""
+    """Return each agent's amount under mechanism 1, in which agents report their own links."""
     least = share(supplies, reports.values())
     return {i: least if report else 0.0 for i, report in reports.items()}
 
@@ -32,10 +32,10 @@ def by_dominance(supplies: Mapping[str, float], reports: Mapping[str, Links]) ->
 def by_witnesses(
     supplies: Mapping[str, float], reports: Mapping[str, Mapping[str, Links]]
 ) -> dict[str, float]:
-    """Mechanism 2, in which everybody reports everybody's links: agent -> what it gets of each of its own.
+    """Return each agent's amount under mechanism 2, in which agents report the links of all n agents.
 
-    Whoever contradicts others about themselves loses the part 1/n for each of them, and everything if it
-    says that somebody needs more than that one says itself.
+    An agent loses 1/n of its amount for each agent whose self-report it contradicts. It gets nothing if it
+    claims that another agent needs more links than that agent reports.
     """
     own = {i: said[i] for i, said in reports.items()}
     accusers = {i for i, said in reports.items() if any(own[k] < said[k] for k in own)}
