@@ -1,4 +1,4 @@
-"""Buyers and sellers who meet in a price: the two-sided proportional mechanism."""
+"""The two-sided proportional mechanism, in which buyers and sellers trade at a common price."""
 
 FAMILIES = {
     "proportional": "mechanism:Proportional",

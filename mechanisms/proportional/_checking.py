@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 def checked(evidence: RecordedRun) -> Iterator[Check]:
-    """Yield the comparison of all reported fields, then the laws, which judge the bids themselves."""
+    """Compare all reported fields with recomputed values, then yield the checks of the bids."""
     game, results = evidence.loaded.game(), evidence.results
     fields = _network_fields if game.rules["mechanism"] == "proportional-network" else _market_fields
     roles = [ExpectedField(i, "role", own["role"]) for i, own in game.private.items()]
@@ -68,7 +68,7 @@ def _network_fields(game: Game, results: Results) -> Iterator[ExpectedField]:
 
 
 def _totals(bids: Mapping[str, Mapping[str, float]], sides: Mapping[str, Buyer | Seller]) -> dict[str, float]:
-    """Edge -> all bids there; 0 where no consumer bids."""
+    """Return the sum of bids on each edge, or 0 for an edge on which no consumer bids."""
     edges = sorted({e for own in bids.values() for e in own})
     asked = {
         e: math.fsum(own.get(e, 0.0) for i, own in bids.items() if isinstance(sides[i], Buyer)) for e in edges

@@ -1,4 +1,4 @@
-"""Turn sums of bids into answers. The resource agent does this, or every player if there is none."""
+"""Compute the market's reply to a sum of bids. The resource agent does this, or else every player."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
     from vicinal.mechanisms.proportional.bidding import Answer
 
-# Turns of every player without progress after which best bids have stalled.
+# Best-response dynamics have stalled after this many turns per player without progress.
 _PATIENCE = 200
 # False position converges superlinearly, so a price much finer than the tolerance costs about one round.
 _FINER = 1e-3
@@ -24,13 +24,13 @@ class Clearing:
 
     Args:
         rules: the public rules.
-        opening: what the players announced; its price is the largest marginal value.
-        players: the order in which they take turns.
+        opening: the summary of the players' introductions; its price is the largest marginal value.
+        players: the ids, in the order of their turns.
         noise: the relative error of a sum of bids.
 
     Attributes:
-        answer: what players respond to next.
-        converged: whether the search for the price, if there is one, has ended.
+        answer: the reply that players respond to next.
+        converged: whether the price search, if there is one, has ended.
     """
 
     def __init__(

@@ -38,7 +38,8 @@ class PriceSearch:
     def __init__(self, highest: float, accuracy: float, noise: float, tolerance: float) -> None:
         self._fast = FalsePosition(highest)
         self._accuracy, self._noise, self._tolerance = accuracy, noise, tolerance
-        self._ends: dict[bool, tuple[float, float]] = {}  # excess is positive -> price and excess
+        # The ends of the bracket as (price, excess demand), keyed by whether the excess is positive.
+        self._ends: dict[bool, tuple[float, float]] = {}
         self._steps = 0
         self.price, self.lower, self.weight, self.step = self._fast.price, 0.0, 0.0, math.inf
         self.converged, self.stalled = False, ""
@@ -72,8 +73,9 @@ class PriceSearch:
 
 
 class ProgressMonitor:
-    """Detects that the peak of a measure, taken over ``window`` rounds, has not fallen for ``patience``
-    windows."""
+    """A stall detector. It fires when a measure's peak per ``window`` rounds has not fallen for ``patience``
+    windows.
+    """
 
     def __init__(self, window: int, patience: int) -> None:
         self._window, self.patience = window, window * patience

@@ -1,8 +1,8 @@
-"""What agents play where the resource is an agent, too: players bid, it answers with the sum of all bids.
+"""The market protocol with a resource agent, which replies to the players' bids with their sum.
 
-A round of play is two messages on every link: bids one way, the answer the other way. The resource agent is
-a participant and no coordinator: it posts a price, or says whose turn it is, and is told bids and nothing
-else of what somebody wants. When to stop all find out together, by counters.
+A bidding round takes two messages per link: a bid and a reply. The resource agent is a participant, not a
+coordinator. It posts a price or announces whose turn it is, and it sees bids but not the players' curves. All
+agents decide together when to stop, using the ``counters`` protocol.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentConfig, AgentId
 
 RESOURCE = "resource"
-# Everybody is a neighbour of the resource agent.
+# The graph is a star around the resource agent.
 DIAMETER = 2
 _MONEY = real(0.0, LARGEST)
 _INTRODUCTION = row(TEXT, _MONEY)
@@ -46,17 +46,20 @@ _FULL_ANSWER = row(*_REQUIRED, optional(POSITIVE), POSITIVE, _MONEY, real(0.0, 1
 
 @dataclass(frozen=True, slots=True)
 class MarketResult:
-    """What an agent knows at the end.
+    """One agent's result of a market.
 
     Attributes:
         role: consumer, supplier or resource.
-        allocation: what it gets or supplies, one number; 0 of the resource agent.
-        price: money a unit. tax: what it pays; negative: is paid.
-        bid: its last one that was answered. total: the sum of all bids then.
-        regret: the most that another bid would pay it more while the others' stand; from its own numbers.
-        agents: N, the resource agent included. diameter: 2. play_rounds: of bidding.
-        satisfied: whether it was at rest when all stopped.
-        stalled: why play ended without convergence, if it made no more progress.
+        allocation: one number, the amount bought or supplied; 0 for the resource agent.
+        price: money per unit.
+        tax: the agent's payment; negative if it receives money.
+        bid: the agent's last bid that received a reply.
+        total: the sum of all bids in that round.
+        regret: the gain from a best response to the others' bids, as computed by the agent.
+        agents, diameter: the size and diameter of the graph, including any resource agent.
+        play_rounds: the number of bidding rounds.
+        satisfied: whether the agent had converged when the run stopped.
+        stalled: the reason for giving up, if bidding stopped making progress.
     """
 
     role: str
@@ -74,12 +77,12 @@ class MarketResult:
 
 
 def proportional(part: AgentConfig, resume: Any = None, behave: Behave | None = None) -> Protocol:
-    """The life of any agent of such a market.
+    """Return the protocol of a player or of the resource agent.
 
     Args:
-        part: its own.
-        resume: never anything but None: there are no snapshots, since few rounds are replayed.
-        behave: of a player that does not answer by the rule.
+        part: the agent's configuration.
+        resume: always None. The protocol takes no snapshots, because its few rounds are cheap to replay.
+        behave: replaces the truthful responses of a deviating player.
     """
     main = _resource(part) if part.private["role"] == RESOURCE else _player(part, behave)
     return together(lambda _: main, lambda _: counters(DIAMETER))
@@ -115,7 +118,7 @@ def _player(part: AgentConfig, behave: Behave | None) -> Generator[Say, Heard, M
         following = bidder.next(bid, answer, first=not rounds, converged=quiet)
         heard = yield Say(following, kind="bids", accepts=is_silence, report=quiet)
         if heard.decision is not None:
-            break  # nobody answers this bid, so it does not count
+            break  # this bid gets no reply, so it does not count
         bid, posted, rounds = following, answer.price, rounds + 1
     return MarketResult(
         role=own["role"],
@@ -185,7 +188,7 @@ def opening_answer(introductions: Iterable[tuple[str, float]]) -> Answer:
 
 
 def check(answer: Answer, fewest: int = 2) -> None:
-    """All find out in the same round whether those that are there can trade."""
+    """Raise TooFew unless there are enough players to trade. All agents raise in the same round."""
     if answer.suppliers < fewest:
         left = "one" if answer.suppliers else "no"
         raise TooFew(f"{left} supplier; the market needs 2: a monopolist would raise its bid without limit")
@@ -194,21 +197,23 @@ def check(answer: Answer, fewest: int = 2) -> None:
 
 
 def is_silence(body: Any, src: AgentId) -> bool:
-    """Whether nothing is said."""
+    """Return whether the message body is empty."""
     return body is None
 
 
 def is_money(body: Any, src: AgentId) -> bool:
-    """Whether it is an amount of money that may be bid."""
+    """Return whether the message body is a valid bid."""
     return _MONEY(body)
 
 
 def is_introduction(body: Any, src: AgentId) -> bool:
-    """Whether it is a role and a number: a consumer's largest marginal value, or a supplier's capacity, where
-    0 stands for the default of one unit."""
+    """Return whether the message body is a role and a number.
+
+    The number is a consumer's largest marginal value, or a supplier's capacity (0 means one unit).
+    """
     return _INTRODUCTION(body) and body[0] in (CONSUMER, SUPPLIER)
 
 
 def is_answer(body: Any, src: AgentId) -> bool:
-    """Whether it is what a resource agent says."""
+    """Return whether the message body is a valid reply from a resource agent."""
     return _ANSWER(body) or _FULL_ANSWER(body)

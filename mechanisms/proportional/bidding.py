@@ -1,4 +1,4 @@
-"""How a player answers what the resource agent says: to a posted price, or by a best bid."""
+"""Bidding dynamics: a player responds either to a posted price or to the sum of the other bids."""
 
 from __future__ import annotations
 
@@ -16,24 +16,24 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentId
 
 CONSUMER, SUPPLIER = "consumer", "supplier"
-# Bids only: where the price starts, as a part of the highest that anybody would pay for a first unit.
+# The initial price of best-response dynamics, as a fraction of the largest marginal value.
 START = 0.3
-# A straight valuation turns the last bit of a price into K of an amount, and those of N players into N of a
-# price. Below that players would never be at rest.
+# Relative rounding error of a price. A linear valuation amplifies it by the total capacity K, and the errors
+# of N players add up. Players could never converge to a finer accuracy.
 ROUNDING = 2.0**-50
 
 
 class Answer(NamedTuple):
-    """What the resource agent says in every round.
+    """The resource agent's reply in each round.
 
     Attributes:
-        total: the sum of the bids just heard.
-        consumers, suppliers: how many there are.
-        price: the posted one; without posting the highest that anybody would pay for a first unit.
-        turn: whose turn it is, where players bid one after the other.
+        total: the sum of the bids just received.
+        consumers, suppliers: the number of players in each role.
+        price: the posted price, or the largest marginal value if no prices are posted.
+        turn: the next player to bid under sequential dynamics.
         capacity, smallest: the suppliers' total capacity (None: one unit each), and the smallest one.
         lower, weight: players mix in their amount at this lower price with this weight; see ``PriceSearch``.
-        stalled: why play ends without convergence; empty while it goes on.
+        stalled: the reason for ending without convergence; empty while bidding continues.
     """
 
     total: float
@@ -62,28 +62,28 @@ class Answer(NamedTuple):
 
     @property
     def players(self) -> int:
-        """All."""
+        """The number of consumers and suppliers together."""
         return self.consumers + self.suppliers
 
     @property
     def trades(self) -> bool:
-        """Whether those that are there can make a market: one supplier alone would raise his bid for ever."""
+        """Whether there are enough players to trade. A monopolist would raise its bid without limit."""
         return self.consumers >= 1 and self.suppliers >= 2
 
 
 class Conduct(Protocol):
-    """What a player wants. ``Consumer`` and ``Supplier`` are what the rule asks for."""
+    """A player's responses to prices and bids. ``Consumer`` and ``Supplier`` give the truthful ones."""
 
     def answer(self, price: float) -> float:
-        """The amount at a price that it knows to influence."""
+        """Return the desired amount at a price, allowing for the player's influence on that price."""
         ...
 
     def taking(self, price: float) -> float:
-        """The amount at a price that it takes as given."""
+        """Return the desired amount at a price that the player takes as given."""
         ...
 
     def best(self, others: float) -> float | None:
-        """The bid against the sum of the others'."""
+        """Return the best response to the sum of the other players' bids."""
         ...
 
 
@@ -91,14 +91,14 @@ Behave = Callable[["Side"], Conduct]
 
 
 def side_of(own: Mapping[str, Any], market: Market) -> Side:
-    """A player's side of the market, from what it alone is told."""
+    """Build a player's ``Consumer`` or ``Supplier`` from its private input."""
     if own["role"] == CONSUMER:
         return Consumer(market, build(own["valuation"]))
     return Supplier(market, build(own["cost"]), own.get("capacity", 1.0))
 
 
 def fewest_suppliers(rules: Mapping[str, Any]) -> int:
-    """Return how many suppliers the market needs. A strategic monopolist would raise his bid for ever."""
+    """Return how many suppliers the market needs. A strategic monopolist has no best bid."""
     return (
         1 if rules.get("safeguarded") and rules["answers"] == "price-taking" and rules["power"] == 1.0 else 2
     )
@@ -106,12 +106,12 @@ def fewest_suppliers(rules: Mapping[str, Any]) -> int:
 
 @dataclass(frozen=True, slots=True)
 class MarketBidder:
-    """Answers posted prices.
+    """A bidder that responds to posted prices.
 
     Attributes:
-        me: the own id.
-        side: of the market.
-        conduct: what it wants.
+        me: this player's id.
+        side: the player's true model as a consumer or supplier.
+        conduct: the responses that it actually uses.
         taking: whether it takes prices as given.
         safeguarded: false under the rules of version 0.1.
     """
@@ -123,11 +123,11 @@ class MarketBidder:
     safeguarded: bool = False
 
     def wanted(self, price: float) -> float:
-        """The amount at a price."""
+        """Return the amount that the player wants at this price."""
         return self.conduct.taking(price) if self.taking else self.conduct.answer(price)
 
     def next(self, bid: float, answer: Answer, *, first: bool, converged: bool = False) -> float:
-        """The bid that gets the amount that is wanted, if the posted price clears the market."""
+        """Return the bid that yields the desired amount if the posted price clears the market."""
         amount = self.wanted(answer.price)
         if answer.weight:
             amount += answer.weight * (self.wanted(answer.lower) - amount)
@@ -144,11 +144,13 @@ class MarketBidder:
 
 
 class SequentialBidder(MarketBidder):
-    """The best bid against the others', whenever it is this player's turn."""
+    """A bidder that plays a best response whenever it is its turn."""
 
     def next(self, bid: float, answer: Answer, *, first: bool, converged: bool = False) -> float:
-        """All begin with half of the supply traded. A converged player keeps its bid, so that the market
-        stands still between the round in which all have converged and the one in which they stop."""
+        """Return the next bid. The opening bids trade half of the supply.
+
+        A converged player keeps its bid, so the market does not move between convergence and the stop.
+        """
         side = self.side
         if first:
             half = 0.5 * side.market.total(START * answer.price)
@@ -164,7 +166,7 @@ class SequentialBidder(MarketBidder):
         return self.best(bid, answer) if answer.turn == self.me else bid
 
     def best(self, bid: float, answer: Answer) -> float:
-        """Whoever bids alone has no best bid. It halves its bid, or opens the market again if that is 0."""
+        """Return the best response. A sole bidder has none, so it halves its bid, or reopens from 0."""
         best = self.conduct.best(max(0.0, answer.total - bid))
         if best is not None:
             return best
@@ -172,10 +174,10 @@ class SequentialBidder(MarketBidder):
 
 
 class DampedBidder(SequentialBidder):
-    """All at once, each the part 2/(Q+R) of the way to its best bid."""
+    """A bidder that moves 2/N of the way to its best response in every round, for N players."""
 
     def move(self, bid: float, answer: Answer) -> float:
-        """Undamped ones oscillate."""
+        """Return a damped step towards the best response. Full simultaneous steps would oscillate."""
         return bid + 2.0 / answer.players * (self.best(bid, answer) - bid)
 
 
@@ -187,7 +189,7 @@ DYNAMICS: Mapping[str, type[MarketBidder]] = {
 
 
 def bidder_of(rules: Mapping[str, Any], me: AgentId, side: Side, behave: Behave | None) -> MarketBidder:
-    """How a player bids by these rules."""
+    """Build the bidder for the dynamics that the rules select."""
     conduct = side if behave is None else behave(side)
     return DYNAMICS[rules["dynamics"]](
         me, side, conduct, rules["answers"] == "price-taking", rules.get("safeguarded", False)

@@ -1,4 +1,4 @@
-"""What a good is worth to a consumer, and what it costs a supplier: curves of one amount, private."""
+"""The private valuation curves of consumers and cost curves of suppliers."""
 
 from __future__ import annotations
 
@@ -13,80 +13,80 @@ if TYPE_CHECKING:
 
 
 class Curve(Protocol):
-    """A valuation or a cost. A class of the user's own has these two methods."""
+    """A valuation or cost function. A custom class must implement these two methods."""
 
     def value(self, x: float) -> float:
-        """Money for an amount x >= 0."""
+        """Return the value or cost of an amount x >= 0."""
         ...
 
     def slope(self, x: float) -> float:
-        """Its derivative; at 0 and at the ends the one from inside."""
+        """Return the derivative at x, one-sided at the ends of the domain."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class Linear:
-    """slope x. A valuation or a cost."""
+    """The valuation or cost ``slope * x``."""
 
     keys: ClassVar[Mapping[str, str]] = {"slope": "money per unit"}
     rate: float
 
     def value(self, x: float) -> float:
-        """Money."""
+        """Return the value or cost of the amount x."""
         return self.rate * x
 
     def slope(self, x: float) -> float:
-        """The same everywhere."""
+        """Return the derivative, which is constant."""
         return self.rate
 
 
 @dataclass(frozen=True, slots=True)
 class Log:
-    """weight log(1 + x/scale). A valuation."""
+    """The valuation ``weight * log(1 + x / scale)``."""
 
     keys: ClassVar[Mapping[str, str]] = {"weight": "money", "scale": "units"}
     weight: float
     scale: float
 
     def value(self, x: float) -> float:
-        """Money."""
+        """Return the value of the amount x."""
         return self.weight * math.log1p(x / self.scale)
 
     def slope(self, x: float) -> float:
-        """weight/(scale + x)."""
+        """Return the marginal value at x."""
         return self.weight / (self.scale + x)
 
 
 @dataclass(frozen=True, slots=True)
 class Quadratic:
-    """slope x^2/2. A cost."""
+    """The cost ``slope * x**2 / 2``."""
 
     keys: ClassVar[Mapping[str, str]] = {"slope": "money per unit squared"}
     rate: float
 
     def value(self, x: float) -> float:
-        """Money."""
+        """Return the cost of the amount x."""
         return 0.5 * self.rate * x * x
 
     def slope(self, x: float) -> float:
-        """slope x."""
+        """Return the marginal cost at x."""
         return self.rate * x
 
 
 @dataclass(frozen=True, slots=True)
 class Power:
-    """factor x^exponent, exponent >= 1. A cost."""
+    """The cost ``factor * x**exponent``, with exponent >= 1."""
 
     keys: ClassVar[Mapping[str, str]] = {"factor": "money", "exponent": ">= 1"}
     factor: float
     exponent: float
 
     def value(self, x: float) -> float:
-        """Money."""
+        """Return the cost of the amount x."""
         return float(self.factor * x**self.exponent)
 
     def slope(self, x: float) -> float:
-        """factor exponent x^(exponent - 1)."""
+        """Return the marginal cost at x."""
         return float(self.factor * self.exponent * x ** (self.exponent - 1.0))
 
 
@@ -95,10 +95,10 @@ VALUATIONS, COSTS = ("linear", "log"), ("quadratic", "power", "linear")
 
 
 def build(own: Mapping[str, Any]) -> Curve:
-    """The curve that a player is told of: ``form`` and its numbers, or ``module:Class`` and its arguments.
+    """Build a curve from its parameters and ``form``, which is a built-in name or ``module:Class``.
 
     Raises:
-        ValueError: if there is no such form, or it cannot be made.
+        ValueError: if the form is unknown or its constructor fails.
     """
     given = {key: value for key, value in own.items() if key != "form"}
     name = own["form"]
@@ -107,7 +107,7 @@ def build(own: Mapping[str, Any]) -> Curve:
     made: Any = resolve(name)
     try:
         found: Curve = made(**given)
-    except Exception as error:  # of the user's class: whatever it raises is the reason
+    except Exception as error:  # a custom class may raise any exception; report it as the cause
         raise ValueError(f"{name}: {type(error).__name__}: {error}") from error
     for method in ("value", "slope"):
         if not callable(getattr(found, method, None)):

@@ -1,4 +1,4 @@
-"""What a bid pays that is not the best one, while all others keep theirs."""
+"""Payoffs of deviating bids while the other players' bids stay fixed."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 
 class MarketDeviations(DeviationModel):
-    """Another bid than the best one."""
+    """Deviations in which a player bids something other than its best response."""
 
     protocol = "vicinal.mechanisms.proportional.strategies:bidding"
     strategies: Mapping[str, type[Any]] = {
@@ -30,7 +30,7 @@ class MarketDeviations(DeviationModel):
     }
 
     def unilateral_payoffs(self, game: Game, results: Results, agents: Sequence[str]) -> Mapping[str, Payoff]:
-        """Every player against the others' last bids."""
+        """Return each player's payoff function against the others' final bids."""
         market = Players.of(game).market
 
         def held(agent: str) -> Payoff:

@@ -1,4 +1,4 @@
-"""From the sections of curves to what players are told, and whether a curve is one that a market can have."""
+"""Convert the curves of a scenario into private inputs, and validate them."""
 
 from __future__ import annotations
 
@@ -20,16 +20,16 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.proportional.sections import CurveSection, PlayerSection
 
 NUMBERS = ("slope", "weight", "scale", "factor", "exponent")
-# Places at which a curve is tried out, over all that a player may get or supply.
+# The number of points at which a custom curve is tested, across the player's range of amounts.
 PLACES = 65
-# What rounding may do to slopes of a curve that is straight in truth, relative.
+# Relative rounding error allowed in the slopes of a linear curve.
 ROUNDING = 1e-9
 
 
 def drawn_curve(
     section: CurveSection, allowed: Sequence[str], key: str, rng: np.random.Generator, *, drawn: bool = True
 ) -> dict[str, Any]:
-    """What a player is told: the form and its numbers, drawn in the order in which the form has them.
+    """Return a curve's form and parameters. Random parameters are sampled in the form's key order.
 
     Raises:
         Invalid: naming the key that is missing, superfluous or out of range.
@@ -102,14 +102,14 @@ def check_defaults(own: Mapping[str, Mapping[str, Any]], defaults: int) -> None:
 
 
 def as_section(curve: Mapping[str, Any]) -> dict[str, Any]:
-    """A curve as the file has it."""
+    """Convert a curve back to its representation in a scenario file."""
     if ":" not in curve["form"]:
         return dict(curve)
     return {"form": curve["form"], "arguments": {key: x for key, x in curve.items() if key != "form"}}
 
 
 def curves_of(players: Mapping[str, PlayerSection]) -> dict[str, CurveSection]:
-    """Key -> the curve that stands there."""
+    """Return the players' curve sections by their full scenario key."""
     return {
         f"environment.players.{i}.{name}": curve
         for i, player in players.items()
@@ -119,15 +119,15 @@ def curves_of(players: Mapping[str, PlayerSection]) -> dict[str, CurveSection]:
 
 
 def own_classes(curves: Mapping[str, CurveSection]) -> dict[str, str]:
-    """Key -> ``module:Class``, of the curves that are classes of the user's."""
+    """Return scenario key -> ``module:Class`` for every custom curve."""
     return {f"{key}.form": curve.form for key, curve in curves.items() if ":" in curve.form}
 
 
 def checked_curve(agent: str, own: Mapping[str, Any], supply: float, key: str) -> None:
-    """Try a class of the user's out over all that a player may get or supply.
+    """Validate a curve over all amounts that the player may buy or supply.
 
     Raises:
-        Invalid: naming the agent, the place and what is wrong there.
+        Invalid: naming the agent, the amount and the defect.
     """
     buys = own["role"] == CONSUMER
     spec = own["valuation" if buys else "cost"]
@@ -141,17 +141,16 @@ def checked_curve(agent: str, own: Mapping[str, Any], supply: float, key: str) -
         return
     try:
         wrong = flaw(build(spec), valuation=buys, most=supply if buys else own.get("capacity", 1.0))
-    except Exception as error:  # of the user's class, which an agent would end with
+    except Exception as error:  # the same error in a custom class would crash the agent later
         wrong = f"{type(error).__name__}: {error}", "a curve that can be evaluated everywhere"
     if wrong is not None:
         raise Invalid(Problem(key, f"agent {agent}: {spec['form']}: {wrong[0]}", wrong[1]))
 
 
 def flaw(curve: Curve, *, valuation: bool, most: float) -> tuple[str, str] | None:
-    """What is wrong with a curve on [0, most], and what was expected; None if nothing is.
+    """Return (defect, expectation) if the curve is invalid on [0, most], otherwise None.
 
-    Slopes are held against values: between two places a curve rises by no less than the smaller slope there
-    says, and no more than the larger one.
+    Slopes are compared with values: the average slope between two points must lie between their slopes.
     """
     places = [most * k / (PLACES - 1) for k in range(PLACES)]
     values, slopes = [curve.value(x) for x in places], [curve.slope(x) for x in places]

@@ -1,4 +1,4 @@
-"""Buyers and sellers of one good as an environment: drawn or given, checked, and what a planner would do."""
+"""The environment of a market for one good, with listed or randomly generated players."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 
 
 class TwoSidedMarket(Environment):
-    """One good: consumers with valuations, suppliers with capacities and costs; perhaps a resource agent."""
+    """A market for one good: consumers, suppliers with capacities, and an optional resource agent."""
 
     kind = "two-sided-market"
     agent_table = "environment.players"
@@ -46,7 +46,7 @@ class TwoSidedMarket(Environment):
     mechanism = "proportional"
 
     def graph(self, spec: Scenario, folder: Path) -> tuple[nx.DiGraph, bool] | None:
-        """With ``links = "hub"`` everybody is a neighbour of the resource agent, and of nobody else."""
+        """Return the star around the resource agent for ``links = "hub"``, or None for other topologies."""
         if not isinstance(spec.topology, FromLinks):
             return None
         if spec.topology.links != "hub":
@@ -66,7 +66,7 @@ class TwoSidedMarket(Environment):
         return graph, False
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
-        """Everybody's curve."""
+        """Return each agent's role and validated curve."""
         market = spec.environment
         players = [i for i in graph if i != market.resource]
         own = _given(market, players) if market.players else _drawn(market, players, spec.seed)
@@ -92,7 +92,7 @@ class TwoSidedMarket(Environment):
         return {i: own[i] for i in graph}
 
     def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
-        """Player by player."""
+        """Return an [environment] section that lists every player explicitly."""
         players = {}
         for i, one in own.items():
             if one["role"] != RESOURCE:
@@ -104,7 +104,7 @@ class TwoSidedMarket(Environment):
         return {"environment": {"kind": kind, "resource": resource, "players": players}}
 
     def classes(self, spec: Scenario) -> Mapping[str, str]:
-        """Curves of the user's."""
+        """Return the import paths of the scenario's custom curves."""
         market = spec.environment
         every = {
             f"environment.{name}[{k}]": curve
@@ -114,13 +114,13 @@ class TwoSidedMarket(Environment):
         return own_classes(every | curves_of(market.players))
 
     def optimum(self, game: Game) -> Amounts:
-        """What a planner would have everybody get or supply."""
+        """Return the amounts that maximise welfare."""
         from vicinal.mechanisms.proportional.equilibrium import Players
 
         return {i: [x] for i, x in Players.of(game).optimum().amounts.items()}
 
     def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
-        """V(d) or -C(s)."""
+        """Return a consumer's valuation V(d), a supplier's negated cost -C(s), or 0 for the resource."""
         if own["role"] == RESOURCE:
             return 0.0
         amount = float(amounts[0])
@@ -129,14 +129,14 @@ class TwoSidedMarket(Environment):
         return -build(own["cost"]).value(amount) if amount > 0.0 else 0.0
 
     def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
-        """The role and the curve."""
+        """Return a heading and the agent's role and curve for display."""
         curve = own.get("valuation") or own.get("cost") or {}
         if "capacity" in own:
             curve = {**curve, "capacity": own["capacity"]}
         return "[environment]  private: valuation or cost", {"role": own["role"], **curve}
 
     def legend(self, game: Game) -> Legend:
-        """Who buys, who sells, and who adds up bids."""
+        """Return a legend that marks consumers, suppliers and the resource agent."""
         from vicinal.interface.legend import Legend
 
         roles = {i: own["role"] for i, own in game.private.items()}
@@ -148,7 +148,7 @@ class TwoSidedMarket(Environment):
 
 
 def _names(market: MarketSection) -> list[str]:
-    """Ids for numbers of players."""
+    """Generate ids for the requested numbers of consumers and suppliers."""
     for key in ("consumers", "suppliers"):
         if getattr(market, key) is None:
             raise Invalid(
@@ -162,7 +162,7 @@ def _names(market: MarketSection) -> list[str]:
 
 
 def _given(market: MarketSection, players: Sequence[str]) -> dict[str, PrivateInput]:
-    """From the table of players."""
+    """Build the private inputs from the table ``environment.players``."""
     for key in ("consumers", "suppliers", "valuations", "costs"):
         if getattr(market, key):
             expected = "no such key beside environment.players"
@@ -174,7 +174,7 @@ def _given(market: MarketSection, players: Sequence[str]) -> dict[str, PrivateIn
         raise Invalid(
             Problem("environment.players", f"no entry for {listed(missing)}", "a table for every agent")
         )
-    rng = np.random.default_rng(0)  # nothing is drawn
+    rng = np.random.default_rng(0)  # unused, because listed players have no random parameters
     found: dict[str, PrivateInput] = {}
     for i in players:
         one, key = market.players[i], f"environment.players.{i}"
@@ -194,8 +194,10 @@ def _given(market: MarketSection, players: Sequence[str]) -> dict[str, PrivateIn
 
 
 def _drawn(market: MarketSection, players: Sequence[str], seed: int) -> dict[str, PrivateInput]:
-    """The first so many players are consumers. One draws after the other, first which curve, if there are
-    several, then its numbers."""
+    """Sample the players' curves in order of id. The first ``market.consumers`` players are consumers.
+
+    For each player, the form is sampled first (if there are several), then its parameters.
+    """
     names = _names(market)
     if len(names) != len(players):
         got = f"{market.consumers} consumers and {market.suppliers} suppliers"

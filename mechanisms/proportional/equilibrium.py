@@ -1,4 +1,4 @@
-"""What the price would be if somebody knew everybody's curve: in equilibrium, and at the optimum."""
+"""Central computation of a market's Nash equilibrium and welfare optimum."""
 
 from __future__ import annotations
 
@@ -20,12 +20,12 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class MarketClearing:
-    """A price, and amounts that clear the market at it.
+    """A price and the amounts that clear the market at that price.
 
     Attributes:
-        price: money a unit; of an optimum its multiplier.
-        amounts: player -> what it gets or supplies.
-        welfare: the sum of valuations less that of costs.
+        price: money per unit. At an optimum, this is the Lagrange multiplier.
+        amounts: the amount that each player buys or supplies.
+        welfare: total valuation minus total cost.
     """
 
     price: float
@@ -38,8 +38,8 @@ class Players:
     """All players of a market.
 
     Attributes:
-        market: what is public.
-        sides: player -> its side.
+        market: the public parameters.
+        sides: each player's ``Consumer`` or ``Supplier``.
     """
 
     market: Market
@@ -47,7 +47,7 @@ class Players:
 
     @classmethod
     def of(cls, game: Game, agents: Iterable[str] | None = None) -> Players:
-        """Of a game, or of those who are left of it."""
+        """Build the players of a game, optionally restricted to ``agents``."""
         there = sorted(game.private if agents is None else agents)
         own = {i: game.private[i] for i in there if game.private[i]["role"] != RESOURCE}
         capacities = [one.get("capacity", 1.0) for one in own.values() if "cost" in one]
@@ -55,19 +55,19 @@ class Players:
         return cls(market, {i: side_of(one, market) for i, one in own.items()})
 
     def nash(self) -> MarketClearing:
-        """The equilibrium with trade, or without any if nobody would gain."""
+        """Return the Nash equilibrium with trade, or without trade if there are no gains from it."""
         return self._clear(lambda side, price: side.answer(price))
 
     def optimum(self) -> MarketClearing:
-        """The planner's, which is what price takers come to."""
+        """Return the welfare optimum, which is also the outcome for price takers."""
         return self._clear(lambda side, price: side.taking(price))
 
     def welfare(self, amounts: Mapping[str, float]) -> float:
-        """Exactly rounded."""
+        """Return total valuation minus total cost, as a correctly rounded sum."""
         return math.fsum(side.value(amounts[i]) for i, side in self.sides.items())
 
     def _clear(self, answer: Callable[[Side, float], float]) -> MarketClearing:
-        """The price at which as much is wanted as offered, to the last bits."""
+        """Find the price at which demand equals supply, to machine precision."""
 
         def amounts(price: float) -> dict[str, float]:
             return {i: answer(side, price) for i, side in self.sides.items()}
@@ -78,7 +78,7 @@ class Players:
 
         highest = max(s.curve.slope(0.0) for s in self.sides.values() if isinstance(s, Consumer))
         (low, wanted), (high, offered) = bracket(excess, 0.0, highest)
-        # Straight curves jump from one amount to another at the price itself, where all between are as good.
+        # With linear curves, amounts jump at the clearing price and all amounts in between are equally good.
         more, less = amounts(low), amounts(high)
         part = wanted / (wanted - offered) if wanted > offered else 1.0
         mixed = {i: more[i] + part * (less[i] - more[i]) for i in self.sides}

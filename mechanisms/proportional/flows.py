@@ -1,4 +1,4 @@
-"""A consumer on a network: she needs a way from a source to a sink, and bids on every edge of her routes."""
+"""A consumer on a network, which bids on every edge of its routes from source to sink."""
 
 from __future__ import annotations
 
@@ -15,19 +15,19 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.proportional.curves import Curve
     from vicinal.mechanisms.proportional.routing import Marginal, Route
 
-Arcs = dict[str, tuple[str, str]]  # edge -> from where to where
-Numbers = dict[str, float]  # by edge
+Arcs = dict[str, tuple[str, str]]  # edge -> (start node, end node)
+Numbers = dict[str, float]  # edge -> number
 
 
 @dataclass(frozen=True, slots=True)
 class Sender:
-    """What she knows.
+    """The data and responses of a consumer on a network.
 
     Attributes:
-        curve: V, of the flow from source to sink.
-        source, sink: places.
-        arcs: the edges of her routes.
-        routes: all ways from source to sink without a circle.
+        curve: the valuation V of the flow from source to sink.
+        source, sink: nodes of the network.
+        arcs: the edges of the consumer's routes.
+        routes: all simple paths from source to sink.
         suppliers: the total capacity K of each edge.
     """
 
@@ -39,8 +39,10 @@ class Sender:
     suppliers: Mapping[str, float]
 
     def answer(self, prices: Mapping[str, float], start: Sequence[float]) -> list[float]:
-        """Flows on routes if these prices will clear every edge, and she knows that they rise with her bids:
-        V'(F) is the sum of p/(1 - f/K) over the edges of every route in use."""
+        """Return the flow on each route at these clearing prices, allowing for the consumer's influence.
+
+        On every route in use, V'(F) equals the sum of p/(1 - f/K) over its edges.
+        """
 
         def marginal(e: str, price: float) -> Marginal:
             r = self.suppliers[e]
@@ -50,8 +52,7 @@ class Sender:
         return best_flows(self.routes, self.curve.slope, costs, self._room(self.arcs), start)
 
     def best(self, others: Mapping[str, float]) -> Numbers:
-        """The best bids where all others bid so much together on each edge; where nobody else bids it is
-        closed."""
+        """Return the best response to the others' total bid on each edge. Edges without one are closed."""
         open_ = [route for route in self.routes if all(others[e] > 0.0 for e in route)]
         if not open_:
             return dict.fromkeys(self.arcs, 0.0)
@@ -67,21 +68,21 @@ class Sender:
         return {e: others[e] * f / (self.suppliers[e] - f) for e, f in loads.items()}
 
     def amounts(self, bids: Mapping[str, float], totals: Mapping[str, float]) -> Numbers:
-        """Edge -> what her bid gets there."""
+        """Return the amount that the consumer's bid buys on each edge."""
         return {e: self.suppliers[e] * b / totals[e] if totals[e] > 0.0 else 0.0 for e, b in bids.items()}
 
     def payoff(self, bids: Mapping[str, float], others: Mapping[str, float]) -> float:
-        """V of what can flow, less her bids; a bid on a closed edge is ignored."""
+        """Return the value of the maximum flow minus the bids. Bids on closed edges are ignored."""
         there = {e: b if others[e] > 0.0 else 0.0 for e, b in bids.items()}
         totals = {e: b + others[e] for e, b in there.items()}
         return self.curve.value(self.flow(self.amounts(there, totals))) - math.fsum(there.values())
 
     def regret(self, bids: Mapping[str, float], others: Mapping[str, float]) -> float:
-        """What the best bids would pay more, in money: from her own numbers."""
+        """Return the gain in money from switching to the best response."""
         return max(0.0, self.payoff(self.best(others), others) - self.payoff(bids, others))
 
     def flow(self, amounts: Mapping[str, float]) -> float:
-        """The most that can flow from source to sink with so much of each edge (Edmonds and Karp)."""
+        """Return the maximum flow from source to sink with these edge capacities (Edmonds-Karp)."""
         left = {(*self.arcs[e], e, 1): x for e, x in amounts.items()}
         left |= {(b, a, e, -1): 0.0 for a, b, e, _ in left}
         total, least = 0.0, 1e-15 * max(amounts.values(), default=0.0)
@@ -96,7 +97,7 @@ class Sender:
     def _way(
         self, left: Mapping[tuple[str, str, str, int], float], least: float
     ) -> list[tuple[str, str, str, int]]:
-        """A shortest way on which more than the least is left; empty: there is none."""
+        """Return a shortest path whose residual capacities exceed ``least``, or [] if there is none."""
         came: dict[str, tuple[str, str, str, int] | None] = {self.source: None}
         queue = deque([self.source])
         while queue and self.sink not in came:

@@ -1,8 +1,7 @@
-"""The same market without a resource agent: players add up their bids by messages to their neighbours.
+"""The market protocol without a resource agent. Players sum their bids by messages to neighbours.
 
-Everybody runs the search for the price, on numbers that are the same bits at everybody: so all post one
-price, and nobody does it for the others. The sum of the bids comes by gossip (every player averages with its
-neighbours until all agree) or exactly, over a spanning tree that the players elect themselves.
+Every player runs the price search on bit-identical inputs, so all arrive at the same price independently. The
+sum of bids is computed either by gossip averaging or exactly, over a spanning tree that the players elect.
 """
 
 from __future__ import annotations
@@ -37,17 +36,17 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentConfig
     from vicinal.node.protocol.routes import Routes
 
-# Averages are not told apart below this, relative: rounding of the sums that are said.
+# The finest relative accuracy of an average, limited by rounding in the transmitted running sums.
 FINEST = 1e-12
 
 
 def gossiping(part: AgentConfig, resume: Any = None, behave: Behave | None = None) -> Protocol:
-    """The life of a player among players.
+    """Run one player of a market without a resource agent.
 
     Args:
-        part: its own.
-        resume: never anything but None: there are no snapshots.
-        behave: of a player that does not answer by the rule.
+        part: the agent's configuration.
+        resume: always None, because the protocol takes no snapshots.
+        behave: replaces the truthful responses of a deviating player.
     """
     rules, own = part.rules, part.private
     limit, tolerance = rules["stopping"].get("max_rounds"), rules["stopping"]["tolerance"]
@@ -114,13 +113,13 @@ def _introductions(part: AgentConfig, routes: Routes) -> Generator[Say, Heard, A
 
 
 class _BidAggregator:
-    """How a player finds the sum of all bids, the same bits as everybody.
+    """The distributed summation of bids, which gives every player a bit-identical total.
 
     Args:
-        part: its own.
-        routes: who is there.
-        market: what is public.
-        accuracy: of the sum, relative.
+        part: the agent's configuration.
+        routes: the result of discovery.
+        market: the public parameters.
+        accuracy: the relative accuracy of the sum.
     """
 
     def __init__(self, part: AgentConfig, routes: Routes, market: Market, accuracy: float) -> None:
@@ -132,17 +131,18 @@ class _BidAggregator:
     def up(
         self, bid: float, restless: float, price: float, measured: Mapping[str, float]
     ) -> Generator[Say, Heard, tuple[float, float]]:
-        """The sum of all bids, and something above 0 if anybody is restless.
+        """Return the sum of all bids, and a number that is positive if any player has not converged.
 
         Args:
-            bid, restless: the own ones.
-            price: about what the market's will be; what the accuracy is relative to.
-            measured: to be recorded with the first message.
+            bid: this player's bid.
+            restless: 1 if this player has not converged, otherwise 0.
+            price: an estimate of the market price, which sets the scale of the accuracy.
+            measured: measurements to record with the first message.
         """
         if self._exactly:
             gathered = yield from _noting(tree_sum(self._part.agent, (bid, restless)), measured)
             return gathered.total[0], gathered.total[1]
-        # Suppliers weigh 1 and consumers nothing: the average is the sum of bids by the number of suppliers.
+        # Suppliers have weight 1 and consumers 0, so the average is the sum of bids per supplier.
         near = self._accuracy * self._market.total(price) / self._market.suppliers
         averaged = yield from _noting(
             together(
@@ -157,7 +157,7 @@ class _BidAggregator:
 
 
 def _noting(protocol: Protocol, measured: Mapping[str, float]) -> Generator[Say, Heard, Any]:
-    """A protocol whose first message carries these measurements, and none its own."""
+    """Run a protocol, recording ``measured`` with its first message instead of its own measurements."""
     say, noted = next(protocol), measured or None
     while True:
         say.record, noted = noted, None

@@ -1,4 +1,4 @@
-"""The part of the optimal welfare that every equilibrium has, and for which costs that is proved."""
+"""The guaranteed fraction of optimal welfare in equilibrium, and the conditions of that guarantee."""
 
 from __future__ import annotations
 
@@ -13,19 +13,21 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.proportional.curves import Curve
     from vicinal.mechanisms.proportional.equilibrium import Players
 
-# Places at which the slope of a cost of the user's is looked at, and what rounding may do to it, relative.
+# The number of points at which a custom cost's slope is tested, and the relative rounding error allowed.
 PLACES, ROUNDING = 65, 1e-9
 
 
 def worst_ratio(suppliers: int) -> float:
-    """The infimum of welfare over optimal welfare in equilibrium, for R suppliers: the minimum of program
-    (51) of Kuleshov and Vetta."""
+    """Return the infimum of equilibrium welfare over optimal welfare for this many suppliers.
+
+    This is the minimum of program (51) in Kuleshov and Vetta.
+    """
     k, (s, _) = suppliers - 1.0, worst_market(suppliers)
     return s**2 * (k**2 + 4 * k * s + 2 * s**2) / (k * (k + 2 * s))
 
 
 def worst_market(suppliers: int) -> tuple[float, float]:
-    """What each supplier supplies where the ratio is least, the root of its derivative; and the price."""
+    """Return the amount per supplier and the price in the market with the worst welfare ratio."""
     k = suppliers - 1.0
 
     def derivative(s: float) -> float:
@@ -39,7 +41,7 @@ def worst_market(suppliers: int) -> tuple[float, float]:
 
 
 def unfit(game: Game, players: Players) -> str | None:
-    """Why no part of the optimum is proved; None if it is."""
+    """Return why the welfare guarantee does not apply, or None if it does."""
     if game.rules["answers"] != "strategic":
         return "players are price takers, who reach the optimum"
     if players.market.power != 1.0:
@@ -53,7 +55,7 @@ def unfit(game: Game, players: Players) -> str | None:
 
 
 def bends(cost: Curve, capacity: float = 1.0) -> str | None:
-    """What keeps a cost from having a slope that starts at 0 and is convex."""
+    """Return None if the marginal cost starts at 0 and is convex, otherwise a description of the defect."""
     if cost.slope(capacity) == 0.0:
         return "is zero, not increasing"
     if isinstance(cost, Quadratic):

@@ -1,4 +1,4 @@
-"""How a market ended: against its equilibrium, against the planner, and against every other bid."""
+"""Compare a market's outcome with its equilibrium, the optimum and each player's best response."""
 
 from __future__ import annotations
 
@@ -30,33 +30,36 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.components import Component
     from vicinal.runner.judge.result import Result
 
-# Shares are quotients of doubles, added up: what they may miss, relative to the number of units.
+# Allowed rounding error in the sum of shares, relative to total capacity.
 ROUNDING = 1e-12
 # The smallest scale of money, as a fraction of the optimal welfare: free supply can drive the price to zero.
 _NEGLIGIBLE = 1e-8
 
 
 def judge(run: FinishedRun) -> dict[str, Any]:
-    """Recompute everything from the bids.
+    """Recompute and evaluate the outcome from the reported bids.
 
     Returns:
-        allocation: player -> what it gets or supplies; target: what it should, in equilibrium or, where
-            players take prices as given, at the optimum. optimal_allocation: the planner's.
-        price, target_price: of each part of the network.
-        taxes: player -> what it pays; tax_sum: of all.
-        regrets: player -> what its best bid would pay it more, in units of the price.
-        payoffs: player -> what is left to it, in units of the price, less what it had without a trade.
-        gain, loss: the largest regret and the largest loss, relative to the worth of the smallest capacity at
+        allocation: the amount that each player buys or supplies.
+        target: the equilibrium amounts, or the optimal ones for price takers.
+        optimal_allocation: the amounts that maximise welfare.
+        price, target_price: one per connected component.
+        taxes, tax_sum: each player's payment, and their sum.
+        regrets: each player's gain from a best response, divided by the price.
+        payoffs: each player's payoff minus its payoff without trade, divided by the price.
+        gain, loss: the largest regret and the largest loss, relative to the value of the smallest capacity at
             the price, or at the player's marginal value or cost if that is higher.
-        allocation_error: the largest |x - target|, in units of the good. price_error: relative.
-        amount_scale: the smallest capacity. tax_scale: the worth of all capacity at the price.
-        imbalance: |consumed - supplied|, relative to K; None where somebody is gone whose bid is not known.
-        buyers: suppliers whose bid is so high that they buy: never a best answer.
-        welfare, optimal_welfare, ratio: the first by the second; None if nothing can be gained.
-        least_ratio: what the ratio cannot fall below in equilibrium; None if nothing is proved, and then
-            ``unproved`` says why.
-        suppliers: R, the fewest of all parts.
-        exact: whether all know the sum of the bids to the last bits. price_taking, tolerance: by the rules.
+        allocation_error: the largest |x - target|, in units of the good.
+        price_error: the relative error of the price.
+        amount_scale: the smallest capacity.
+        tax_scale: the value of total capacity at the price.
+        imbalance: |consumed - supplied| relative to total capacity; None if a player did not report its bid.
+        buyers: suppliers that bid so much that they buy, which is never a best response.
+        welfare, optimal_welfare, ratio: ``ratio`` is their quotient, or None without gains from trade.
+        least_ratio: the proved lower bound on ``ratio``. If it is None, ``unproved`` gives the reason.
+        suppliers: the smallest number of suppliers in any component.
+        exact: whether bids were summed exactly.
+        price_taking, tolerance: copied from the rules.
     """
     rules = run.game.rules
     held = [_hold(run.game, rules, part, run.results) for part in run.finished_components]
@@ -89,13 +92,13 @@ def judge(run: FinishedRun) -> dict[str, Any]:
 def _hold(
     game: Game, rules: Mapping[str, Any], part: Component, results: Mapping[str, Mapping[str, Any]]
 ) -> dict[str, Any]:
-    """One part of the network, held against what all that took part in it would come to."""
+    """Compare one connected component with the equilibrium and optimum of all its participants."""
     players = Players.of(game, part.agents)
     best = players.optimum()
     target = best if rules["answers"] == "price-taking" else players.nash()
     there = [i for i in players.sides if i in part.reported]
     total = float(results[part.reported[0]]["total"])
-    # Of those that are gone before they had told their bid all others together are known.
+    # The bids of players that left before reporting are known only as part of the total.
     bids = {i: float(results[i]["bid"]) for i in there}
     price = players.market.price(total)
     amounts = {i: players.sides[i].amount(bids[i], total) for i in there}
@@ -147,7 +150,7 @@ def _nearest_optimal(side: Side, price: float, amount: float) -> float:
 
 
 def laws(found: Result) -> Iterator[Check]:
-    """The market is where it should be, and nobody would gain by another bid."""
+    """Yield the checks of equilibrium, welfare, feasibility, budget balance and individual rationality."""
     group, tolerance = "outcome", found.tolerance
     where = "the planner's optimum" if found.price_taking else "the equilibrium"
     error = relative(found.allocation_error, found.amount_scale)
@@ -185,7 +188,7 @@ def laws(found: Result) -> Iterator[Check]:
 
 
 def _welfare(found: Result, group: str) -> Iterator[Check]:
-    """How much of what could be gained is gained."""
+    """Yield the welfare, its ratio to the optimum, and the check of the guaranteed ratio."""
     yield shown("welfare", found.welfare, f"the planner's is {found.optimal_welfare:.9g}", group=group)
     if found.price_taking or found.ratio is None:
         return

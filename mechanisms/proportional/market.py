@@ -1,9 +1,9 @@
-"""The market for one resource from a player's side: bids, shares in proportion to them, and best answers.
+"""The allocation rule of a market for one resource, and the players' best responses.
 
-R suppliers have K units in all. All bids together are T money, so u = T/K is bid for every unit there is. A
-consumer who bids b gets b/u; a supplier with k units keeps that back and supplies k - b/u. Everybody pays
-or is paid the price p = u^c a unit. c = 1 is the proportional mechanism, where p = u and a consumer pays her
-bid; larger c make the smooth market-clearing family. Each player matters to the others through T alone.
+R suppliers have K units in total. If the bids add up to T, the bid per unit is u = T/K. A consumer that bids
+b gets b/u. A supplier with k units withholds b/u and supplies k - b/u. All trade at the price p = u^c. The
+proportional mechanism has c = 1, so a consumer pays its bid; larger c give a family of smooth market-clearing
+mechanisms. Players affect each other only through T.
 """
 
 from __future__ import annotations
@@ -16,18 +16,18 @@ from vicinal.mechanisms.proportional.roots import crossing
 if TYPE_CHECKING:
     from vicinal.mechanisms.proportional.curves import Curve
 
-# No honest bid is larger, nor what anybody pays for a first unit. All players together may bid 65,536 times
-# as much; to the power of 10, the largest, that still is a double.
+# LARGEST bounds every honest bid and marginal value. The sum of bids may be 65,536 times as large, and still
+# fits into a double when raised to the largest allowed power, 10.
 LARGEST, _MOST = 2.0**80, 2.0**96
 
 
 @dataclass(frozen=True, slots=True)
 class Market:
-    """What is public.
+    """The public parameters of a market.
 
     Attributes:
-        suppliers: R.
-        power: c, from 1 to 10.
+        suppliers: the number of suppliers, R.
+        power: the exponent c of the price, from 1 to 10.
         capacity: the suppliers' total capacity; None if each has one unit.
     """
 
@@ -37,45 +37,45 @@ class Market:
 
     @property
     def supply(self) -> float:
-        """K, the most that can be supplied."""
+        """The suppliers' total capacity, K."""
         return float(self.suppliers) if self.capacity is None else self.capacity
 
     def price(self, total: float) -> float:
-        """p, where all bids together are ``total``."""
+        """Return the price when the bids add up to ``total``."""
         unit = total / self.supply
         return unit if self.power == 1.0 else float(min(unit, _MOST) ** self.power)
 
     def total(self, price: float) -> float:
-        """The inverse."""
+        """Return the sum of bids that gives this price."""
         unit = price if self.power == 1.0 else price ** (1.0 / self.power)
         return float(self.supply * unit)
 
 
 @dataclass(frozen=True, slots=True)
 class Consumer:
-    """A buyer. Amounts are what she gets, d in [0, K]."""
+    """A buyer, which receives an amount d between 0 and the total capacity K."""
 
     market: Market
     curve: Curve
 
     def amount(self, bid: float, total: float) -> float:
-        """What a bid gets; nothing where nobody bids."""
+        """Return the amount that a bid buys, or 0 if all bids are 0."""
         return self.market.supply * bid / total if total > 0.0 else 0.0
 
     def bid(self, amount: float, total: float) -> float:
-        """The inverse, at this sum of all bids."""
+        """Return the bid that buys ``amount`` when all bids add up to ``total``."""
         return amount * total / self.market.supply
 
     def value(self, amount: float) -> float:
-        """V(d)."""
+        """Return the consumer's valuation V(d) of the amount."""
         return self.curve.value(amount)
 
     def tax(self, amount: float, price: float) -> float:
-        """What she pays."""
+        """Return the consumer's payment."""
         return price * amount
 
     def answer(self, price: float) -> float:
-        """What she wants if the price will be this one, and she knows that it rises with her bid.
+        """Return the demand at this clearing price, given that a higher bid raises the price.
 
         V'(d)(1 - d/K) = p (1 + (c-1) d/K), the condition of a best response at its own clearing price.
         """
@@ -83,13 +83,15 @@ class Consumer:
         return crossing(lambda d: slope(d) * (1.0 - d / r) - price * (1.0 + more * d / r), 0.0, r)
 
     def taking(self, price: float) -> float:
-        """What she wants if she takes the price as given: V'(d) = p."""
+        """Return a price taker's demand, which solves V'(d) = p."""
         slope = self.curve.slope
         return crossing(lambda d: slope(d) - price, 0.0, self.market.supply)
 
     def best(self, others: float) -> float | None:
-        """The best bid where all others bid ``others`` together; None if there is none, for whoever bids
-        alone gets everything for as little as she likes."""
+        """Return the best response to the others' total bid.
+
+        If that total is 0, any positive bid buys everything, so there is no best one and the result is None.
+        """
         if not others > 0.0:
             return None
         r, c, slope = self.market.supply, self.market.power, self.curve.slope
@@ -104,31 +106,33 @@ class Consumer:
 
 @dataclass(frozen=True, slots=True)
 class Supplier:
-    """A seller. Amounts are what he supplies, s <= k; below 0 he buys, which never is a best answer."""
+    """A seller, which supplies s <= k units. Negative s means buying, which is never a best response."""
 
     market: Market
     curve: Curve
     capacity: float = 1.0
 
     def amount(self, bid: float, total: float) -> float:
-        """What a bid leaves to be supplied; nothing where nobody bids. Not clipped, or more would be supplied
-        than is consumed."""
+        """Return the amount supplied with this bid, or 0 if all bids are 0.
+
+        Negative amounts are not clipped, because supply would then exceed consumption.
+        """
         return self.capacity - self.market.supply * bid / total if total > 0.0 else 0.0
 
     def bid(self, amount: float, total: float) -> float:
-        """The inverse, at this sum of all bids."""
+        """Return the bid that supplies ``amount`` when all bids add up to ``total``."""
         return (self.capacity - amount) * total / self.market.supply
 
     def value(self, amount: float) -> float:
-        """-C(s); what he buys costs him nothing but its price."""
+        """Return the negated cost -C(s), or 0 if the supplier buys."""
         return -self.curve.value(amount) if amount > 0.0 else 0.0
 
     def tax(self, amount: float, price: float) -> float:
-        """What he is paid, negative."""
-        return 0.0 - price * amount  # never -0
+        """Return the supplier's revenue as a negative payment."""
+        return 0.0 - price * amount  # subtracting from 0.0 avoids a negative zero
 
     def answer(self, price: float) -> float:
-        """What he supplies if the price will be this one, and he knows that it falls with his supply.
+        """Return the supply at this clearing price, given that supplying more lowers the price.
 
         C'(s) = p (1 - c s/(K-k+s)), clipped to [0, k].
         """
@@ -138,12 +142,12 @@ class Supplier:
         )
 
     def taking(self, price: float) -> float:
-        """What he supplies if he takes the price as given: C'(s) = p."""
+        """Return a price taker's supply, which solves C'(s) = p."""
         slope = self.curve.slope
         return crossing(lambda s: price - slope(s), 0.0, self.capacity)
 
     def best(self, others: float) -> float | None:
-        """The best bid where all others bid ``others`` together; None for a monopolist, who has none."""
+        """Return the best response to the others' total bid, or None for a monopolist, which has none."""
         if self.market.suppliers == 1:
             return None
         r, c, slope = self.market.supply, self.market.power, self.curve.slope
@@ -160,14 +164,14 @@ Side = Consumer | Supplier
 
 
 def payoff(side: Side, bid: float, others: float) -> float:
-    """What is left to a player who bids so much where the others bid ``others`` together."""
+    """Return a player's value minus its payment, given its bid and the others' total bid."""
     total = bid + others
     amount = side.amount(bid, total)
     return side.value(amount) - side.tax(amount, side.market.price(total))
 
 
 def regret(side: Side, bid: float, others: float) -> float:
-    """What the best bid would pay more, in money: from a player's own numbers."""
+    """Return the player's gain in money from switching to its best response."""
     others = max(others, 0.0)
     if (best := side.best(others)) is not None:
         most = payoff(side, best, others)

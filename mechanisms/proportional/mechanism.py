@@ -1,4 +1,4 @@
-"""The two-sided proportional mechanism as a family."""
+"""The mechanism classes for two-sided markets in a single good."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ FINEST = 1e-12
 
 
 class Proportional(Mechanism):
-    """Bids on both sides, one price, shares in proportion; the resource is an agent, too."""
+    """A market in which a resource agent sums the bids, and shares are proportional to bids."""
 
     outcome = OutcomeSpec(payment=Column("tax", "taxes"))
     name = "proportional"
@@ -44,7 +44,7 @@ class Proportional(Mechanism):
     }
 
     def check(self, spec: Scenario) -> None:
-        """Tolerance and dynamics."""
+        """Refuse a tolerance below rounding error, and price takers with best-response dynamics."""
         mechanism = spec.mechanism
         if spec.stopping.tolerance < FINEST:
             expected = f"at least {FINEST:g}, or rounding keeps players from ever converging"
@@ -55,7 +55,7 @@ class Proportional(Mechanism):
             raise Invalid(Problem("mechanism.dynamics", got, expected))
 
     def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
-        """Everybody is a neighbour of the resource agent, and of nobody else."""
+        """Require a star around the resource agent."""
         resource = spec.environment.resource
         players = set(graph) - {resource}
         if resource not in graph or any(set(graph[i]) != {resource} for i in players):
@@ -63,11 +63,11 @@ class Proportional(Mechanism):
             raise Invalid(Problem("topology", "does not match the market", expected))
 
     def rules(self, spec: Scenario) -> Rules:
-        """Also who the resource agent is."""
+        """Return the public rules, including the resource agent's id."""
         return {**super().rules(spec), **safeguards(spec), "resource": spec.environment.resource}
 
     def forecast(self, game: Game, *, thorough: bool = False) -> Precheck | None:
-        """Whether a least part of the optimum is proved, and whether price takers know what they want."""
+        """Predict the outcome, and refuse an unproved guarantee or curves that price takers cannot use."""
         from vicinal.mechanisms.proportional.equilibrium import Players
         from vicinal.mechanisms.proportional.guarantee import unfit, worst_ratio
 
@@ -110,7 +110,7 @@ class Proportional(Mechanism):
         return {"unproved": "none is proved for these costs", **upgrade_result(found)}
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
-        """What is got or supplied, the price, taxes, and how far players are from rest."""
+        """Yield the quantities to display: amounts, price, payments and residuals."""
         yield _amounts(found.allocation, found.target, price_taking=found.price_taking)
         price, target = found.price[0], found.target_price[0]
         there = found.components[0].reported
@@ -129,7 +129,7 @@ class Proportional(Mechanism):
         yield Quantity("residual", "residuals", "Residuals", "units of the good", log=True)
 
     def target(self, game: Game) -> Quantity:
-        """The equilibrium, or the optimum."""
+        """Return the equilibrium amounts, or the optimal ones for price takers."""
         from vicinal.mechanisms.proportional.equilibrium import Players
 
         taking, players = game.rules["answers"] == "price-taking", Players.of(game)
@@ -140,7 +140,7 @@ class Proportional(Mechanism):
 
 
 class Gossip(Proportional):
-    """The same on the players' own graph: they add up their bids themselves."""
+    """The proportional market without a resource agent. Players sum their bids over their own graph."""
 
     name = "proportional-gossip"
     section = GossipSection
@@ -148,7 +148,7 @@ class Gossip(Proportional):
     protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.mechanisms.proportional.gossip:gossiping"}
 
     def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
-        """Players only, who hear each other."""
+        """Require an undirected graph without a resource agent."""
         if directed:
             expected = "an undirected graph: sums are sent both ways"
             raise Invalid(Problem("topology", "has directed edges", expected))
@@ -160,14 +160,14 @@ class Gossip(Proportional):
             raise Invalid(Problem("topology", got, expected))
 
     def rules(self, spec: Scenario) -> Rules:
-        """Nobody clears the market."""
+        """Return the public rules, which name no resource agent."""
         return {**Mechanism.rules(self, spec), **safeguards(spec)}
 
     workloads = later("vicinal.mechanisms.proportional.simulated:AMONG_PLAYERS")
 
 
 def upgrade_result(found: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a market's stored result with the judged numbers that version 0.1 did not write."""
+    """Add the fields to a market's stored result that version 0.1 did not write."""
     return {
         "amount_scale": 1.0,
         "tax_scale": sum(map(abs, found.get("taxes", {}).values())),
@@ -212,7 +212,7 @@ def _amounts(values: Amounts, targets: Amounts, *, price_taking: bool) -> Quanti
 
 
 def _straight(game: Game) -> str | None:
-    """Somebody whose curve is a line."""
+    """Return the id of a player with a linear curve, or None if there is none."""
     for i, own in game.private.items():
         curve = own.get("valuation") or own.get("cost") or {"form": ""}
         if curve["form"] == "linear" or curve.get("exponent") == 1.0:

@@ -1,7 +1,8 @@
-"""What agents play on a network: every edge is a market of its own, and an agent that posts its price.
+"""The market protocol on a network. Each edge is a separate market, whose agent posts its price.
 
-A round of play is as in ``vicinal.mechanisms.proportional.agent``. Consumers bid on all edges of their routes
-at once; a supplier belongs to one edge. An edge on which no consumer bids is closed: nothing is supplied.
+Bidding rounds work as in ``vicinal.mechanisms.proportional.agent``. Consumers bid on all edges of their
+routes at once, and each supplier serves one edge. An edge without consumer bids is closed and supplies
+nothing.
 """
 
 from __future__ import annotations
@@ -38,27 +39,28 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentConfig, AgentId
     from vicinal.node.protocol.routes import Routes
 
-# What a supplier would hear of an edge whose agent is gone.
+# The reply that a supplier assumes when the agent of its edge is gone.
 NOBODY = Answer(0.0, 0, 1, 0.0, "")
 # An agent gives up when its residual has not fallen for this many windows of this many rounds.
 _WINDOW, _PATIENCE = 10, 30
-Claim = Callable[[Curve], Curve]  # from a player's curve to the one that it plays as if it were its own
+Claim = Callable[[Curve], Curve]  # maps a player's true curve to the one that it pretends to have
 
 
 @dataclass(frozen=True, slots=True)
 class NetworkMarketResult:
-    """What an agent knows at the end.
+    """One agent's result of a market on a network.
 
     Attributes:
-        role: consumer, supplier or resource: an edge.
-        allocation: one number: what flows from source to sink, or is supplied.
-        tax: what it pays; negative: is paid.
-        bids, totals: edge -> its last bid that was answered, and the sum of all bids there then; of a closed
-            edge 0.
-        regret: the most that other bids would pay it more while the others' stand; from its own numbers.
-        agents, diameter: of the communication graph. play_rounds: of bidding.
-        satisfied: whether it was at rest when all stopped.
-        stalled: why play ended without convergence, if it made no more progress.
+        role: consumer, supplier or resource (an edge).
+        allocation: one number, the flow from source to sink or the amount supplied.
+        tax: the agent's payment; negative if it receives money.
+        bids: edge -> the agent's last bid that received a reply.
+        totals: edge -> the sum of all bids in that round; 0 for a closed edge.
+        regret: the gain from a best response to the others' bids, as computed by the agent.
+        agents, diameter: the size and diameter of the communication graph.
+        play_rounds: the number of bidding rounds.
+        satisfied: whether the agent had converged when the run stopped.
+        stalled: the reason, if the run ended without convergence.
     """
 
     role: str
@@ -76,19 +78,19 @@ class NetworkMarketResult:
 
 @dataclass(slots=True)
 class _Trader:
-    """A player between two answers; ``wanted``: edge -> what it asked for at the posted prices."""
+    """A player's desired amounts at the posted prices and the corresponding bids, by edge."""
 
     wanted: dict[str, float] = field(default_factory=dict)
     bids: dict[str, float] = field(default_factory=dict)
 
 
 def sending(part: AgentConfig, resume: Any = None, claim: Claim | None = None) -> Protocol:
-    """The life of any agent of such a market.
+    """Run one consumer, supplier or edge of a market on a network.
 
     Args:
-        part: its own.
-        resume: never anything but None: there are no snapshots.
-        claim: from a player's curve to the one that it plays as if it were its own.
+        part: the agent's configuration.
+        resume: always None, because the protocol takes no snapshots.
+        claim: maps a deviating player's true curve to the one that it pretends to have.
     """
     routes = yield from survey(part.agent)
     own, stopping, safeguarded = part.private, part.rules["stopping"], part.rules.get("safeguarded")
@@ -101,7 +103,7 @@ def sending(part: AgentConfig, resume: Any = None, claim: Claim | None = None) -
     )
     result = yield from together(lambda _: main, lambda _: counters(routes.diameter))
     if safeguarded:
-        # The counters stop play when every agent has converged or given up. Find out which it was.
+        # Bidding also ends if agents give up or reach the round limit. Agree on whether all converged.
         (gave_up,) = yield from maximum((float(not result.satisfied),), routes.diameter)
         if gave_up:
             why = "the prices of edges made no progress, or did not stay converged"
@@ -142,7 +144,7 @@ def _player(
             settled, totals = asked.bids, {e: answer.total for e, answer in answers.items()}
             amounts = side.amounts(settled, totals)
             residual = max((abs(amounts[e] - x) for e, x in asked.wanted.items()), default=0.0)
-            # Half of it: what flows is off by what two edges of a way are off, and so is what that is worth.
+            # Use half the accuracy, because the errors of two edges add up in a route's flow and its value.
             quiet = residual <= 0.5 * accuracy
             done = stalled(residual) or quiet
             allocation, tax = side.outcome(amounts, settled, totals)
@@ -171,7 +173,7 @@ def _player(
 
 
 def left_of(own: Mapping[str, Any], edges: Collection[str]) -> Mapping[str, Any]:
-    """What a player is told, where only these edges are left: a consumer has fewer ways, or none."""
+    """Restrict a consumer's private input to the routes that use only these edges."""
     if own["role"] != CONSUMER:
         return own
     ways = [way for way in own["routes"] if all(e in edges for e in way)]
@@ -180,18 +182,18 @@ def left_of(own: Mapping[str, Any], edges: Collection[str]) -> Mapping[str, Any]
 
 
 class Buyer:
-    """A consumer's side."""
+    """The bidding state and payoffs of a consumer on a network."""
 
     def __init__(self, own: Mapping[str, Any], curve: Curve, suppliers: Mapping[str, float]) -> None:
         arcs = {e: (a, b) for e, (a, b) in own["arcs"].items()}
         ways = tuple(map(tuple, own["routes"]))
         self.sender = Sender(curve, own["source"], own["sink"], arcs, ways, suppliers)
         self.amounts, self.regret = self.sender.amounts, self.sender.regret
-        self.steepest = curve.slope(0.0)  # the most that a unit is worth
+        self.steepest = curve.slope(0.0)  # the largest marginal value
         self._flows = [0.0] * len(ways)
 
     def ask(self, prices: Mapping[str, float]) -> _Trader:
-        """At posted prices; begun at the last answer."""
+        """Return the desired amounts and bids at the posted prices, starting from the previous flows."""
         self._flows = self.sender.answer(prices, self._flows)
         loads = loads_of(self.sender.routes, self._flows, list(self.sender.arcs))
         return _Trader(loads, {e: prices[e] * f for e, f in loads.items()})
@@ -199,26 +201,26 @@ class Buyer:
     def outcome(
         self, amounts: Mapping[str, float], bids: Mapping[str, float], totals: Mapping[str, float]
     ) -> tuple[float, float]:
-        """What flows, and what she pays."""
+        """Return the consumer's total flow and payment."""
         return self.sender.flow(amounts), math.fsum(b for e, b in bids.items() if totals[e] > 0.0)
 
     def payoff_of(self, claim: Claim, others: Mapping[str, float]) -> float:
-        """What the best bids of the claimed curve pay, where the others' stand."""
+        """Return the true payoff of the best response for a misreported curve, with other bids fixed."""
         claimed = replace(self.sender, curve=claim(self.sender.curve))
         return self.sender.payoff(claimed.best(others), others)
 
 
 class Seller:
-    """A supplier's side of his edge; where there is no market, he supplies nothing."""
+    """A supplier on one edge. It supplies nothing if the edge has too few players to trade."""
 
     def __init__(
         self, edge: str, curve: Curve, market: Market, capacity: float, *, trades: bool = True
     ) -> None:
         self.edge, self.side, self.trades = edge, Supplier(market, curve, capacity), trades
-        self.steepest = curve.slope(capacity)  # the most that a unit costs
+        self.steepest = curve.slope(capacity)  # the largest marginal cost
 
     def ask(self, prices: Mapping[str, float]) -> _Trader:
-        """At a posted price."""
+        """Return the desired supply and the bid at the edge's posted price."""
         if not self.trades:
             return _Trader({self.edge: 0.0}, {self.edge: 0.0})
         price = prices[self.edge]
@@ -226,22 +228,22 @@ class Seller:
         return _Trader({self.edge: amount}, {self.edge: price * (self.side.capacity - amount)})
 
     def amounts(self, bids: Mapping[str, float], totals: Mapping[str, float]) -> dict[str, float]:
-        """What his bid leaves to be supplied."""
+        """Return the amount supplied with this bid, keyed by the supplier's edge."""
         return {self.edge: self.side.amount(bids[self.edge], totals[self.edge])}
 
     def outcome(
         self, amounts: Mapping[str, float], bids: Mapping[str, float], totals: Mapping[str, float]
     ) -> tuple[float, float]:
-        """What he supplies, and what he pays: less than nothing."""
+        """Return the amount supplied, and the revenue as a negative payment."""
         amount = amounts[self.edge]
         return amount, self.side.tax(amount, self.side.market.price(totals[self.edge]))
 
     def regret(self, bids: Mapping[str, float], others: Mapping[str, float]) -> float:
-        """Nothing on a closed edge."""
+        """Return the gain from a best response, or 0 on a closed edge."""
         return regret(self.side, bids[self.edge], others[self.edge]) if others[self.edge] > 0.0 else 0.0
 
     def payoff_of(self, claim: Claim, others: Mapping[str, float]) -> float:
-        """What the best bid of the claimed curve pays, where the others' stand."""
+        """Return the true payoff of the best response for a misreported curve, with other bids fixed."""
         rest = others[self.edge]
         bid = replace(self.side, curve=claim(self.side.curve)).best(rest) if rest > 0.0 else None
         return payoff(self.side, bid, rest) if bid is not None else 0.0
@@ -275,12 +277,13 @@ def _edge(part: AgentConfig, routes: Routes, accuracy: float) -> Generator[Say, 
         bids, rounds = math.fsum(heard.direct.values()), rounds + 1
         wanted = math.fsum(bid for i, bid in heard.direct.items() if i in buyers)
         excess = bids / posting.price - supply if answer.trades and posting.price else 0.0
-        # Amounts are off by no more than this. A price that clears its edge stands, until others have moved.
+        # Excess demand bounds the error of every amount. A clearing price stays fixed until other prices
+        # disturb it.
         quiet = abs(excess) <= 0.45 * accuracy
         done = stalled(abs(excess)) or quiet
         if not quiet:
             posting.hear(excess)
-        total = bids if wanted > 0.0 else 0.0  # closed
+        total = bids if wanted > 0.0 else 0.0  # an edge without consumer bids is closed
         measured = {"price": total / supply if supply else 0.0, "residual": abs(excess)}
     return NetworkMarketResult(
         role=RESOURCE,

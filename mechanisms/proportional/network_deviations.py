@@ -1,4 +1,4 @@
-"""Players on a network that play as if their curves were others."""
+"""Payoffs of players that misreport their curves in a market on a network."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ if TYPE_CHECKING:
 
 
 class NetworkMarketDeviations(DeviationModel):
-    """A false curve."""
+    """Deviations in which a player bids according to a scaled or shifted curve."""
 
     protocol = "vicinal.mechanisms.proportional.strategies:claiming"
     strategies: Mapping[str, type[Any]] = {name: STRATEGIES[name] for name in ("scale", "shift")}
 
     def unilateral_payoffs(self, game: Game, results: Results, agents: Sequence[str]) -> Mapping[str, Payoff]:
-        """Every player against the others' last bids."""
+        """Return each player's payoff function against the others' final bids."""
         from vicinal.mechanisms.proportional.planner import sides_of
 
         sides = sides_of(game)

@@ -1,4 +1,4 @@
-"""Edges with suppliers and consumers who need a way through them, as an environment."""
+"""The environment of a network in which suppliers serve edges and consumers buy routes."""
 
 from __future__ import annotations
 
@@ -35,12 +35,12 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.proportional.sections import NetworkPlayerSection
     from vicinal.topologies.model import Scenario
 
-# Ways from a source to a sink; their number grows fast with the edges, and so does a consumer's work.
+# Limit on a consumer's routes. Their number, and the work per round, grows quickly with the edges.
 MOST_ROUTES = 64
 
 
 class TwoSidedNetwork(Environment):
-    """Every edge is an agent, and so are its suppliers; consumers talk to the edges of their routes."""
+    """A network in which each edge is an agent, connected to its suppliers and to its consumers."""
 
     kind = "two-sided-network"
     agent_table = "environment.players"
@@ -49,9 +49,9 @@ class TwoSidedNetwork(Environment):
     mechanism = "proportional-network"
 
     def graph(self, spec: Scenario, folder: Path) -> tuple[nx.DiGraph, bool] | None:
-        """Players around their edges."""
+        """Return the graph that connects each player to the agents of its edges."""
         if not isinstance(spec.topology, FromLinks):
-            return None  # resolved: checked against the players by ``build``
+            return None  # an explicit graph, which ``build`` compares with the players
         if spec.topology.links != "hub":
             expected = '"hub": players around the agents of their edges'
             raise Invalid(Problem("topology.links", f"got {shown(spec.topology.links)}", expected))
@@ -64,7 +64,7 @@ class TwoSidedNetwork(Environment):
         return graph, False
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
-        """Everybody's curve, and the routes of consumers."""
+        """Return each agent's private input: its role, its curve, and its routes or edge."""
         own = _told(spec)
         if set(graph) != set(own) or set(graph.edges) != set(around(own).edges):
             raise Invalid(
@@ -86,7 +86,7 @@ class TwoSidedNetwork(Environment):
         return {i: own[i] for i in graph}
 
     def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
-        """Player by player, with what was drawn."""
+        """Return an [environment] section that lists every player with its sampled parameters."""
         players: dict[str, Any] = {}
         for i, one in own.items():
             if one["role"] == CONSUMER:
@@ -100,17 +100,17 @@ class TwoSidedNetwork(Environment):
         return {"environment": {"kind": spec.environment.kind, "edges": edges, "players": players}}
 
     def classes(self, spec: Scenario) -> Mapping[str, str]:
-        """Curves of the user's."""
+        """Return the import paths of the scenario's custom curves."""
         return own_classes(curves_of(spec.environment.players))
 
     def optimum(self, game: Game) -> Amounts:
-        """What a planner would have flow and be supplied."""
+        """Return the flows and supplies that maximise welfare."""
         from vicinal.mechanisms.proportional.planner import plan
 
         return {i: [x] for i, x in plan(game).items()}
 
     def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
-        """V(F) or -C(s)."""
+        """Return a consumer's valuation V(F), a supplier's negated cost -C(s), or 0 for an edge."""
         if own["role"] == RESOURCE:
             return 0.0
         amount = float(amounts[0])
@@ -119,7 +119,7 @@ class TwoSidedNetwork(Environment):
         return -build(own["cost"]).value(amount) if amount > 0.0 else 0.0
 
     def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
-        """The curve, and where it belongs."""
+        """Return a heading and the agent's role, curve and position in the network for display."""
         curve = own.get("valuation") or own.get("cost") or {}
         where = {key: own[key] for key in ("source", "sink", "edge", "capacity") if key in own}
         return "[environment]  private: valuation or cost", {
@@ -129,7 +129,7 @@ class TwoSidedNetwork(Environment):
         }
 
     def legend(self, game: Game) -> Legend:
-        """Edges, who may use them, and where everybody belongs."""
+        """Return a legend of the edges, their consumers and each agent's role."""
         from vicinal.interface.legend import Legend, Link
 
         roles: dict[str, str] = {}
@@ -152,7 +152,7 @@ class TwoSidedNetwork(Environment):
 
 
 def around(own: Mapping[str, PrivateInput]) -> nx.DiGraph:
-    """Who talks to whom."""
+    """Build the communication graph, which connects each player to its edges."""
     graph: nx.DiGraph = nx.DiGraph()
     graph.add_nodes_from(sorted(own))
     for i, one in own.items():
@@ -162,7 +162,7 @@ def around(own: Mapping[str, PrivateInput]) -> nx.DiGraph:
 
 
 def routes_of(arcs: Mapping[str, Sequence[str]], source: str, sink: str) -> list[list[str]]:
-    """All ways without a circle, the short ones first, as names of edges; at most one more than allowed."""
+    """Return the simple paths as lists of edge names, shortest first, up to ``MOST_ROUTES + 1``."""
     places: nx.MultiDiGraph = nx.MultiDiGraph()
     places.add_edges_from((a, b, e) for e, (a, b) in sorted(arcs.items()))
     if source not in places or sink not in places:
@@ -176,10 +176,10 @@ def routes_of(arcs: Mapping[str, Sequence[str]], source: str, sink: str) -> list
 
 
 def _told(spec: Scenario) -> dict[str, PrivateInput]:
-    """What each agent is told; numbers are drawn player by player, ids ascending.
+    """Build each agent's private input. Random parameters are sampled in order of player id.
 
     Raises:
-        Invalid: naming the player and what is missing, superfluous or out of reach.
+        Invalid: naming the player and the missing key, superfluous key or unreachable sink.
     """
     network, rng = spec.environment, np.random.default_rng(spec.seed)
     own: dict[str, PrivateInput] = {e: {"role": RESOURCE} for e in network.edges}

@@ -1,4 +1,4 @@
-"""How a market on a network ended: recomputed from the bids, and held against the planner."""
+"""Recompute the outcome of a network market from the bids, and compare it with the optimum."""
 
 from __future__ import annotations
 
@@ -27,30 +27,32 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.components import Component
     from vicinal.runner.judge.result import Result
 
-# Shares are quotients of doubles, added up: what they may miss, relative to the units of an edge.
+# Allowed rounding error in the sum of shares, relative to the capacity of an edge.
 ROUNDING = 1e-12
 
 
 def judge(run: FinishedRun) -> dict[str, Any]:
-    """Recompute everything from the bids.
+    """Recompute and evaluate the outcome from the reported bids.
 
     Returns:
-        allocation: player -> what flows from its source to its sink, or what it supplies; optimal_allocation:
-            what a planner would choose; equilibrium: found in one place.
-        allocation_error: the largest distance from it.
-        prices: edge -> money a unit; 0 where it is closed. closed: these edges.
-        taxes: player -> what it pays; tax_sum: of all.
-        regrets: player -> what its best bids would pay it more, by the most that a unit is worth to it or
-            costs it, or by its price if that is higher.
-        payoffs: player -> what is left to it, less what it had without a trade, likewise.
-        gain, loss: the largest regret and the largest loss, relative to the worth of the smallest capacity at
+        allocation: each consumer's flow and each supplier's supply.
+        optimal_allocation, equilibrium: the centrally computed optimum and equilibrium.
+        allocation_error: the largest distance of an amount from the equilibrium.
+        prices: each edge's price per unit; 0 if it is closed.
+        closed: the closed edges.
+        taxes, tax_sum: each player's payment, and their sum.
+        regrets: each player's gain from a best response, divided by its largest marginal value or cost, or by
+            its price if that is higher.
+        payoffs: each player's payoff minus its payoff without trade, scaled like ``regrets``.
+        gain, loss: the largest regret and the largest loss, relative to the value of the smallest capacity at
             the player's marginal value, its largest marginal cost, or its price if that is higher.
-        imbalance: the largest |bought - supplied| of an edge, by its units; None where somebody is gone whose
-            bids are not known.
-        welfare, optimal_welfare, ratio: the first by the second.
-        least_ratio: of a single market with as few suppliers; None if nothing is claimed for these costs.
-        amount_scale: the smallest capacity. tax_scale: the worth of all capacity at the prices.
-        tolerance: as the rules have it.
+        imbalance: the largest |bought - supplied| on an edge, relative to its capacity; None if a player did
+            not report its bids.
+        welfare, optimal_welfare, ratio: ``ratio`` is their quotient.
+        least_ratio: the bound for a single market with as few suppliers; None if these costs have no bound.
+        amount_scale: the smallest capacity.
+        tax_scale: the value of total capacity at the prices.
+        tolerance: copied from the rules.
     """
     held = [_hold(run.game.among(part.agents), part, run.results) for part in run.finished_components]
     whole: dict[str, Any] = {}
@@ -82,7 +84,7 @@ def judge(run: FinishedRun) -> dict[str, Any]:
 
 
 def _hold(game: Game, part: Component, results: Results) -> dict[str, Any]:
-    """One part of the network, held against what all that took part in it would come to."""
+    """Compare one connected component with the equilibrium and optimum of all its participants."""
     every, markets, supplies = sides_of(game), markets_of(game), supplies_of(game)
     sides = {i: side for i, side in every.items() if i in part.reported}
     bids = {i: {e: float(b) for e, b in results[i]["bids"].items()} for i in sides}
@@ -144,7 +146,7 @@ def _imbalance(
 
 
 def laws(found: Result) -> Iterator[Check]:
-    """Nobody would gain by other bids on open edges, and what is bought is supplied."""
+    """Yield the checks of best responses on open edges, feasibility, taxes and individual rationality."""
     group, tolerance = "outcome", found.tolerance
     text = "largest gain from other bids, relative to the value of the smallest capacity"
     error = relative(found.allocation_error, found.amount_scale)
@@ -163,7 +165,7 @@ def laws(found: Result) -> Iterator[Check]:
         yield shown("welfare ratio", found.ratio, f"of the optimum{claimed}", group=group)
     closed = f"; closed: {', '.join(found.closed)}" if found.closed else ""
     text = f"purchases minus supply on an edge, relative to its capacity{closed}"
-    if found.imbalance is not None:  # else somebody is gone whose bids are not known
+    if found.imbalance is not None:  # None if a player did not report its bids
         yield measured(FEASIBILITY, found.imbalance, ROUNDING, text, group=group)
         text = "sum of taxes, relative to the value of total capacity"
         yield measured(TAXES, relative(found.tax_sum, found.tax_scale), ROUNDING, text, group=group)

@@ -1,4 +1,4 @@
-"""The two-sided proportional mechanism on networks, as a family."""
+"""The mechanism class for two-sided markets on networks."""
 
 from __future__ import annotations
 
@@ -22,12 +22,12 @@ if TYPE_CHECKING:
 
 # Below this the rounding of shares keeps players from ever converging.
 FINEST = 1e-10
-# Rounds of play where the scenario says nothing else: some ten times what networks take that settle.
+# The default limit on bidding rounds, about ten times as many as a converging network needs.
 MOST_ROUNDS = 1000
 
 
 class ProportionalNetwork(Mechanism):
-    """Every edge has a price of its own; consumers bid on all edges of their ways."""
+    """A market with one price per edge, in which consumers bid on all edges of their routes."""
 
     outcome = OutcomeSpec(payment=Column("tax", "taxes"))
     name = "proportional-network"
@@ -40,13 +40,13 @@ class ProportionalNetwork(Mechanism):
     measures: ClassVar[Mapping[str, str]] = {"ratio": "welfare as a fraction of the optimum"}
 
     def check(self, spec: Scenario) -> None:
-        """The tolerance."""
+        """Refuse a tolerance below rounding error."""
         if spec.stopping.tolerance < FINEST:
             expected = f"at least {FINEST:g}, or rounding keeps players from ever converging"
             raise Invalid(Problem("stopping.tolerance", f"got {spec.stopping.tolerance!r}", expected))
 
     def rules(self, spec: Scenario) -> Rules:
-        """Nothing proves that prices settle, so there is always a limit."""
+        """Return the public rules. They always include a round limit, because convergence is not proved."""
         rules = super().rules(spec)
         return {**rules, **safeguards(spec), "stopping": {"max_rounds": MOST_ROUNDS, **rules["stopping"]}}
 
@@ -63,7 +63,7 @@ class ProportionalNetwork(Mechanism):
         return upgrade_result(found)
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
-        """Flows and supplies, the prices of edges, payments, and how far players are from rest."""
+        """Yield the quantities to display: flows and supplies, edge prices, payments and residuals."""
         yield _amounts(found.allocation, found.equilibrium)
         prices = {e: [price] for e, price in found.prices.items()}
         yield Quantity("price", "prices", "Prices of edges", "money per unit", prices)
@@ -72,7 +72,7 @@ class ProportionalNetwork(Mechanism):
         yield Quantity("residual", "residuals", "Residuals", "units", log=True)
 
     def target(self, game: Game) -> Quantity:
-        """The equilibrium."""
+        """Return the centrally computed equilibrium amounts."""
         from vicinal.mechanisms.proportional.planner import equilibrium
 
         return _amounts({}, {i: [x] for i, x in equilibrium(game).items()})

@@ -1,4 +1,4 @@
-"""What flows through a network at the optimum and in equilibrium, found by somebody who knows all curves."""
+"""Central computation of the optimal and the equilibrium flows of a network market."""
 
 from __future__ import annotations
 
@@ -19,17 +19,18 @@ if TYPE_CHECKING:
 
     from vicinal.interface.game import Game
 
-# Excess demand in equilibrium, by the smallest capacity; rounds after which that is as good as it gets.
+# The excess demand that counts as cleared, relative to the smallest capacity, and the iteration limit.
 _CLEARED, _MOST = 1e-10, 2000
-# The initial penalty for leaving the last amount, relative to the largest marginal value.
+# The initial ADMM penalty, relative to the largest marginal value.
 PULL = 0.4
 
 
 def plan(game: Game) -> dict[str, float]:
-    """Player -> what flows from its source to its sink, or what it supplies, at the optimum.
+    """Return each consumer's flow and each supplier's supply at the welfare optimum.
 
-    By alternating directions: everybody answers a price, but stays near its last amount less its part of what
-    was bought and not supplied. That converges for concave valuations and convex costs, also straight ones.
+    The method is ADMM: each player responds to a price, with a penalty for moving away from its previous
+    amount minus its share of the excess demand. This converges for all concave valuations and convex costs,
+    including linear ones.
     """
     sides = sides_of(game)
     buyers = {i: side.sender for i, side in sides.items() if isinstance(side, Buyer)}
@@ -42,7 +43,8 @@ def plan(game: Game) -> dict[str, float]:
     loads = {i: dict.fromkeys(sender.arcs, 0.0) for i, sender in buyers.items()}
     supplies = dict.fromkeys(sellers, 0.0)
     edges = {side.edge for side in sellers.values()}
-    excess, price = dict.fromkeys(edges, 0.0), dict.fromkeys(edges, 0.0)  # the price by ``pull``
+    # Prices are stored divided by the penalty ``pull``.
+    excess, price = dict.fromkeys(edges, 0.0), dict.fromkeys(edges, 0.0)
 
     def every() -> dict[tuple[str, str], float]:
         bought = {(i, e): x for i, own in loads.items() for e, x in own.items()}
@@ -72,7 +74,8 @@ def plan(game: Game) -> dict[str, float]:
         if max([*moved, *map(abs, excess.values())], default=0.0) <= _CLEARED * smallest:
             break
         if step % 20 == 0 and step <= _MOST // 2:
-            # Residual balancing: pull harder while edges are far from clearing, and less while amounts creep.
+            # Residual balancing: raise the penalty while edges are far from clearing, and lower it while
+            # amounts move slowly.
             primal = relative(max(map(abs, excess.values())), smallest, *after.values())
             dual = relative(max(moved), *price.values())
             factor = 3.0 if primal > 10.0 * dual else 1.0 / 3.0 if dual > 10.0 * primal else 1.0
@@ -81,13 +84,16 @@ def plan(game: Game) -> dict[str, float]:
 
 
 def _pulled(pull: float, towards: float) -> Callable[[float], float]:
-    """What it costs to be away from an amount, by unit."""
+    """Return the derivative of a quadratic penalty on the distance from ``towards``."""
     return lambda x: pull * (x - towards)
 
 
 def equilibrium(game: Game) -> dict[str, float]:
-    """The same where everybody knows that it moves prices: they are posted as in play, until next to nothing
-    is wanted that is not offered. Whether that is an equilibrium regrets tell."""
+    """Return the flows and supplies of strategic players.
+
+    Prices are adjusted as in the protocol until excess demand is negligible. The players' regrets show
+    whether the result is an equilibrium.
+    """
     sides = sides_of(game)
     smallest = smallest_capacity(game)
     slopes = [own.sender.curve.slope(0.0) for own in sides.values() if isinstance(own, Buyer)]
@@ -110,7 +116,7 @@ def equilibrium(game: Game) -> dict[str, float]:
 
 
 def markets_of(game: Game) -> dict[str, int]:
-    """Edge -> how many suppliers it has, of those edges on which there is a market."""
+    """Return the number of suppliers on each edge that has enough players to trade."""
     sold = [own["edge"] for own in game.private.values() if own["role"] == SUPPLIER]
     asked = {e for own in game.private.values() if own["role"] == CONSUMER for e in own["arcs"]}
     return {e: sold.count(e) for e in game.private if e in asked and sold.count(e) >= 2}
@@ -131,7 +137,7 @@ def smallest_capacity(game: Game) -> float:
 
 
 def sides_of(game: Game) -> dict[str, Buyer | Seller]:
-    """Player -> its side, with its true curve."""
+    """Return each player's ``Buyer`` or ``Seller``, built from its true curve."""
     markets, supplies = markets_of(game), supplies_of(game)
     found: dict[str, Buyer | Seller] = {}
     for i, own in game.private.items():
@@ -148,7 +154,7 @@ def sides_of(game: Game) -> dict[str, Buyer | Seller]:
 
 
 def welfare(game: Game, amounts: Mapping[str, float]) -> float:
-    """The sum of valuations less that of costs."""
+    """Return total valuation minus total cost."""
     found = []
     for i, x in amounts.items():
         own = game.private[i]

@@ -1,7 +1,6 @@
-"""How a resource agent finds the price: safeguarded false position on what is wanted less what is offered.
+"""The resource agent's price search: safeguarded false position on excess demand.
 
-That difference falls in the price, whatever the players' curves, so the root stays between two prices that
-are known, and nothing has to be tuned.
+Excess demand decreases with the price for all valid curves, so the root stays bracketed without any tuning.
 """
 
 from __future__ import annotations
@@ -9,22 +8,24 @@ from __future__ import annotations
 import math
 from dataclasses import dataclass, field
 
-# The first price that is tried, as a part of the highest that anybody would pay for a first unit. Where that
-# is still too high, as many times less is tried.
+# The first price tried, as a fraction of the largest marginal value. While the price is too high, it is
+# multiplied by this factor again.
 LOWEST = 1e-3
-# Where many prices move: the first one, likewise; how much longer or shorter steps become; and what counts as
-# nothing, at which even suppliers with very flat costs offer nothing.
+# Parameters of incremental pricing: the first price, the factors that lengthen and shorten a step, and a
+# floor at which even very cheap suppliers offer nothing. Prices are fractions of the largest marginal value.
 START, LONGER, SHORTER, FREE = 0.3, 1.3, 0.5, 1e-60
 
 
 @dataclass(slots=True)
 class FalsePosition:
-    """Posts prices: the Illinois rule, which halves the older difference when one end moves twice running.
+    """A price search by the Illinois variant of false position.
+
+    If one end of the bracket moves twice in a row, the excess demand stored for the other end is halved.
 
     Attributes:
-        highest: a price at which nobody wants more than is offered; > 0.
-        price: the one that is posted now.
-        step: how far it is from the one before, relative; infinite before there are two ends.
+        highest: a positive price at which demand does not exceed supply.
+        price: the currently posted price.
+        step: the latest relative change of the price; infinite until the root is bracketed.
     """
 
     highest: float
@@ -38,11 +39,7 @@ class FalsePosition:
         self.price = LOWEST * self.highest
 
     def hear(self, excess: float) -> None:
-        """Post the next price.
-
-        Args:
-            excess: amounts wanted less amounts offered, at the price that was posted.
-        """
+        """Choose the next price from the excess demand (demand minus supply) at the posted price."""
         before = self.price
         if excess == 0.0:
             self.step = 0.0
@@ -55,11 +52,11 @@ class FalsePosition:
         else:
             (low, wanted), (high, offered) = self._low, self._high
             between = (high * wanted - low * offered) / (wanted - offered)
-            self.price = min(max(between, low), high)  # rounding must not carry it out
+            self.price = min(max(between, low), high)  # keep the price in the bracket despite rounding
             self.step = abs(self.price / before - 1.0)
 
     def _keep(self, price: float, excess: float) -> None:
-        """The price becomes an end of the bracket."""
+        """Make this price one end of the bracket."""
         side, whole = 1 if excess > 0.0 else -1, self._low is not None and self._high is not None
         if side > 0:
             if self._moved == side and self._high is not None:
@@ -74,15 +71,15 @@ class FalsePosition:
 
 @dataclass(slots=True)
 class IncrementalPricing:
-    """Posts prices where other prices move, too, and the difference is not of this one alone.
+    """A price search for an edge whose excess demand also depends on other changing prices.
 
-    The price goes up while more is wanted than offered, and down otherwise. A step is longer than the last
-    one in the same direction, and half of it after a turn: so nothing has to be known of the players' curves.
+    The price rises while demand exceeds supply, and falls otherwise. Steps grow while the direction stays the
+    same and are halved when it reverses, so no knowledge of the curves is needed.
 
     Attributes:
-        highest: what anybody would pay for a first unit; > 0.
-        price: the one that is posted now.
-        step: how far the next one may be away, relative to ``highest``.
+        highest: the largest marginal value; > 0.
+        price: the currently posted price.
+        step: the current step size, relative to ``highest``.
     """
 
     highest: float
@@ -94,14 +91,10 @@ class IncrementalPricing:
         self.price = START * self.highest
 
     def hear(self, excess: float) -> None:
-        """Post the next price.
-
-        Args:
-            excess: amounts wanted less amounts offered, at the price that was posted.
-        """
+        """Choose the next price from the excess demand (demand minus supply) at the posted price."""
         way = (excess > 0.0) - (excess < 0.0)
         if way:
             self.step = min(0.5, self.step * {1: LONGER, 0: 1.0, -1: SHORTER}[way * self._went])
-            # Never 0: bids at a price of 0 would not tell what is wanted.
+            # Keep the price positive, because bids at a price of 0 would not reveal demand.
             self.price = max(self.price + way * self.step * self.highest, FREE * self.highest)
         self._went = way

@@ -1,4 +1,4 @@
-"""Where a falling function crosses zero, to the last bits."""
+"""Root finding for decreasing functions, to machine precision."""
 
 from __future__ import annotations
 
@@ -7,12 +7,13 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-# Halving alone needs some 60 steps from 1 down to the resolution of a double, and 1,100 down to the smallest.
+# The iteration limit. Bisection from 1 needs about 60 steps to reach double precision, and 1,100 to reach the
+# smallest double.
 _MOST = 200
 
 
 def crossing(falling: Callable[[float], float], low: float, high: float) -> float:
-    """The x in [low, high] at which a falling function is zero; an end, if it has one sign throughout."""
+    """Return the root of a decreasing function in [low, high], or an endpoint if it has no root there."""
     (a, f_a), (b, f_b) = bracket(falling, low, high)
     return a if abs(f_a) <= abs(f_b) else b
 
@@ -20,10 +21,10 @@ def crossing(falling: Callable[[float], float], low: float, high: float) -> floa
 def bracket(
     falling: Callable[[float], float], low: float, high: float
 ) -> tuple[tuple[float, float], tuple[float, float]]:
-    """Two places next to each other between which a falling function crosses zero, with its values there, the
-    positive one first. Both are the same place where it is zero, or an end if it has one sign throughout.
+    """Return two adjacent points (x, f(x)) around the root of a decreasing function, positive one first.
 
-    Chandrupatla's method: inverse quadratic interpolation where the last three points allow it, else halving.
+    The points coincide at an exact root, or at an endpoint if the sign never changes. This is Chandrupatla's
+    method: inverse quadratic interpolation when the last three points allow it, otherwise bisection.
     """
     f_low, f_high = falling(low), falling(high)
     if f_low <= 0.0:
@@ -55,7 +56,7 @@ def bracket(
 
 
 def _part(a: float, f_a: float, b: float, f_b: float, c: float, f_c: float) -> float:
-    """Which part of the way from a to b to go."""
+    """Return the position of the next point, as a fraction of the way from a to b."""
     if c == b or f_c in (f_b, f_a):
         return 0.5
     xi, phi = (a - b) / (c - b), (f_a - f_b) / (f_c - f_b)

@@ -1,4 +1,4 @@
-"""How much to send on each route where edges cost more, the more is sent on them."""
+"""Optimal flows over several routes whose edges have increasing marginal costs."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 Route = tuple[str, ...]  # names of edges
 Marginal = Mapping[str, Callable[[float], float]]
 
-# Rounds over all routes, and the change of a flow, relative to the largest, that is none any more.
+# The limit on sweeps over all routes, and the change that counts as converged, relative to the largest flow.
 _MOST, _STILL = 50, 1e-13
 
 
@@ -25,17 +25,17 @@ def best_flows(
     room: Mapping[str, float],
     start: Sequence[float],
 ) -> list[float]:
-    """The flows x >= 0 on routes that maximise V(sum x) less the cost of every edge at what flows there.
+    """Return the route flows x >= 0 that maximise V(sum x) minus the costs of all edges.
 
-    One route after the other takes what is best given the others. The sum to be maximised is smooth and
-    concave, so that ends at its maximum; begun near it, it ends soon.
+    The method is coordinate ascent over routes. The objective is smooth and concave, so the iteration
+    converges to the maximum, and does so quickly from a nearby start.
 
     Args:
-        routes: each a tuple of edges.
-        slope: V', falling.
-        marginal: edge -> what one more unit costs where so much flows; rising.
-        room: edge -> the most that it takes.
-        start: a flow for each route.
+        routes: each route as a tuple of edges.
+        slope: the decreasing marginal value V'.
+        marginal: each edge's increasing marginal cost as a function of its load.
+        room: each edge's capacity.
+        start: the initial flow on each route.
     """
     if not routes:
         return []
@@ -64,7 +64,7 @@ def best_flows(
 
 
 def loads_of(routes: Sequence[Route], flows: Sequence[float], edges: Sequence[str]) -> dict[str, float]:
-    """Edge -> what flows there."""
+    """Return the total flow on each edge."""
     found = dict.fromkeys(edges, 0.0)
     for route, flow in zip(routes, flows, strict=True):
         for e in route:

@@ -1,4 +1,4 @@
-"""The sections of a scenario in which buyers and sellers meet."""
+"""The scenario sections of two-sided markets."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ NUMBER = "a finite number, or {uniform = [lo, hi]} for a random one"
 
 
 class CurveSection(Section):
-    """A valuation or a cost: a form and its numbers, or a class of the user's and its arguments."""
+    """A valuation or cost: a built-in form with parameters, or a custom class with arguments."""
 
     form: str = Field(
         description='"log" or "linear" for a valuation, "quadratic", "power" or "linear" for a cost, or '
@@ -33,7 +33,7 @@ class CurveSection(Section):
 
 
 class PlayerSection(Section):
-    """One player: who has a valuation is a consumer, who has a cost a supplier."""
+    """One player: a consumer if it has a valuation, or a supplier if it has a cost."""
 
     valuation: CurveSection | None = Field(default=None, description="a table with form, for a consumer")
     cost: CurveSection | None = Field(default=None, description="a table with form, for a supplier")
@@ -46,7 +46,7 @@ class PlayerSection(Section):
 
 
 class MarketSection(Section):
-    """Who wants a good, and who supplies it."""
+    """The [environment] section: the consumers and suppliers of one good."""
 
     kind: str = Field(description="the name of an environment")
     resource: AgentId = Field(
@@ -67,7 +67,7 @@ class MarketSection(Section):
 
 
 class MechanismSection(Section):
-    """How they meet in a price."""
+    """The [mechanism] section: the bidding dynamics and the pricing rule."""
 
     name: Literal["proportional", "proportional-gossip"] = Field(description="the name of a mechanism")
     dynamics: Literal["posting", "sequential", "damped"] = Field(
@@ -90,13 +90,13 @@ class MechanismSection(Section):
 
 
 class GossipSection(MechanismSection):
-    """The same without a resource agent."""
+    """The [mechanism] section of a market without a resource agent."""
 
     sums: Literal["gossip", "tree"] = Field(default="gossip", description='"gossip" or "tree"')
 
 
 class NetworkPlayerSection(PlayerSection):
-    """One player: a consumer wants a way from a place to another, a supplier has capacity on an edge."""
+    """One player on a network: a consumer with a source and a sink, or a supplier on an edge."""
 
     source: AgentId | None = Field(default=None, description="the node where a consumer's flow starts")
     sink: AgentId | None = Field(default=None, description="the node where a consumer's flow ends")
@@ -104,7 +104,7 @@ class NetworkPlayerSection(PlayerSection):
 
 
 class NetworkSection(Section):
-    """Edges with suppliers, and consumers who need a way."""
+    """The [environment] section of a network market: its edges and players."""
 
     kind: str = Field(description="the name of an environment")
     edges: dict[AgentId, Edge] = Field(
@@ -116,6 +116,6 @@ class NetworkSection(Section):
 
 
 class NetworkMechanismSection(Section):
-    """Nothing to choose."""
+    """The [mechanism] section of a network market, which has no options."""
 
     name: Literal["proportional-network"] = Field(description="the name of a mechanism")

@@ -1,4 +1,4 @@
-"""Markets in simulation: how one is drawn for a graph."""
+"""Random markets for ``vicinal simulate``."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 def _around_the_first(graph: nx.DiGraph) -> nx.DiGraph:
-    """Everybody a neighbour of one, who becomes the resource agent; at least three players."""
+    """Return a star of the same size, with the resource agent at its centre and at least 3 players."""
     first, *players = agent_ids(max(4, len(graph)))
     star: nx.DiGraph = nx.DiGraph()
     star.add_nodes_from([first, *players])
@@ -29,14 +29,14 @@ def _around_the_first(graph: nx.DiGraph) -> nx.DiGraph:
 
 
 def _near_the_first(graph: nx.DiGraph) -> nx.DiGraph:
-    """At most 31 agents: those that are nearest to one. Sums take as many rounds as the graph is wide."""
+    """Keep the 31 agents nearest to the first, because the rounds per sum grow with the diameter."""
     first = min(graph)
     near = [first, *(j for _, j in nx.bfs_edges(graph, first))]
     return graph.subgraph(sorted(near[:31])).copy()
 
 
 def market(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, PrivateInput]]:
-    """All dynamics; the slower ones in small markets only."""
+    """Sample a market with a resource agent. Only small markets use the slower dynamics."""
     resource, *players = sorted(graph)
     small = len(players) <= 10
     rules = {
@@ -54,7 +54,7 @@ def market(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Priv
 
 
 def among_players(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, PrivateInput]]:
-    """To the end in small markets; in others a few rounds exercise the driver just as well."""
+    """Sample a gossip market. Large ones run only a few rounds, which is enough to test the driver."""
     players = sorted(graph)
     rules = {
         "mechanism": "proportional-gossip",
@@ -71,12 +71,12 @@ def among_players(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[st
 
 
 def _diamond(graph: nx.DiGraph) -> nx.DiGraph:
-    """The graph of a network with about as many agents, 31 at most."""
+    """Return the graph of a network market with about as many agents, but at most 31."""
     return around(_skeleton(min(len(graph), 31)))
 
 
 def network(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, PrivateInput]]:
-    """Curves for such a network."""
+    """Sample the rules and curves of a network market with as many agents as the graph."""
     own = _skeleton(len(graph))
     for one in own.values():
         if one["role"] == CONSUMER:
@@ -94,7 +94,7 @@ def network(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Pri
 
 
 def _skeleton(agents: int) -> dict[str, PrivateInput]:
-    """Two edges one after the other and, with enough agents, one beside both; at least 7 agents."""
+    """Lay out at least 7 agents on two edges in series, plus a parallel edge from 10 agents on."""
     agents = max(agents, 7)
     arcs = {"e0": ("x", "y"), "e1": ("y", "z"), "e2": ("x", "z")}
     if agents < 10:
@@ -112,7 +112,7 @@ def _skeleton(agents: int) -> dict[str, PrivateInput]:
 
 
 def curves(players: Sequence[str], rng: random.Random) -> dict[str, PrivateInput]:
-    """A third of the players supplies, and at least two if there are three."""
+    """Sample roles and curves. A third of the players are suppliers, and at least two of three or more."""
     suppliers = set(rng.sample(list(players), max(min(2, len(players) - 1), len(players) // 3)))
     found: dict[str, PrivateInput] = {}
     for i in players:

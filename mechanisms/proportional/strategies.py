@@ -1,4 +1,4 @@
-"""A player that does not answer by the rule: what agents play for ``vicinal deviate``."""
+"""Protocols of deviating players, for ``vicinal deviate``."""
 
 from __future__ import annotations
 
@@ -23,27 +23,27 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class ReportedCurve:
-    """A curve that is not the player's own: scale times its own, and shift a unit more."""
+    """A misreported curve: the true one multiplied by ``scale``, plus ``shift`` per unit."""
 
     true: Curve
     lie: Lie
 
     def value(self, x: float) -> float:
-        """Money."""
+        """Return the misreported value or cost of the amount x."""
         return self.lie.scale * self.true.value(x) + self.lie.shift * x
 
     def slope(self, x: float) -> float:
-        """Its derivative."""
+        """Return the misreported marginal value or cost at x."""
         return self.lie.scale * self.true.slope(x) + self.lie.shift
 
 
 class DeviatingConduct:
-    """What a player wants by a strategy.
+    """The responses of a player that follows a deviation strategy.
 
     Args:
-        side: its true one.
-        strategy: what it does.
-        me: the own id.
+        side: the player's true model.
+        strategy: the deviation.
+        me: the player's id.
     """
 
     def __init__(self, side: Side, strategy: Strategy, me: str) -> None:
@@ -53,15 +53,15 @@ class DeviatingConduct:
         self.round = 0
 
     def answer(self, price: float) -> float:
-        """At a price."""
+        """Return the strategic amount at this price, as altered by the strategy."""
         return self._asked(self._claimed.answer(price), price)
 
     def taking(self, price: float) -> float:
-        """At a price taken as given."""
+        """Return the price-taking amount at this price, as altered by the strategy."""
         return self._asked(self._claimed.taking(price), price)
 
     def best(self, others: float) -> float | None:
-        """Against the sum of the others' bids: a bid is bent by the amount that it would come to."""
+        """Return the deviating bid. The strategy alters the amount that the best response would yield."""
         best = self._claimed.best(others)
         if best is None:
             return None
@@ -71,10 +71,10 @@ class DeviatingConduct:
         return best if asked == amount else self.bid_for(asked, others)
 
     def bid_for(self, amount: float, others: float) -> float:
-        """The bid that comes to an amount while the others' stand."""
+        """Return the bid that yields ``amount`` against the others' total bid."""
         r = self._true.market.supply
         if isinstance(self._true, Consumer):
-            amount = min(amount, r * (1.0 - 1e-9))  # the whole good has no price
+            amount = min(amount, r * (1.0 - 1e-9))  # no finite bid buys the whole supply
             return others * amount / (r - amount)
         return (self._true.capacity - amount) * others / (r - self._true.capacity + amount)
 
@@ -87,23 +87,23 @@ class DeviatingConduct:
 
 
 class _Taker:
-    """What strategies ask a utility for."""
+    """An adapter that gives a player the ``demand`` method that strategies expect of a utility."""
 
     def __init__(self, side: Side) -> None:
         self._side = side
 
     def demand(self, price: Any, ridge: Any = 0.0) -> Any:
-        """The amount at a price taken as given."""
+        """Return the amount that a price taker wants at this price."""
         return np.array([self._side.taking(float(price[0]))])
 
 
 def bidding(part: AgentConfig, resume: Any, strategy: Strategy) -> Protocol:
-    """The life of a player with a strategy, with a resource agent or without."""
+    """Return the protocol of a deviating player, in a market with or without a resource agent."""
     life = proportional if "resource" in part.rules else gossiping
     return life(part, resume, lambda side: DeviatingConduct(side, strategy, part.agent))
 
 
 def claiming(part: AgentConfig, resume: Any, strategy: Strategy) -> Protocol:
-    """The life of a player on a network that plays as if its curve were another."""
+    """Return the protocol of a player that misreports its curve in a network market."""
     lie = strategy.lie(False)
     return sending(part, resume, lambda curve: curve if lie.truth else ReportedCurve(curve, lie))

@@ -1,1 +1,1 @@
-"""Published figures of the two-sided proportional mechanism, from runs of its agents."""
+"""Reproduction of the published results for the two-sided proportional mechanism."""

@@ -1,4 +1,4 @@
-"""Which markets are played for which claim."""
+"""The markets that are run to test each published claim."""
 
 from __future__ import annotations
 
@@ -13,17 +13,17 @@ if TYPE_CHECKING:
 
 SUPPLIERS = (2, 10, 100)
 CONSUMERS = (2, 4, 10, 30, 100, 300)
-# What the paper says the worst ratio of a monopsony is; it is the slope of the costs where it is worst.
+# The worst monopsony ratio according to the paper. It is actually the cost slope of the worst case.
 PRINTED = math.sqrt(3.0) - 1.0
 SLOPES = (0.45, 0.55, 0.65, PRINTED, 0.8, 0.9, 1.0, 1.15)
-MANY = 1000  # suppliers of the monopsony that goes below what is printed
+MANY = 1000  # suppliers in the monopsony whose ratio falls below the published bound
 EXPONENTS = (1, 2, 4, 8, 16, 32, 64)
 POWERS = (1.0, 1.25, 1.5, 2.0, 3.0)
 LINEAR = (0.5, 0.9, 0.99)
-# Both sides large, as far as a run of seconds goes.
+# The numbers of suppliers and consumers in a large market that still runs in seconds.
 LARGE = (50, 200)
-# Rounds to the equilibrium that a simulation without agents takes, by name of the market; None: not compared,
-# for each takes minutes.
+# Rounds to equilibrium in a central reference simulation, by market and dynamics. None marks cases that are
+# skipped because they take minutes.
 ROUNDS: dict[str, dict[str, int | None]] = {
     "worst, Q=10, R=2": {"posting": 11, "sequential": 40, "damped": 102},
     "worst, Q=100, R=10": {"posting": 16, "sequential": None, "damped": None},
@@ -36,7 +36,7 @@ ROUNDS: dict[str, dict[str, int | None]] = {
 
 
 def cases(*, quick: bool) -> Iterator[MarketCase]:
-    """All of them, the short ones first; quick: without what takes longest."""
+    """Yield the cases, short ones first. With ``quick``, skip the slowest."""
     yield from _rounds(quick=quick)
     for r in (2, 5, 20):
         for slope in SLOPES:

@@ -1,4 +1,4 @@
-"""Three figures, drawn from recorded runs as a paper would have them."""
+"""Three publication-style figures, plotted from the recorded runs."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ _STYLE = {
     "axes.linewidth": 0.7,
 }
 _INCHES = (7.2, 3.3)
-# The least ratio of a monopsony with many suppliers.
+# The worst welfare ratio of a monopsony with many suppliers.
 MONOPSONY = (2.0 + 3.0**0.5) / 3.0**1.5
 
 
@@ -60,14 +60,14 @@ def _curves(runs: Sequence[MarketRun], family: str) -> dict[str, dict[float, flo
 
 
 def _line(axes: Any, points: Mapping[float, float], k: int, name: str, **more: Any) -> None:
-    """Runs are marks; the line between them only leads the eye."""
+    """Plot runs as markers, joined by a line that is only a visual guide."""
     x, y = zip(*sorted(points.items()), strict=True)
     style = {"color": PALETTE[k], "linestyle": DASHES[k], "marker": MARKERS[k], **more}
     axes.plot(x, y, linewidth=1.1, markersize=4, label=name, **style)
 
 
 def competition(figure: Any, runs: Sequence[MarketRun]) -> None:
-    """The worst markets: how the ratio falls with the number of consumers, and how near it comes."""
+    """Plot the worst-case welfare ratio, and its distance from the bound, by number of consumers."""
     left, right = figure.subplots(1, 2)
     for k, (name, points) in enumerate(_curves(runs, "worst").items()):
         least = worst_ratio(int(name.split()[-1]))
@@ -83,7 +83,7 @@ def competition(figure: Any, runs: Sequence[MarketRun]) -> None:
 
 
 def monopsony(figure: Any, runs: Sequence[MarketRun]) -> None:
-    """One consumer: the ratio against the slope of marginal costs."""
+    """Plot the welfare ratio with a single consumer against the slope of marginal costs."""
     axes = figure.subplots()
     for k, (name, points) in enumerate(_curves(runs, "monopsony").items()):
         _line(axes, points, k, f"${name}$", **({"linestyle": "none"} if len(points) == 1 else {}))
@@ -110,14 +110,14 @@ def monopsony(figure: Any, runs: Sequence[MarketRun]) -> None:
 
 
 def _many(slope: float) -> float:
-    """The ratio for infinitely many suppliers."""
+    """Return the monopsony's welfare ratio in the limit of infinitely many suppliers."""
     s = 1.0 / (1.0 + slope)
     best = 1.0 - slope / 2.0 if slope <= 1.0 else 0.5 / slope
     return 0.5 * s * (1.0 + s) / best
 
 
 def costs(figure: Any, runs: Sequence[MarketRun]) -> None:
-    """Concave marginal costs, and the smooth family."""
+    """Plot the welfare ratio for concave marginal costs and for price exponents above 1."""
     left, right = figure.subplots(1, 2)
     monomial = of(runs, "monomial")
     _line(left, monomial, 0, "")

@@ -1,8 +1,8 @@
-"""The markets in which equilibria waste most, and random ones.
+"""Markets with the least efficient equilibria, and random markets.
 
-Worst cases follow from the proof of the bound: one consumer values a unit at 1, all others as much less as
-they can and still buy, and suppliers are alike. Two numbers describe such a market, the price p and what
-each supplier supplies, s; the rest is chosen so that they are the equilibrium.
+The worst cases follow from the proof of the bound. One consumer values a unit at 1, the others have the
+lowest value at which they still buy, and all suppliers are identical. Such a market is described by its price
+p and the amount s per supplier. The curves are chosen to make these the equilibrium.
 """
 
 from __future__ import annotations
@@ -24,16 +24,16 @@ RESOURCE = "market"
 
 @dataclass(frozen=True, slots=True)
 class MarketCase:
-    """One market, and how it is played.
+    """One market of the reproduction and its settings.
 
     Attributes:
-        family: which claim it is for.
-        market: its name, or the curve of a figure that it belongs to.
-        at: where it stands there: how many consumers, which slope, which exponent.
-        own: what every agent is told.
-        power: of the smooth family.
-        dynamics, answers: of the players.
-        target: what a reference simulation takes, in rounds; None: rounds are not compared.
+        family: the claim that the case tests.
+        market: the name of the market, or of its curve in a figure.
+        at: its x coordinate in the figure: a number of consumers, a slope or an exponent.
+        own: each agent's private input.
+        power: the exponent of the price.
+        dynamics, answers: the values of these mechanism keys.
+        target: the rounds of a reference simulation, or None if rounds are not compared.
     """
 
     family: str
@@ -47,7 +47,7 @@ class MarketCase:
 
 
 def market(valuations: list[Own], costs: list[Own]) -> dict[str, Own]:
-    """Everybody's part."""
+    """Return the private inputs of a market with these valuations and costs."""
     own: dict[str, Own] = {RESOURCE: {"role": "resource"}}
     own |= {f"c{k:04d}": {"role": "consumer", "valuation": v} for k, v in enumerate(valuations)}
     own |= {f"s{k:04d}": {"role": "supplier", "cost": c} for k, c in enumerate(costs)}
@@ -57,9 +57,9 @@ def market(valuations: list[Own], costs: list[Own]) -> dict[str, Own]:
 def crowded(
     suppliers: int, consumers: int, price: float, supply: float, exponent: float = 2.0, power: float = 1.0
 ) -> dict[str, Own]:
-    """The market whose equilibrium has this price and this supply, with costs factor s^exponent."""
+    """Build a market with costs ``factor * s**exponent`` and this equilibrium price and supply."""
     r, c = suppliers, power
-    first = (1.0 - price) / (1.0 + (c - 1.0) * price)  # what the first consumer gets, by R
+    first = (1.0 - price) / (1.0 + (c - 1.0) * price)  # the first consumer's amount per supplier
     slope = price * (1.0 - c * supply / (r - 1.0 + supply))
     cost = {"form": "power", "factor": slope / (exponent * supply ** (exponent - 1.0)), "exponent": exponent}
     valuations: list[Own] = [{"form": "linear", "slope": 1.0}]
@@ -71,18 +71,18 @@ def crowded(
 
 
 def worst(suppliers: int, consumers: int) -> dict[str, Own]:
-    """The market that comes nearest to the worst ratio of so many suppliers."""
+    """Build the market that comes closest to the worst welfare ratio for this many suppliers."""
     supply, price = worst_market(suppliers)
     return crowded(suppliers, consumers, price, supply)
 
 
 def monopsony(suppliers: int, slope: float) -> dict[str, Own]:
-    """One consumer, and suppliers with C(s) = slope s^2/2."""
+    """Build a market with one consumer and suppliers whose cost is ``slope * s**2 / 2``."""
     return market([{"form": "linear", "slope": 1.0}], [{"form": "quadratic", "slope": slope}] * suppliers)
 
 
 def monomial(d: float) -> tuple[float, float, float]:
-    """Costs c s^(1+1/d) where both sides are large: price, supply and ratio of the worst market."""
+    """Return the price, supply and welfare ratio of the worst large market with costs c s^(1+1/d)."""
 
     def ratio(p: float, s: float) -> float:
         slope = p / s ** (1.0 / d)
@@ -93,7 +93,7 @@ def monomial(d: float) -> tuple[float, float, float]:
 
 
 def smooth(c: float) -> tuple[float, float, float]:
-    """The smooth family, quadratic costs, both sides large: price, supply and ratio of the worst market."""
+    """Return the price, supply and ratio of the worst large market with quadratic costs and power c."""
 
     def ratio(p: float, s: float) -> float:
         first, slope = (1.0 - p) / (1.0 + (c - 1.0) * p), p / s
@@ -106,7 +106,7 @@ def smooth(c: float) -> tuple[float, float, float]:
 def _least(
     ratio: Callable[[float, float], float], lowest: Callable[[float], float]
 ) -> tuple[float, float, float]:
-    """Minimise over 0 < p < 1 and lowest(p) <= s <= 1: on a grid that closes in."""
+    """Minimise ``ratio`` over 0 < p < 1 and lowest(p) <= s <= 1 by refining a grid."""
     (p_low, p_high), (part_low, part_high) = (1e-3, 1.0 - 1e-3), (1e-6, 1.0)
     best = (math.inf, 0.5, 1.0)
     for _ in range(12):
@@ -122,7 +122,7 @@ def _least(
 
 
 def drawn(seed: int, consumers: int, suppliers: int) -> dict[str, Own]:
-    """Logarithmic valuations, quadratic or cubic costs, as ``two-sided-log-15`` draws them."""
+    """Sample logarithmic valuations and quadratic or cubic costs, as in ``two-sided-log-15``."""
     from vicinal.topologies import load_scenario
 
     sizes = (f"environment.consumers={consumers}", f"environment.suppliers={suppliers}")

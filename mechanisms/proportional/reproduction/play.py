@@ -1,4 +1,4 @@
-"""Let the agents of a market play, and keep what came of it."""
+"""Run one market of the reproduction and summarise the result."""
 
 from __future__ import annotations
 
@@ -22,22 +22,22 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import Say
 
 LIFE = "vicinal.mechanisms.proportional.agent:proportional"
-# Where rounds are counted: how near to the equilibrium, and how near a posted price has to be.
+# The distance from equilibrium at which round counting stops, for best responses and for posted prices.
 NEAR, POSTED = 1e-6, 1e-7
 
 
 @dataclass(frozen=True, slots=True)
 class MarketRun:
-    """What is kept of a run.
+    """The stored summary of one run.
 
     Attributes:
-        family, market, at, dynamics, target: as ``MarketCase`` has them.
-        consumers, suppliers: how many.
-        price: the market's. equilibrium: what it should be.
-        ratio: welfare by the optimum's.
-        regret: the most that somebody's own numbers say that another bid would pay, by the price.
-        errors: round by round: how far posted prices, or prices and amounts, were from the equilibrium.
-        reached: the round in which that was small enough; of bids in turn the sweep. None: never.
+        family, market, at, dynamics, target: copied from the ``MarketCase``.
+        consumers, suppliers: the number of players in each role.
+        price, equilibrium: the final price and the equilibrium price.
+        ratio: welfare divided by optimal welfare.
+        regret: the largest regret that a player reported, divided by the price.
+        errors: the distance from equilibrium in each round, of the posted price or of price and amounts.
+        reached: the first round (sweep, for sequential bids) with a small enough error, or None.
     """
 
     family: str
@@ -56,7 +56,7 @@ class MarketRun:
 
 
 def play(case: MarketCase, tolerance: float = 1e-9) -> MarketRun:
-    """A run in lockstep, which every other way of running equals bit for bit."""
+    """Run a case in lockstep. Every other run mode gives bit-identical results."""
     rules: dict[str, Any] = {
         "mechanism": "proportional",
         "life": LIFE,
@@ -108,7 +108,7 @@ def play(case: MarketCase, tolerance: float = 1e-9) -> MarketRun:
 
 
 def _off(players: Players, nash: MarketClearing, rows: Mapping[str, Mapping[str, float]]) -> float:
-    """The largest of the errors of price, demands and supplies."""
+    """Return the largest error of the price, the demands and the supplies."""
     off = {i: abs(row["allocation"] - nash.amounts[i]) for i, row in rows.items()}
     buyers = {i for i, side in players.sides.items() if isinstance(side, Consumer)}
     return max(
@@ -119,7 +119,7 @@ def _off(players: Players, nash: MarketClearing, rows: Mapping[str, Mapping[str,
 
 
 def _reached(dynamics: str, errors: list[float], players: int) -> int | None:
-    """Posted prices count from the first; where there is none, bids from those after the start."""
+    """Return the rounds to equilibrium. The first posted price counts, but opening bids do not."""
     most = POSTED if dynamics == "posting" else NEAR
     first = next((k for k, error in enumerate(errors) if error < most), None)
     if first is None:

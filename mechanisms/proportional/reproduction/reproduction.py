@@ -1,4 +1,4 @@
-"""The numbers of Kuleshov and Vetta's paper, from recorded runs."""
+"""Reproduce the results of Kuleshov and Vetta from recorded runs."""
 
 from __future__ import annotations
 
@@ -25,10 +25,10 @@ RUNS = "runs.json"
 
 
 class Markets:
-    """Worst-case ratios, the monopsony, monomial costs, the smooth family, and rounds."""
+    """The reproduction of worst-case ratios, monopsonies, cost and price exponents, and round counts."""
 
     def play(self, wish: ReproduceOptions) -> None:
-        """Every market, in lockstep, one after the other; what is there is kept after each."""
+        """Run all markets in lockstep, saving the results after each one."""
         if wish.over is not None:
             raise UserError(f"--over {wish.over} is not supported: this reproduction runs only in lockstep")
         if wish.seeds is not None:
@@ -46,7 +46,7 @@ class Markets:
                 wish.told(f"{one.family}, {where}, {one.dynamics}: {size}, ratio {one.ratio:.6f}")
 
     def report(self, where: Path, warn: Callable[[str], None]) -> tuple[list[Claim], list[Path]]:
-        """From the recorded runs."""
+        """Evaluate the claims and plot the figures from the recorded runs."""
         try:
             runs = [MarketRun(**row) for row in json.loads((where / RUNS).read_text("utf-8"))]
         except (ValueError, TypeError) as error:

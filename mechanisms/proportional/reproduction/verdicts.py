@@ -1,4 +1,4 @@
-"""What was published, what the runs give, and whether the two agree."""
+"""Compare the published claims with the results of the runs."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
     from vicinal.mechanisms.proportional.reproduction.play import MarketRun
 
-# Digits that the paper prints, and what "precisely 0.64" of infinitely many suppliers is with 100.
+# Tolerances for the paper's six-digit value, and for its limit of 0.64 when approximated by 100 suppliers.
 SIX_DIGITS, ALMOST = 1e-6, 1e-4
 MONOPSONY = (
     "the paper's number is the slope of the costs where the ratio is least, and not that ratio: with V(d) = "
@@ -26,17 +26,17 @@ def _verdict(same: bool) -> Verdict:
 
 
 def judge(runs: Sequence[MarketRun]) -> list[Claim]:
-    """All claims for which there are runs."""
+    """Evaluate every claim for which there are runs."""
     return [*_competition(runs), *_monopsony(runs), *_costs(runs), *_others(runs), *_rounds(runs)]
 
 
 def of(runs: Sequence[MarketRun], family: str, market: str | None = None) -> dict[float, float]:
-    """Where a run stands in its figure -> the ratio."""
+    """Return the welfare ratios of the matching runs, keyed by their x coordinate."""
     return {run.at: run.ratio for run in runs if run.family == family and market in (None, run.market)}
 
 
 def limit(ratios: dict[float, float]) -> float:
-    """Where ratios go that approach it like 1/(Q-1), from the two largest Q."""
+    """Extrapolate ratios that converge like 1/(Q-1) from the two largest numbers of consumers Q."""
     (q, first), (more, second) = sorted(ratios.items())[-2:]
     return ((more - 1) * second - (q - 1) * first) / (more - q)
 
@@ -114,7 +114,7 @@ def _others(runs: Sequence[MarketRun]) -> Iterator[Claim]:
 
 
 def _rounds(runs: Sequence[MarketRun]) -> Iterator[Claim]:
-    """Within a tenth of what a simulation without agents takes."""
+    """Check that round counts exceed those of the central reference simulation by at most 10 %."""
     for dynamics in ("posting", "sequential", "damped"):
         own = {run.market: run for run in runs if run.family == "rounds" and run.dynamics == dynamics}
         if not own:
