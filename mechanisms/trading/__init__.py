@@ -1,7 +1,8 @@
-"""The augmented trading post: bids of worthless money on links, of each of which an agent needs the same.
+"""The augmented trading post, in which agents bid artificial money on the links that they need.
 
-``bids`` is an agent's side of it, ``prices`` a link's, ``agent`` what both play; ``post`` is the mechanism as
-somebody sees it who knows all bids, and ``optimum`` what it is to come to. ``arrays`` plays many at once.
+``bids`` has the bidders' formulas, ``prices`` the links' price rules and ``agent`` the protocol. ``post``
+computes the outcome centrally from all bids, ``optimum`` is the reference solution, and ``arrays`` is the
+vectorised implementation.
 """
 
 FAMILIES = {"trading-post": "mechanism:TradingPost"}

@@ -19,9 +19,9 @@ if TYPE_CHECKING:
 
 
 def recompute(evidence: RecordedRun) -> Iterator[ExpectedField]:
-    """Yield the fields that differ from what the mechanism gives for the reported bids.
+    """Yield the fields that differ from the mechanism's outcome for the reported bids.
 
-    In free mode each agent reports a slightly different moment, so the limit there is the square root of the
+    In asynchronous mode, agents report at slightly different times, so the limit is the square root of the
     stopping tolerance. Otherwise only rounding is allowed.
     """
     game, results = evidence.loaded.game(), evidence.results
@@ -46,7 +46,8 @@ def recompute(evidence: RecordedRun) -> Iterator[ExpectedField]:
             if relative_difference(result[name], value) > limit:
                 yield ExpectedField(i, name, value)
         due = {j: prices[j] for j in game.private[i]["holds"]}
-        # A vanishing price still changes in free mode. Its scale is the price that takes a whole budget.
+        # In asynchronous mode a near-zero price keeps changing, so compare it on the scale of the price that
+        # would take a whole budget.
         scales = {
             j: min(
                 (raised(amounts[k], -post.power) / demands[k][j] for k in served if j in served[k]),
@@ -58,7 +59,7 @@ def recompute(evidence: RecordedRun) -> Iterator[ExpectedField]:
             relative(result["prices"][j] - q, q, scales.get(j, 0.0)) > limit for j, q in due.items()
         ):
             yield ExpectedField(i, "prices", due)
-        # The survey takes 2 D + 2 message rounds, and each round of bids two.
+        # Discovery takes 2 D + 2 message rounds, and each bidding round takes two.
         rounds = (evidence.accounts[i]["rounds"] - 2 * result["diameter"] - 1) // 2
         if not evidence.free and result["play_rounds"] != rounds:
             yield ExpectedField(i, "play_rounds", rounds)

@@ -1,7 +1,7 @@
-"""What agents and links play: bids one way, prices the other, until nobody can gain and all stop together.
+"""The trading post protocol: bids and prices alternate until no agent can gain, and all stop together.
 
-A link may have an agent of its own, or be held by one that uses it; whoever holds it hears its bidders and no
-more. An agent knows its links and whom to ask for them.
+A link is held by a separate agent or by one of its users. The holder receives only the bids on its own links.
+Each bidder knows the links that it needs and their holders.
 """
 
 from __future__ import annotations
@@ -26,16 +26,17 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class TradingPostResult:
-    """What an agent knows at the end.
+    """One agent's result of a trading post.
 
     Attributes:
-        allocation: (u_i,), what it gets of each of its links; () of one that only holds a link.
-        costs: link -> what its bid there costs; None: it wants it for free.
-        prices: of the links that it holds: the factor q of the price curve q x^(1-rho); 0: free.
-        could: the most that it could have got by other bids.
-        agents, diameter: as surveyed, links included. play_rounds: rounds of bids.
-        satisfied: whether these are the bids of a round with which all were satisfied.
-        stopped: free mode: the round of the stopping rule in which all stopped.
+        allocation: (u_i,), the amount of each needed link; () for an agent that only holds links.
+        costs: the cost of the agent's bid on each link; None if it requests the link for free.
+        prices: the factor q of the price curve q x^(1-rho) for each link that it holds; 0 if free.
+        could: the amount that a best response would have yielded.
+        agents, diameter: the size and diameter of the graph, including the agents that represent links.
+        play_rounds: the number of bidding rounds.
+        satisfied: whether the bids come from a round in which all agents had converged.
+        stopped: in asynchronous mode, the round of the stopping rule in which all stopped.
         stalled: why the agents gave up, if they did.
     """
 
@@ -53,7 +54,7 @@ class TradingPostResult:
 
 @dataclass(frozen=True, slots=True)
 class Profile:
-    """One round of bids as this agent saw it, once it knows whether everything fitted."""
+    """One agent's outcome of a bidding round, once it knows whether its free requests were granted."""
 
     allocation: tuple[float, ...]
     costs: Mapping[str, float | None]
@@ -61,7 +62,7 @@ class Profile:
     could: float
 
     def traded(self, agents: int, diameter: int, rounds: int, *, satisfied: bool) -> TradingPostResult:
-        """The outcome, if this is the round that counts."""
+        """Return this round's outcome as the agent's final result."""
         return TradingPostResult(
             self.allocation, self.costs, self.prices, self.could, agents, diameter, rounds, satisfied
         )
@@ -70,10 +71,10 @@ class Profile:
 def trading(
     part: AgentConfig, resume: Any = None, strategy: Strategy | None = None
 ) -> Generator[Say, Heard, TradingPostResult]:
-    """Survey, then bid.
+    """Discover the graph, then run the bidding.
 
     Raises:
-        ValueError: if there is a snapshot: it takes none, and is replayed from the start.
+        ValueError: if ``resume`` is a snapshot. This protocol takes none and is replayed from the start.
     """
     if resume is not None:
         raise ValueError("the trading post takes no snapshots of its own; it is replayed from the start")
@@ -84,7 +85,7 @@ def trading(
 def surveyed(
     part: AgentConfig, agents: int, diameter: int, strategy: Strategy | None = None
 ) -> Generator[Say, Heard, TradingPostResult]:
-    """The rest of ``trading``, once N and D are known."""
+    """Run the bidding and its stopping rule, given the size and diameter of the graph."""
     monitor = ProgressMonitor(enabled="detect_stall" in part.rules)
     traded: TradingPostResult = yield from together(
         lambda resume: _bidding(part, agents, diameter, strategy, monitor),
@@ -96,21 +97,21 @@ def surveyed(
 def _bidding(
     part: AgentConfig, agents: int, diameter: int, strategy: Strategy | None, monitor: ProgressMonitor
 ) -> Generator[Say, Heard, TradingPostResult]:
-    """Rounds of bids and of prices in turn.
+    """Alternate rounds of bids and rounds of prices.
 
-    What came of the bids of a round is known a round later: whoever asks for a link for free learns only then
-    whether it has enough for all that do. So agents say in round k whether they were satisfied with round
-    k - 2, and the outcome is the profile of the round with which all were.
+    An agent learns one round late whether a link could grant all its free requests. In round k, agents
+    therefore report whether round k - 2 had converged. The result is the profile of the round in which all
+    had converged.
     """
     stopping, me = part.rules["stopping"], part.agent
     bidder, links = LinkBidder(part, strategy), HostedLinks(part)
-    # Enough to go back to the round with which all were satisfied: 2 D messages before they know.
+    # Keep enough history to return to the converged round, which agents identify 2 D messages later.
     profiles: deque[Profile] = deque(maxlen=diameter + 3)
     measured: dict[str, float] = {"N": float(agents), "diameter": float(diameter)}
     quiet, limit, round_, closed = False, stopping.get("max_rounds"), 0, 0
 
     def ended(index: int, satisfied: bool) -> TradingPostResult:
-        """The profile of a round, out of the last ones of those that are closed."""
+        """Return the result of bidding round ``index``, which must still be in ``profiles``."""
         return profiles[index - closed].traded(agents, diameter, round_ + 1, satisfied=satisfied)
 
     def stop(verdict: int) -> TradingPostResult:
@@ -153,14 +154,14 @@ def _bidding(
 
 
 def satisfying_round(stop: int, diameter: int) -> int:
-    """The round of bids with which all were satisfied, if counters stop after so many messages."""
+    """Return the bidding round in which all had converged, given the message round of the stop."""
     return (stop - 2 * diameter) // 2 - 2
 
 
 def measurements(
     prices: Mapping[str, float], allocation: tuple[float, ...], regret: float | None
 ) -> dict[str, float]:
-    """What is recorded of a round: prices, and of who has a utility what it got and could have got more."""
+    """Return the measurements of one round: link prices, and a bidder's amount and regret."""
     rows = {f"link_price.{name}": price for name, price in prices.items()}
     if allocation:
         rows["allocation"] = allocation[0]

@@ -1,4 +1,4 @@
-"""An agent in play: what it bids on its links, what it gets, and whether it could gain by other bids."""
+"""A bidder's state during a run: its bids, its amount and its possible gain from other bids."""
 
 from __future__ import annotations
 
@@ -25,19 +25,20 @@ if TYPE_CHECKING:
     from vicinal.interface.strategies import Strategy
     from vicinal.node.protocol.part import AgentConfig
 
-# Next price, price paid, the bids below the highest as one, supply, whether all had what they asked for free.
+# A link's reply: the next price, the price paid, the pooled cost of all bids except the highest, the supply,
+# and whether all free requests were granted.
 Grant = tuple[float, float, float, float, bool]
 _GRANTS = many(row(TEXT, AMOUNT, AMOUNT, AMOUNT, POSITIVE, FLAG))
 
 
 class _Round(NamedTuple):
-    """A round of bids, and what the links said to them.
+    """One round's bids and the links' replies.
 
     Attributes:
-        costs: of the bids.
-        got: link -> what a positive bid got there; None for beta, where that is known a round later.
-        offers: the links as they are beside the others' bids.
-        price: what a unit of all links together costs: the sum of their prices.
+        costs: the cost of each bid.
+        got: the amount bought on each link; None for a free request, which is decided a round later.
+        offers: each link's supply and competing bids.
+        price: the sum of the links' prices.
     """
 
     costs: Costs
@@ -47,7 +48,7 @@ class _Round(NamedTuple):
 
     @property
     def claim(self) -> float:
-        """What can be used of a link that is free: the least that the money gets elsewhere."""
+        """The amount requested from free links: the smallest amount bought on the other links."""
         paid = [amount for amount in self.got.values() if amount is not None]
         if not paid:
             return 0.0
@@ -55,13 +56,13 @@ class _Round(NamedTuple):
 
 
 class LinkBidder:
-    """One agent's bids, round by round.
+    """The bidding state of one agent.
 
     Attributes:
-        allocation, costs: of the round before the last, which is known now.
-        could: the most that other bids would have got then. regret: how much more, relative to the amount;
-            None if there was none.
-        satisfied: whether that round could be the outcome, as far as this agent can tell.
+        allocation, costs: the outcome of the second to last round, the latest that is fully known.
+        could: the amount that a best response would have yielded in that round.
+        regret: the relative gain from that best response; None if the agent's amount was 0.
+        satisfied: whether that round passed this agent's convergence test.
     """
 
     def __init__(self, part: AgentConfig, strategy: Strategy | None = None) -> None:
@@ -70,7 +71,7 @@ class LinkBidder:
         self._tolerance = rules["stopping"]["tolerance"]
         self._needs = tuple(own["needs"])
         played = claimed(own, strategy)
-        # A link whose holder is gone carries nothing, and whoever needs it has no use for the others either.
+        # A link is unusable if its holder is gone. An agent that needs it cannot use its other links either.
         there = all(holder in (part.agent, *part.in_neighbours) for holder in played.values())
         self._links: dict[str, str] = dict(sorted(played.items())) if there else {}
         self._costs: Costs = _opening(self._links, own.get("opening", {}), self._power)
@@ -85,7 +86,7 @@ class LinkBidder:
 
     @property
     def state(self) -> tuple[Any, ...]:
-        """All that changes, as plain values; it may be set."""
+        """The mutable state as plain values, for saving and restoring snapshots."""
         closed = self.allocation, self.costs, self.could, self.satisfied, self.regret
         return self._costs, self._amount, self._last, closed
 
@@ -99,7 +100,7 @@ class LinkBidder:
         self._last = last
 
     def bids(self) -> dict[str, tuple[tuple[Any, ...], ...]]:
-        """Holder -> what it is told: link, cost, affordable amount, weight, what came of the last bids."""
+        """Return the bids for each holder: (link, cost, affordable amount, weight, previous amount)."""
         said: dict[str, tuple[tuple[Any, ...], ...]] = {}
         claim = self._last.claim if self._last is not None else 0.0
         for link, holder in self._links.items():
@@ -114,14 +115,13 @@ class LinkBidder:
         return tuple(cost or 0.0 for cost in self._costs.values())
 
     def accepts(self, body: Any, src: str) -> bool:
-        """Whether a neighbour says well-formed prices: of all links that this agent wants of it, and of none
-        that somebody else holds."""
+        """Validate a reply. It must cover all links needed from the sender, and none held by others."""
         if not _GRANTS(body) or any(self._links.get(grant[0], src) != src for grant in body):
             return False
         return {link for link, holder in self._links.items() if holder == src} <= {grant[0] for grant in body}
 
     def hear(self, said: Mapping[str, Any]) -> None:
-        """Take the links' answers: close the last round, see what comes of this one, and bid again."""
+        """Process the links' replies: evaluate the previous round and choose new bids."""
         if not self._links:
             return
         grants = {name: rest for own in said.values() for name, *rest in own if name in self._links}
@@ -138,7 +138,7 @@ class LinkBidder:
             self._close(self._last, all(grants[j][4] for j, cost in self._last.costs.items() if cost is None))
         self._last = self._seen(grants)
         prices = {j: grants[j][0] for j in self._links}
-        if not any(prices.values()):  # no honest links say so
+        if not any(prices.values()):  # honest links never make all prices zero
             prices = dict.fromkeys(prices, 1.0)
         if self._best:
             self._approach(prices)
@@ -151,17 +151,17 @@ class LinkBidder:
         for j, cost in self._costs.items():
             _, paid, rest, supply, _ = grants[j]
             mine = share(cost, paid, supply, self._power) if cost and paid else 0.0
-            # Of the highest bid hardly anything may be left: then the link has added up the others.
+            # Subtracting a dominant bid would lose precision, so use the link's own sum of the other bids.
             others = rest if 2.0 * mine > supply else paid * raised(supply - mine, self._power)
             got[j] = None if cost is None and not paid else mine
             offers[j] = Offer(supply, others)
         return _Round(self._costs, got, offers, math.fsum(grants[j][1] for j in self._costs))
 
     def _close(self, last: _Round, fits: bool) -> None:
-        """What came of a round, and whether it could be the last.
+        """Compute the outcome of a round and test it for convergence.
 
-        Its bids are those of an equilibrium if nobody could gain by others; and if nobody's amount is worth
-        more than it costs, the links know what welfare may be missing.
+        The bids form an equilibrium if no agent can gain. If in addition no amount is worth more than it
+        costs, the links can bound the shortfall in welfare.
         """
         amount = last.claim if fits else 0.0
         own = [last.got.get(j, 0.0) for j in self._needs]
@@ -173,7 +173,7 @@ class LinkBidder:
         self.satisfied = self.regret is not None and self.regret <= self._tolerance and dear
 
     def _approach(self, prices: Mapping[str, float]) -> None:
-        """Half of the way to the best response, in logarithms: the whole way may lead round in circles."""
+        """Move halfway to the best response on a logarithmic scale. Full steps may cycle."""
         assert self._last is not None
         best = best_response(self._last.offers, self._power)
         costs = {j: cost or TOKEN for j, cost in best.costs.items()}
@@ -184,7 +184,7 @@ class LinkBidder:
 
 
 def _opening(links: Collection[str], logs: Mapping[str, float], power: float) -> Costs:
-    """First bids, told by their logarithms, scaled to the budget; without any it is split evenly."""
+    """Scale opening bids, given as logarithms, to the budget. By default, split the budget evenly."""
     costs = {j: math.exp(power * logs.get(j, 0.0)) for j in links}
     total = math.fsum(costs.values())
     return {j: cost / total for j, cost in costs.items()}

@@ -1,8 +1,8 @@
-"""An agent's side of the trading post: what its money buys, and its exact best response.
+"""Formulas for a bidder at the trading post, including its exact best response.
 
-Source: Plaut, "Optimal Nash equilibria for bandwidth allocation". A bid b on a link costs b^(1-rho), and all
-bids of an agent cost 1 at most. Bids are told by what they cost: near rho = 1 the bids themselves underflow.
-``power`` is 1 - rho. ``None`` instead of a cost is the special bid beta: "I want it, for free".
+Source: Plaut, "Optimal Nash equilibria for bandwidth allocation". A bid b costs b^power, where ``power`` is 1
+- rho, and each agent has a budget of 1. Bids are represented by their costs, because the bids themselves
+underflow near rho = 1. A cost of ``None`` is the special bid beta, which requests a link for free.
 """
 
 from __future__ import annotations
@@ -17,17 +17,19 @@ if TYPE_CHECKING:
 Link = str
 Costs = dict[Link, float | None]
 
-# What a bid costs that is there only to be positive.
+# The cost of a token bid, which only needs to be positive.
 TOKEN = 1e-12
-# Beyond that an amount is the supply itself, to the last bit, or none.
+# Bound on the logit of an amount. Beyond it, the amount is effectively the whole supply or zero.
 FAR = 700.0
-# Finite, and so are sums of it and a product of two.
+# Substitute for an overflow. Sums of such values, and a product of two, are still finite.
 _HUGE = 1e150
 
 
 def raised(base: float, exponent: float) -> float:
-    """A power that never overflows: near rho = 1 first guesses of prices lead far off, and what neighbours
-    say may be anything."""
+    """Return ``base ** exponent``, or a large finite value on overflow.
+
+    Extreme inputs come from early prices near rho = 1, and from faulty neighbours.
+    """
     try:
         return math.pow(base, exponent) if base > 0.0 else (0.0 if exponent > 0.0 else _HUGE)
     except OverflowError:
@@ -35,7 +37,7 @@ def raised(base: float, exponent: float) -> float:
 
 
 def pooled(costs: Iterable[float | None], power: float) -> float:
-    """What one bid costs that is as high as these together: (sum of c^(1/power))^power."""
+    """Return the cost of a single bid equal to the sum of these bids: (sum of c^(1/power))^power."""
     every = [cost for cost in costs if cost]
     top = max(every, default=0.0)
     if not top:
@@ -44,41 +46,41 @@ def pooled(costs: Iterable[float | None], power: float) -> float:
 
 
 def share(cost: float, price: float, supply: float, power: float) -> float:
-    """What a bid gets of a link: b / B s, where (B / s)^power is the price."""
+    """Return the share b / B of the supply s that a bid b buys, where the price is (B / s)^power."""
     return min(raised(cost / price, 1.0 / power), supply)
 
 
 def affordable(prices: Iterable[float], power: float) -> float:
-    """The amount of every link that the whole budget buys where x of one costs price x^power."""
+    """Return the amount x of every link that the budget buys, if each link charges price * x^power."""
     return raised(math.fsum(prices), -1.0 / power)
 
 
 def split(prices: Mapping[Link, float]) -> Costs:
-    """What is bid to buy it: the price response; beta on what is free."""
+    """Split the budget in proportion to prices, and request links with price 0 for free."""
     total = math.fsum(prices.values())
     return {link: price / total if price else None for link, price in prices.items()}
 
 
 class Offer(NamedTuple):
-    """A link as one agent sees it.
+    """One link from a bidder's point of view.
 
     Attributes:
-        supply: s > 0.
-        others: what one bid costs that is as high as those of all others together; 0 if none is positive.
+        supply: the link's positive supply.
+        others: the cost of a single bid equal to the sum of all other bids; 0 if none is positive.
     """
 
     supply: float
     others: float
 
     def cost(self, amount: float, power: float) -> float:
-        """What it takes to get this amount, which is less than the supply."""
+        """Return the cost of buying this amount, which must be less than the supply."""
         return self.others * raised(amount / (self.supply - amount), power)
 
 
 def most(offers: Iterable[Offer], power: float) -> float:
-    """t*: the supremum of what an agent can get of all these links at once, whatever it bids.
+    """Return the supremum of the amount that an agent can get of all these links at once.
 
-    On contested links it is what the budget buys; of all others any bid, however small, gets the supply.
+    The budget limits the amount on contested links. On other links, any positive bid buys the whole supply.
     """
     every = list(offers)
     contested = [offer for offer in every if offer.others]
@@ -87,16 +89,17 @@ def most(offers: Iterable[Offer], power: float) -> float:
 
 
 def _bought(offers: list[Offer], power: float) -> tuple[float, list[float]]:
-    """The amount t at which the costs add up to 1, and the costs.
+    """Return the amount t whose costs add up to the budget of 1, and those costs.
 
-    By Newton's iteration in t = s sigmoid(z), s the least supply: t may be nearer to s than numbers can tell.
+    Newton's method runs on z, where t = s sigmoid(z) and s is the smallest supply, because t may be closer to
+    s than a double can resolve.
     """
     least = min(offer.supply for offer in offers)
     logs = [(math.log(offer.others), offer.supply - least) for offer in offers]
     low, high, z = -FAR, FAR, 0.0
     costs: list[float] = []
     for _ in range(100):
-        left = least / (1.0 + math.exp(z))  # of the least supply
+        left = least / (1.0 + math.exp(z))  # the remainder of the smallest supply
         amount = least / (1.0 + math.exp(-z))
         terms = [log + power * (math.log(amount) - math.log(more + left)) for log, more in logs]
         top = max(terms)
@@ -119,12 +122,12 @@ def _bought(offers: list[Offer], power: float) -> tuple[float, list[float]]:
 
 @dataclass(frozen=True, slots=True)
 class BestBids:
-    """A best response.
+    """A bidder's best response.
 
     Attributes:
-        amount: the supremum of what an agent can get.
-        costs: bids that get it, or almost.
-        attained: whether they get it; where beta does not fit a token stands in its place.
+        amount: the supremum of the amount that the agent can get.
+        costs: bids that yield this amount, or almost.
+        attained: whether they yield it exactly. A token bid replaces a free request that would be refused.
     """
 
     amount: float
@@ -137,17 +140,17 @@ def best_response(
     power: float,
     fits: Callable[[Link, Costs], bool] = lambda link, costs: False,
 ) -> BestBids:
-    """The best bids against those of the others.
+    """Return the best response to the other agents' bids.
 
-    An agent that cannot get more than the whole supply of a link that nobody else bids on is thrifty: it bids
-    what that much costs elsewhere, and the rest of its budget there. Otherwise it could waste money on
-    others' links at no loss to itself, and equilibria would not all be optimal.
+    An agent limited by the supply of an uncontested link buys only that amount elsewhere, and spends the rest
+    of its budget on the uncontested link. Otherwise it could waste money on shared links at no loss to
+    itself, and some equilibria would not be optimal.
 
     Args:
-        offers: of the links that the agent needs, names ascending.
+        offers: the links that the agent needs, sorted by name.
         power: 1 - rho.
-        fits: whether a link can be had by beta if the agent bids this: nobody bids money there, and what all
-            ask for is there.
+        fits: returns whether a link would be granted for free given these bids, which requires that no agent
+            pays for it and that its supply covers all requests.
     """
     contested = [j for j, offer in offers.items() if offer.others]
     free = [j for j in offers if j not in contested]
@@ -162,7 +165,7 @@ def best_response(
     else:
         costs |= dict(zip(contested, paid, strict=True))
     tokens = [j for j, cost in costs.items() if cost is None and not fits(j, costs)]
-    if tokens:  # out of what is left over, or else out of all bids
+    if tokens:  # pay for token bids from the spare budget, or else from all other bids
         payers = [capped] if capped else contested
         spent = math.fsum(costs[j] or 0.0 for j in payers)
         kept = max(1.0 - TOKEN * len(tokens) / spent, 0.5)

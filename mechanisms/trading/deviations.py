@@ -1,4 +1,4 @@
-"""Lies on a trading post: what one pays while all others keep the bids with which an honest run ended."""
+"""Payoffs from misreporting needs while the others keep their final bids from a truthful run."""
 
 from __future__ import annotations
 
@@ -18,13 +18,13 @@ if TYPE_CHECKING:
 
 
 class TradingPostDeviations(DeviationModel):
-    """The best bids of somebody who says that it needs other links; without a lie the best bids there are."""
+    """Deviations in which an agent plays the best response for a claimed set of links."""
 
     protocol = "vicinal.mechanisms.trading.agent:trading"
     strategies: ClassVar[Mapping[str, type[Any]]] = {"need": Need}
 
     def unilateral_payoffs(self, game: Game, results: Results, agents: Sequence[str]) -> Mapping[str, Payoff]:
-        """Every agent against the others' last bids; a link has nothing to gain."""
+        """Return each agent's payoff function against the others' final bids. A link's payoff is 0."""
         links, needs = links_of(game.private), {i: own for i, own in needs_of(game).items() if own}
         bids = {i: dict(results[i]["costs"]) for i in needs}
         truth = Post(links, needs, game.rules["rho"], _demands(game))

@@ -1,4 +1,4 @@
-"""What figures show of links: prices, which their holders measure, and loads, which follow from amounts."""
+"""Time series for plots of links: the recorded prices, and loads computed from the recorded amounts."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 def link_prices(record: Record, game: Game, part: Component | None) -> Lines:
-    """The factor q of every link's price curve."""
+    """Return the factor q of each link's price curve in every recorded round."""
     found = {}
     for i, own in game.private.items():
         for link in own["holds"]:
@@ -34,7 +34,7 @@ def link_prices(record: Record, game: Game, part: Component | None) -> Lines:
 
 
 def loads(record: Record, game: Game, part: Component | None) -> Lines:
-    """The part of every supply that is used in a round, where the amounts of all users are known."""
+    """Return the used fraction of each supply, in the rounds for which all users' amounts are known."""
     there = part.agents if part is not None else tuple(game.private)
     rounds, amounts, agents = record.series("allocation", part.epoch if part is not None else None)
     users = [i for i in there if game.private[i]["needs"]]

@@ -1,4 +1,4 @@
-"""Links with supplies as an environment: an agent needs its links in fixed proportions."""
+"""The ``bandwidth`` environment: links with supplies, which agents need in fixed proportions."""
 
 from __future__ import annotations
 
@@ -37,12 +37,12 @@ _Need = Annotated[
     Discriminator(lambda need: "table" if isinstance(need, dict) else "list"),
 ]
 
-# A link needs a name that sorts as its number does, in an id of at most 64 characters.
+# Limit on generated agents and links. Their ids must sort numerically and fit into 64 characters.
 MOST = 100_000
 
 
 class Draw(Section):
-    """Random needs and supplies."""
+    """The parameters for generating random needs and supplies."""
 
     agents: int = Field(ge=2, le=MOST, description=f"a whole number of agents, 2 to {MOST}")
     links: int = Field(ge=1, le=MOST, description=f"a whole number of links, 1 to {MOST}")
@@ -66,7 +66,7 @@ class Draw(Section):
 
 
 class BandwidthSection(Section):
-    """Links by hand, or drawn."""
+    """The [environment] section: links and needs, either listed or randomly generated."""
 
     kind: Literal["bandwidth"] = Field(description="the name of an environment")
     links: dict[AgentId, Number] | None = Field(
@@ -114,10 +114,10 @@ class BandwidthSection(Section):
 
 
 def resolve(section: BandwidthSection, seed: int) -> tuple[dict[str, float], Needs]:
-    """Supplies and needs, names ascending.
+    """Return the supplies and the needs, sorted by name.
 
     Raises:
-        Invalid: naming link and agent.
+        Invalid: naming the offending link or agent.
     """
     if section.draw is not None:
         return _drawn(section.draw, seed if section.seed is None else section.seed)
@@ -158,7 +158,7 @@ def resolve(section: BandwidthSection, seed: int) -> tuple[dict[str, float], Nee
 
 
 def _drawn(draw: Draw, seed: int) -> tuple[dict[str, float], Needs]:
-    """From one generator: for every agent how many links and which, then all supplies."""
+    """Sample each agent's number of links and the links themselves, then all supplies."""
     rng = np.random.default_rng(seed)
     agents = agent_ids(draw.agents)
     names = [name.replace("a", "l", 1) for name in agent_ids(draw.links)]
@@ -171,7 +171,7 @@ def _drawn(draw: Draw, seed: int) -> tuple[dict[str, float], Needs]:
 
 
 def holders_of(needs: Needs, *, hosted: bool) -> dict[str, str]:
-    """Link -> the agent that holds it; links that nobody needs are nobody's."""
+    """Return the agent that holds each link. Unused links have no holder."""
     users: dict[str, list[str]] = {}
     for i, own in needs.items():
         for j in own:
@@ -188,11 +188,11 @@ class Bandwidth(Environment):
     section: ClassVar[type[Section]] = BandwidthSection
 
     def shared(self, capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, Any]:
-        """A link for each good, which all need and the first of them holds."""
+        """Return a section with one link per good. All agents need every link, and the first holds them."""
         return {"links": capacities, "hosted": True, "needs": {i: list(capacities) for i in agents}}
 
     def why_indivisible(self, game: Game) -> str:
-        """Refuse: a link is never in two components."""
+        """Explain why supplies cannot be divided among components: each link is in only one."""
         return "a link already serves only the component of the agent that holds it"
 
     def capacity_use(self, game: Game, results: Results) -> dict[str, tuple[float, float]]:
@@ -212,11 +212,10 @@ class Bandwidth(Environment):
         }
 
     def graph(self, spec: Scenario, folder: Path) -> tuple[nx.DiGraph, bool]:
-        """Agents and the links that they need; parts without a link in common are joined where they hold
-        some.
+        """Connect agents to the links that they need. Disconnected groups are joined at their link holders.
 
         Raises:
-            Invalid: for a graph on which somebody cannot reach a link that it needs.
+            Invalid: if an agent cannot reach a needed link in the given graph.
         """
         _, needs = resolve(spec.environment, spec.seed)
         holders = holders_of(needs, hosted=spec.environment.hosted)
@@ -227,7 +226,7 @@ class Bandwidth(Environment):
         return graph, directed
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
-        """What everybody needs and whom to ask for it, and what it holds."""
+        """Return each agent's private input: its needed links with their holders, and the links it holds."""
         links, needs = resolve(spec.environment, spec.seed)
         holders = holders_of(needs, hosted=spec.environment.hosted)
         held: dict[str, list[str]] = {}
@@ -255,7 +254,7 @@ class Bandwidth(Environment):
         return own
 
     def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
-        """Link by link, agent by agent."""
+        """Return scenario sections that list all supplies and needs explicitly."""
         section = spec.environment
         links, needs = resolve(section, spec.seed)
         plain = section.model_dump(mode="json", exclude_none=True, exclude={"draw", "seed"})
@@ -267,13 +266,13 @@ class Bandwidth(Environment):
         return sections
 
     def optimum(self, game: Game) -> Amounts:
-        """The amounts with the largest welfare by the rules' rho; without one, the largest least amount."""
+        """Return the amounts that maximise welfare for the rules' rho, or the maxmin amounts without rho."""
         from vicinal.mechanisms.trading import optimum
 
         return {i: [u] for i, u in optimum.best(game, game.rules.get("rho", -math.inf)).items()}
 
     def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
-        """The amount itself; nothing to a link."""
+        """Return an agent's utility, which is its amount. A link's utility is 0."""
         return float(amounts[0]) if len(amounts) else 0.0
 
     def welfare(self, game: Game, amounts: Amounts) -> float:
@@ -292,7 +291,7 @@ class Bandwidth(Environment):
         return power_mean([*values.values()], rho) if values else 0.0
 
     def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
-        """Needs, and what it holds."""
+        """Return a heading and the links that the agent needs and holds, for display."""
         table = own.get("coefficients")
         told = {
             "needs": ", ".join(f"{j} ({table[j]:g})" if table else j for j in own["needs"]),
@@ -303,7 +302,7 @@ class Bandwidth(Environment):
         }
 
     def legend(self, game: Game) -> Legend:
-        """Links with their supplies, and who holds them. Who needs them is private."""
+        """Return a legend of the links, their supplies and holders. Needs are private and left out."""
         from vicinal.interface.legend import Legend, Link
 
         supplies = {j: supply for own in game.private.values() for j, supply in own["holds"].items()}
@@ -348,9 +347,9 @@ def _check(graph: nx.DiGraph, needs: Needs, holders: Mapping[str, str], *, direc
 
 
 def _open(own: dict[str, PrivateInput], agents: list[str], links: list[str], seed: int) -> None:
-    """First bids exp(z), z normal, a row for every agent and a column for every link, scaled to the budget.
+    """Add random opening bids exp(z), with z standard normal for each agent and link.
 
-    They are kept as logarithms of b, since what they cost depends on the mechanism.
+    Only z is stored. Bidders scale the bids to their budget, because the cost depends on the mechanism.
     """
     z = np.random.default_rng(seed).normal(size=(len(agents), len(links)))
     for i, row in zip(agents, z, strict=True):

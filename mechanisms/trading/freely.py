@@ -1,4 +1,4 @@
-"""The trading post in free mode: bids and prices answer the newest that was heard, whenever that was."""
+"""The asynchronous trading post, in which bids and prices respond to the latest message received."""
 
 from __future__ import annotations
 
@@ -23,10 +23,10 @@ if TYPE_CHECKING:
 
 
 def trading_freely(part: AgentConfig, resume: Any = None) -> Protocol:
-    """Survey and stopping rule keep rounds; bids and prices do not.
+    """Return the asynchronous protocol. Only discovery and the stopping rule use rounds.
 
-    Nothing is proved of prices that answer old bids. All stop only if every agent and every link was
-    satisfied with what it had heard, for two rounds of the stopping rule at least.
+    Convergence with stale bids is not proved. Agents stop once every bidder and link has passed its local
+    test for at least two rounds of the stopping rule.
     """
     monitor = ProgressMonitor(enabled="detect_stall" in part.rules)
     plan = AsynchronousPlan(
@@ -46,7 +46,7 @@ def trading_freely(part: AgentConfig, resume: Any = None) -> Protocol:
 def _bidding(
     part: AgentConfig, routes: Routes, resume: Any, monitor: ProgressMonitor
 ) -> Generator[Say, Heard, TradingPostResult]:
-    """Bids and prices in the same messages, at every tick."""
+    """Send bids and prices together at every tick."""
     bidder, links, me = LinkBidder(part), HostedLinks(part), part.agent
     limit, ticks, quiet = part.rules["stopping"].get("max_rounds"), 0, False
     priced = False
@@ -69,7 +69,7 @@ def _bidding(
         if heard.direct or me in bids:
             links.hear(heard.direct, bids.get(me, ()))
             priced = True
-        # A neighbour may have heard no bid yet, and have no price to say.
+        # A neighbour has no price until it has received a bid.
         said = {src: grants for src, grants in heard.messages.items() if grants is not None}
         if all(holder in said or holder == me for holder in bids):
             bidder.hear({**said, me: links.grants if priced else ()})

@@ -1,4 +1,4 @@
-"""How a trading post ended: held against the planner's optimum, and against every other bid."""
+"""Compare a trading post's outcome with the optimum and with each agent's best response."""
 
 from __future__ import annotations
 
@@ -25,33 +25,33 @@ if TYPE_CHECKING:
     from vicinal.interface.game import FinishedRun
     from vicinal.runner.judge.result import Result
 
-# Costs are quotients that add up to 1.
+# Allowed rounding error in an agent's costs, which add up to 1.
 SPENT = 1e-9
-# Shares of a supply are powers of quotients; near rho = 1 the powers are high.
+# Allowed rounding error in shares of a supply, which involve high powers near rho = 1.
 ROUNDING = 1e-12
-# What somebody could gain that has nothing; a number that JSON can hold.
+# The relative gain of an agent whose amount is 0. It replaces infinity, which JSON cannot store.
 ENDLESS = 1e300
 
 
 def judge(run: FinishedRun) -> dict[str, Any]:
-    """Judge each part of the network by itself.
+    """Evaluate the outcome separately in each connected component.
 
     Returns:
-        allocation, optimal_allocation: agent -> [u_i]; the optimum is that of the planner.
-        allocation_error: largest difference between them, relative to the largest optimal amount.
-        bids: agent -> link -> what its bid costs; None: for free.
-        prices: link -> the factor q of its price curve q x^(1-rho). free_links: how many cost nothing.
-        used: link -> the part of its supply that agents can use.
-        welfare, optimal_welfare: the power mean with exponent rho of the amounts of all that can reach their
-            links.
-        missing: what the welfare lacks, relative to the optimum.
-        regret: the most that anybody could gain by any other bids, relative to what it gets.
-        misreport: largest difference between what an agent says that it gets, and what the mechanism gives it
-            for the bids that all say they made; relative.
-        budget: largest |sum of costs - 1|. overshoot: largest excess over a supply, relative, in the outcome
-        and
-            in every round that is on record.
-        tolerance: as asked for. proved: whether it bounds anything: not in free mode.
+        allocation, optimal_allocation: agent -> [u_i], as reached and as centrally computed.
+        allocation_error: their largest difference, relative to the largest optimal amount.
+        bids: agent -> link -> the cost of its bid; None for a free request.
+        prices: the factor q of each link's price curve q x^(1-rho).
+        free_links: the number of links with price 0.
+        used: the fraction of each supply that agents can use.
+        welfare, optimal_welfare: the power mean, with exponent rho, over agents that can reach their links.
+        missing: the relative shortfall from the optimal welfare.
+        regret: the largest gain from other bids, relative to the agent's amount.
+        misreport: the largest relative difference between a reported amount and the amount that the reported
+            bids yield.
+        budget: the largest |sum of costs - 1|.
+        overshoot: the largest relative excess over a supply, in the outcome or any recorded round.
+        tolerance: copied from the rules.
+        proved: whether the tolerance is guaranteed; false in asynchronous mode.
         declared_coefficients: present if the cost of a bid depends on a coefficient that its bidder declares.
     """
     rules, results = run.game.rules, run.results
@@ -88,7 +88,7 @@ def judge(run: FinishedRun) -> dict[str, Any]:
             "overshoot": max(load.values()) - 1.0,
             "regret": max(_gain(float(results[i]["could"]), amounts[i]) for i in served),
         }
-        if not part.unheard:  # else some bids are not known
+        if not part.unheard:  # recomputing the outcome needs every agent's bids
             numbers["regret"] = min(max(post.regrets(bids).values()), ENDLESS)
             given = post.utilities(bids)
             numbers["misreport"] = max(abs(_gain(amounts[i], x)) for i, x in given.items())
@@ -97,7 +97,7 @@ def judge(run: FinishedRun) -> dict[str, Any]:
     off = max((abs(found["allocation"][i][0] - x) for i, x in best.items()), default=0.0)
     if run.record is not None and run.finished_components and not run.free:
         worst["overshoot"] = max(worst["overshoot"], _overshoot(run))
-    # Whoever is cut off from a link has nothing, whatever the others do.
+    # Exclude agents that are cut off from a link, because their amount is always 0.
     there = [i for i, x in best.items() if x]
     return {
         **found,
@@ -113,7 +113,7 @@ def judge(run: FinishedRun) -> dict[str, Any]:
 
 
 def _gain(more: float, amount: float) -> float:
-    """By how much one is more than the other, relative."""
+    """Return the relative excess of ``more`` over ``amount``."""
     return more / amount - 1.0 if amount else (ENDLESS if more else 0.0)
 
 
@@ -124,8 +124,10 @@ def _overshoot(run: FinishedRun) -> float:
 
 
 def power_mean(amounts: list[float], rho: float) -> float:
-    """The mean of u^rho to the power 1 / rho, scaled so that no power overflows; at 0 the geometric mean, at
-    -inf the least."""
+    """Return (mean of u^rho)^(1/rho), scaled to avoid overflow.
+
+    This is the geometric mean for rho = 0, and the minimum for rho = -inf.
+    """
     low, high = min(amounts), max(amounts)
     if low <= 0.0 and rho <= 0.0:
         return 0.0
@@ -140,7 +142,7 @@ def power_mean(amounts: list[float], rho: float) -> float:
 
 
 def laws(found: Result) -> Iterator[Check]:
-    """Welfare and equilibrium as accurate as was asked for; budgets and supplies kept but for rounding."""
+    """Yield the checks of welfare and equilibrium (to the tolerance), and of budgets and supplies."""
     tolerance = found.tolerance
     group = "outcome against the planner's optimum"
     yield shown(

@@ -1,4 +1,4 @@
-"""A link in play: what it hears of its bidders, the price that it says, and whether it could stop here."""
+"""A link's state during a run: the bids received, its price and its convergence test."""
 
 from __future__ import annotations
 
@@ -14,15 +14,15 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.trading.prices import Rule
     from vicinal.node.protocol.part import AgentConfig
 
-# Rounding of costs that add up to 1.
+# Allowed rounding error when a cost is compared with the budget of 1.
 BUDGET = 1e-9
-# Nobody needs half a million links.
+# The smallest valid weight. An honest bidder would need half a million links to go below it.
 LIGHTEST = 1e-6
 LARGEST = 1e145
 
 
 def rule_of(contract: Mapping[str, Any], supply: float) -> Rule:
-    """How the public rules have a link set its price."""
+    """Build the price rule that the public rules select."""
     power, response = 1.0 - contract["rho"], contract["response"]
     if response in ("auto", "curvature", "momentum"):
         return Curvature(supply, power, momentum=response != "curvature")
@@ -30,17 +30,17 @@ def rule_of(contract: Mapping[str, Any], supply: float) -> Rule:
 
 
 class LinkMarket:
-    """One link.
+    """The market for one link.
 
     Args:
         contract: the public rules.
-        supply: > 0.
-        lasting: whether it always keeps a price, if only one that hardly anybody spends anything on. Where
-            bids do not all answer the same price some would be for free, and get nothing beside one of money.
+        supply: the link's positive supply.
+        lasting: whether the price always stays slightly positive. Otherwise, when bids respond to different
+            prices, a free request could compete with a paid bid and get nothing.
 
     Attributes:
-        was: the price that the bids of the round before the last came to; 0: it was free.
-        settled: whether that round could be the outcome, as far as this link can tell.
+        was: the price implied by the bids of the second to last round; 0 if the link was free.
+        settled: whether that round passed this link's convergence test.
     """
 
     def __init__(self, contract: Mapping[str, Any], supply: float, *, lasting: bool = False) -> None:
@@ -62,7 +62,7 @@ class LinkMarket:
 
     @property
     def state(self) -> tuple[Any, ...]:
-        """All that changes, as plain values; it may be set."""
+        """The mutable state as plain values, for saving and restoring snapshots."""
         known = self._price, self._paid, self._rest, self._fits, self.was, self.settled
         return self._bids, known, self._rule.memory
 
@@ -72,7 +72,7 @@ class LinkMarket:
         self._price, self._paid, self._rest, self._fits, self.was, self.settled = known
 
     def accepts(self, bid: Sequence[Any]) -> bool:
-        """Whether a bid is within the budget, and its claim within the supply."""
+        """Return whether a bid is within the budget and its claimed amount is within the supply."""
         cost, *rest = bid
         if not (cost is None or (type(cost) is float and 0.0 <= cost <= 1.0 + BUDGET)):
             return False
@@ -85,19 +85,19 @@ class LinkMarket:
         most = self._supply / coefficient * (1.0 + FITS)
         if not (amount > 0.0 and LIGHTEST <= weight <= 1.0 and 0.0 <= claim <= most):
             return False
-        # What it is raised to must leave room for sums and products.
-        # A claim may be worth arbitrarily little: near rho = 1 honest agents get next to nothing.
+        # Powers of these numbers must not overflow in later sums and products. A claimed amount has no lower
+        # bound, because honest agents may get almost nothing near rho = 1.
         worth = [raised(amount, -self._power), max(raised(claim, self._rho), 1.0) if claim else 1.0]
         if coefficient != 1.0:
             worth += [raised(coefficient * amount, -self._power), raised(coefficient, self._rho)]
         return all(1.0 / LARGEST < number < LARGEST for number in worth)
 
     def hear(self, bids: Mapping[str, Sequence[Any]]) -> None:
-        """Take the bids of a round, which tell what came of those of the round before.
+        """Process one round's bids, which also report the amounts from the previous round.
 
         Args:
-            bids: agent -> cost or None, the amount that it can afford, its weight, and what it got last.
-                If needs have coefficients, amounts count jobs and the coefficient follows.
+            bids: agent -> (cost or None, affordable amount, weight, previous amount). If needs have
+                coefficients, amounts count jobs and the coefficient follows.
         """
         self._close(
             {i: float(bid[3]) for i, bid in bids.items()},
@@ -112,10 +112,10 @@ class LinkMarket:
         if rest:
             rest.remove(top)
         self._paid, self._rest = pooled(costs, self._power) / size, pooled(rest, self._power)
-        # In free mode an opening bid can be read twice. Its amount is a placeholder, not a demand.
+        # In asynchronous mode an opening bid can be read twice. Its amount is a placeholder, not a demand.
         opening = self._automatic and self._lasting and any(b[1] == 1.0 and not b[3] for b in bids.values())
         if math.isnan(self._price) or opening:
-            self._price = self._paid  # nobody has responded to anything yet
+            self._price = self._paid  # opening bids do not respond to any price yet
         elif bids:
             self._price = self._rule.next(self._price, self._paid, wanted)
             if self._lasting:
@@ -129,18 +129,18 @@ class LinkMarket:
 
     @property
     def grant(self) -> tuple[float, float, float, float, bool]:
-        """What all hear: the next price; the price that the bids came to; what one bid costs that is as high
-        as all but the highest; the supply; and whether what was asked for without money last time was there.
+        """The reply to all bidders: the next price, the price paid, the pooled cost of all bids except the
+        highest, the supply, and whether the previous round's free requests were granted.
         """
         return self._price, self._paid, self._rest, self._supply, self._fits
 
     def _close(self, got: Mapping[str, float], loads: Mapping[str, float]) -> None:
-        """Judge the last round.
+        """Test the previous round for convergence.
 
-        A link with a price is to be used up, or hardly anybody's budget goes there. That brings the amounts
-        near to the optimum. What is proved is the welfare: with v_i = u_i^rho, what is spent on a link is
-        worth the sum of c_ij v_i; nowhere may the supply be worth more than that and a part of the amounts of
-        its users. Summed up over all links that bounds what is missing: docs/trading.md.
+        A priced link must be fully used, unless all its bids are negligible. This brings amounts close to the
+        optimum. The welfare guarantee rests on a second test: with v_i = u_i^rho, price times supply may
+        exceed the sum of c_ij v_i only by a small fraction of the users' v_i. Summing over all links bounds
+        the shortfall in welfare; see docs/trading.md.
         """
         there = {i: bid for i, bid in self._bids.items() if i in got}
         free = math.fsum(loads[i] for i, bid in there.items() if bid[0] is None)
@@ -163,7 +163,7 @@ def _coefficient(bid: Sequence[Any]) -> float:
 
 
 class HostedLinks:
-    """All links that one agent holds; none for most."""
+    """The links that one agent holds. Most agents hold none."""
 
     def __init__(self, part: AgentConfig) -> None:
         self._me, self._fields = part.agent, 6 if "coefficients" in part.rules else 5
@@ -174,7 +174,7 @@ class HostedLinks:
 
     @property
     def state(self) -> tuple[Any, ...]:
-        """Of all links that it holds; it may be set."""
+        """The mutable state of all held links, for saving and restoring snapshots."""
         return tuple(link.state for link in self._links.values())
 
     @state.setter
@@ -188,7 +188,7 @@ class HostedLinks:
             link._fall_back()
 
     def accepts(self, told: Any, src: str) -> bool:
-        """Whether what a neighbour tells are well-formed bids on links that are here."""
+        """Return whether a direct message contains only valid bids on links that this agent holds."""
         return type(told) is tuple and all(
             type(bid) is tuple
             and len(bid) == self._fields
@@ -199,7 +199,7 @@ class HostedLinks:
         )
 
     def hear(self, told: Mapping[str, Any], own: Any) -> None:
-        """Take what neighbours tell, and the own bids; a sum over them has one order."""
+        """Deliver the neighbours' and this agent's bids to the links, in order of bidder id."""
         bids: dict[str, dict[str, Any]] = {name: {} for name in self._links}
         for src, every in sorted({**told, self._me: own}.items()):
             for name, *bid in every:
@@ -209,15 +209,15 @@ class HostedLinks:
 
     @property
     def grants(self) -> tuple[Any, ...]:
-        """What all neighbours hear of every link."""
+        """The replies of all held links, which are broadcast to the neighbours."""
         return tuple((name, *link.grant) for name, link in self._links.items())
 
     @property
     def prices(self) -> dict[str, float]:
-        """Of the round before the last."""
+        """Each link's price in the second to last round."""
         return {name: link.was for name, link in self._links.items()}
 
     @property
     def settled(self) -> bool:
-        """Whether all could stop with that round."""
+        """Whether all held links had converged in the second to last round."""
         return all(link.settled for link in self._links.values())

@@ -1,4 +1,4 @@
-"""The augmented trading post as a family."""
+"""The mechanism class for the augmented trading post."""
 
 from __future__ import annotations
 
@@ -27,16 +27,16 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.result import Result
     from vicinal.topologies.model import Scenario
 
-# Powers of supplies up to exp(that) fit into doubles, with room for sums and their squares.
+# Powers of supplies up to exp(LARGEST) fit into doubles, with room for sums and their squares.
 LARGEST = 300.0
-# Nearer to rho = 1 the amounts that a first guess of prices affords do not.
+# The smallest allowed 1 - rho. Below it, the amounts affordable at early prices do not fit into doubles.
 NEAREST = 0.005
 # The amounts of two agents may differ by a factor of exp(this) without underflow.
 _WIDEST = 400.0
 
 
 class TradingPost(Mechanism):
-    """Bids of worthless money on links; shares in proportion to them."""
+    """A mechanism that shares each link in proportion to bids of artificial money."""
 
     outcome = OutcomeSpec(payment=None)
     name = "trading-post"
@@ -60,7 +60,7 @@ class TradingPost(Mechanism):
     }
 
     def check(self, spec: Scenario) -> None:
-        """No keys that mean nothing here; and in free mode a response that bears old prices."""
+        """Refuse unsupported stopping keys and, in asynchronous mode, responses that need fresh prices."""
         check_stopping(spec)
         if spec.synchrony.mode != "free":
             return
@@ -83,7 +83,7 @@ class TradingPost(Mechanism):
         return rules
 
     def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
-        """Whether prices fit into numbers of the machine."""
+        """Refuse a rho for which prices or amounts would leave the range of doubles."""
         from vicinal.mechanisms.trading.environment import resolve
 
         rho, (links, needs) = spec.mechanism.rho, resolve(spec.environment, spec.seed)
@@ -97,7 +97,8 @@ class TradingPost(Mechanism):
         # The users of a link get amounts in the ratio of their coefficients to the power -1 / (1 - rho).
         spread = max(max(own) - min(own) for own in sizes.values())
         nearest = max(NEAREST, math.ceil(1000.0 * spread / _WIDEST) / 1000.0)
-        largest = max(max(logs), math.log(len(graph)) - min(logs))  # an amount may be a supply over N
+        # The smallest amount may be a supply divided by the number of agents.
+        largest = max(max(logs), math.log(len(graph)) - min(logs))
         if (1.0 - rho) * largest > LARGEST or rho > round(1.0 - nearest, 3):
             low = 1.0 - LARGEST / largest
             expected = (
@@ -117,7 +118,7 @@ class TradingPost(Mechanism):
         yield from self.checks(evidence.judged())
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
-        """Amounts, price curves, loads of links, and what somebody could gain."""
+        """Yield the quantities to display: amounts, price curves, link loads and regrets."""
         from vicinal.mechanisms.trading import drawn
 
         yield amounts_of(found.allocation, found.optimal_allocation)
@@ -148,17 +149,17 @@ class TradingPost(Mechanism):
         )
 
     def target(self, game: Game) -> Quantity:
-        """The optimum."""
+        """Return the centrally computed optimal amounts."""
         return amounts_of({}, Bandwidth().optimum(game))
 
     workloads = later("vicinal.mechanisms.trading.simulated:WORKLOADS")
 
 
 def check_stopping(spec: Scenario) -> None:
-    """The rule is always the same, and tolerances are relative.
+    """Require the ``counters`` stopping rule and a relative tolerance.
 
     Raises:
-        Invalid: for keys that say otherwise.
+        Invalid: for any other ``stopping.rule``, or if ``stopping.scale`` is set.
     """
     if spec.stopping.rule != "counters":
         raise Invalid(Problem("stopping.rule", f"got {shown(spec.stopping.rule)}", '"counters"'))
@@ -168,7 +169,7 @@ def check_stopping(spec: Scenario) -> None:
 
 
 def amounts_of(values: Amounts, targets: Amounts) -> Quantity:
-    """What agents get, and what they should."""
+    """Return the displayed quantity for the agents' amounts and their targets."""
     return Quantity(
         "allocation",
         "allocations",

@@ -1,9 +1,10 @@
-"""What a planner would choose: the amounts that maximise the power mean of utilities, by the dual program.
+"""Central computation of the amounts that maximise the power mean of utilities.
 
-    min over q >= 0 of  sum_j s_j q_j + sum_i phi(P_i),  P_i = sum of q_j over i's links,  u_i =
-    P_i^(-1/power)
+With P_i the sum of q_j over agent i's links, the amounts are u_i = P_i^(-1/power), where q solves the dual:
 
-Solved by Newton's iteration on a central path, which shares nothing with what agents do.
+    min over q >= 0 of  sum_j s_j q_j + sum_i phi(P_i)
+
+The solver is an interior-point Newton method and is independent of the agents' algorithm.
 """
 
 from __future__ import annotations
@@ -30,13 +31,12 @@ ACCURACY = 1e-13
 
 
 def links_of(own: Mapping[str, PrivateInput]) -> dict[str, float]:
-    """Every link that is there, and its supply; names ascending."""
+    """Return the supply of every link that these agents hold, sorted by name."""
     return dict(sorted((j, float(s)) for each in own.values() for j, s in each["holds"].items()))
 
 
 def needs_of(game: Game) -> dict[str, tuple[str, ...]]:
-    """Every agent with a utility, and its links; () if it cannot have them all: somebody that holds one is
-    gone, or out of its reach."""
+    """Return each bidder's links, or () if the holder of one of them is gone or unreachable."""
     return {
         i: tuple(own["needs"])
         if all(h == i or game.graph.has_edge(i, h) for h in own["needs"].values())
@@ -55,7 +55,7 @@ def _demands(game: Game) -> dict[str, dict[str, float]]:
 
 
 def best(game: Game, rho: float) -> dict[str, float]:
-    """Agent -> its amount in the optimum; 0 if it is cut off from a link."""
+    """Return each agent's optimal amount, which is 0 if it is cut off from a link."""
     links, needs = links_of(game.private), needs_of(game)
     served = {i: own for i, own in needs.items() if own}
     if not served:
@@ -76,7 +76,7 @@ def solve(
     rho: float,
     coefficients: Mapping[str, Mapping[str, float]] | None = None,
 ) -> tuple[dict[str, float], dict[str, float]]:
-    """The optimal amounts, which are unique, and prices q that support them; rho < 1.
+    """Return the unique optimal amounts and supporting prices q, for rho < 1.
 
     Args:
         coefficients: agent -> link -> how much of it one job needs; without them, 1.
@@ -95,16 +95,15 @@ def solve(
 
 
 def _prices(who: Index, what: Index, need: Vector, supplies: Vector, power: float) -> Vector:
-    """The multipliers q by Newton's iteration on D(q) + z = s, q z = centre, q and z > 0, centre falling to
-    0.
+    """Solve D(q) + z = s and q z = centre for q, z > 0 by Newton's method, as centre falls to 0.
 
     Args:
-        who, what: agent and link of every pair that belongs together, agents ascending.
-        need: the coefficient of every pair.
+        who, what: the agent and the link of each need, sorted by agent.
+        need: the coefficient of each need.
     """
     size = len(supplies)
     counts = np.bincount(who)
-    # All pairs of links of one agent: how the price of one changes the demand for the other.
+    # Each pair of an agent's links contributes to the Hessian: one's price affects the other's demand.
     ends = np.cumsum(counts)
     couples = [
         (i, j, k)
@@ -114,7 +113,7 @@ def _prices(who: Index, what: Index, need: Vector, supplies: Vector, power: floa
     ]
     agent, one, other = np.array(couples).T
     one, other, product = what[one], what[other], need[one] * need[other]
-    # With these all demands fit.
+    # Start from prices that are high enough for all demands to fit.
     least = np.full(size, np.inf)
     np.minimum.at(least, what, need)
     prices = (np.bincount(what, need) / supplies) ** power / least
@@ -126,7 +125,8 @@ def _prices(who: Index, what: Index, need: Vector, supplies: Vector, power: floa
         if np.isnan(slack[0]):
             slack = np.maximum(supplies - demand, 0.01 * supplies)
         off = np.abs(demand + slack - supplies) / supplies
-        # Nobody spends anything there, or nothing is left: prices span many decades, so budgets tell.
+        # Complementary slackness: each link is either unpaid or full. Prices span many orders of magnitude,
+        # so test budget shares instead.
         spent = np.zeros(size)
         np.maximum.at(spent, what, need * prices[what] / worth[who])
         left = slack / supplies
@@ -138,7 +138,7 @@ def _prices(who: Index, what: Index, need: Vector, supplies: Vector, power: floa
         ).astype(float)
         bend: Vector = flat.reshape(size, size) + np.diag(slack / prices)
         scale = np.sqrt(np.diag(bend))
-        # Prices need not be unique; whichever way the iteration goes among them, amounts are the same.
+        # Regularise, because prices need not be unique. All optimal prices give the same amounts.
         bend = bend / scale / scale[:, None] + ACCURACY * np.eye(size)
         step = np.linalg.solve(bend, (demand - supplies + centre / prices) / scale) / scale
         change = (centre - slack * step) / prices - slack
@@ -149,7 +149,7 @@ def _prices(who: Index, what: Index, need: Vector, supplies: Vector, power: floa
                 min(0.7, 5.0 * power),
                 worth,
                 np.bincount(who, need * step[what]),
-            ),  # amounts are a high power of that
+            ),  # amounts are a high power of ``worth``, so limit its decrease
         ]
         length = min(1.0, *(part / max(float((-by / of).max()), 1e-300) for part, of, by in falls))
         prices, slack = prices + length * step, slack + length * change

@@ -1,8 +1,8 @@
-"""The mechanism as somebody sees it who knows all bids: who gets what, and whether anybody could gain.
+"""Central computation of the trading post's allocation and best responses from all bids.
 
-Source: Plaut, "Optimal Nash equilibria for bandwidth allocation", section 4. Two things that the paper leaves
-open are settled: who asks for a link for free gets the least that its money gets elsewhere, and no more than
-the supply. Bids are told by what they cost, as in ``bids``.
+Source: Plaut, "Optimal Nash equilibria for bandwidth allocation", section 4. Two details that the paper
+leaves open are fixed here: a free request gets the smallest amount that the agent buys elsewhere, and never
+more than the supply. Bids are represented by their costs, as in ``bids``.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ Bids = dict[str, Costs]
 
 @dataclass(frozen=True, slots=True)
 class Post:
-    """ATP(rho).
+    """The augmented trading post, called ATP(rho) in Plaut's paper.
 
     Attributes:
         supplies: link -> s_j > 0.
@@ -41,24 +41,24 @@ class Post:
 
     @property
     def power(self) -> float:
-        """What a bid is raised to in the constraint on an agent's bids."""
+        """The exponent 1 - rho that converts a bid into its cost."""
         return 1.0 - self.rho
 
     def _need(self, agent: str, link: str) -> float:
         return self.coefficients[agent].get(link, 1.0) if agent in self.coefficients else 1.0
 
     def _weigh(self, agent: str, link: str, cost: float | None) -> float:
-        """Return what the same bid would cost an agent whose coefficient is 1."""
+        """Return the cost of the same bid for an agent whose coefficient is 1."""
         return cost / raised(self._need(agent, link), self.rho) if cost else 0.0
 
     def _offer(self, agent: str, link: str, costs: Mapping[str, float | None]) -> Offer:
-        """Return a link in the agent's own units, given the costs of everybody's bids on it."""
+        """Return a link's supply and competing bids in the agent's own units."""
         others = pooled((self._weigh(i, link, cost) for i, cost in costs.items() if i != agent), self.power)
         need = self._need(agent, link)
         return Offer(self.supplies[link] / need, others * raised(need, self.rho))
 
     def prices(self, bids: Bids) -> dict[str, float]:
-        """Link -> the factor q of its price curve q x^power; 0 where nobody bids money."""
+        """Return the factor q of each link's price curve q x^power; 0 if no agent pays for the link."""
         every: dict[str, list[float | None]] = {j: [] for j in self.supplies}
         for i, own in bids.items():
             for j, cost in own.items():
@@ -68,7 +68,7 @@ class Post:
         }
 
     def allocate(self, bids: Bids) -> dict[str, dict[str, float]]:
-        """Agent -> link -> what it gets."""
+        """Return the amount that each agent gets of each link."""
         prices = self.prices(bids)
         got: dict[str, dict[str, float]] = {}
         asked: dict[str, float] = dict.fromkeys(self.supplies, 0.0)
@@ -89,19 +89,19 @@ class Post:
         return got
 
     def utilities(self, bids: Bids) -> dict[str, float]:
-        """Agent -> the least that it gets of a link that it needs."""
+        """Return each agent's utility, the smallest amount that it gets of a needed link."""
         got = self.allocate(bids)
         return {i: min(got[i].get(j, 0.0) for j in self.needs[i]) for i in bids}
 
     def offers(self, bids: Bids, agent: str) -> dict[str, Offer]:
-        """An agent's links beside the bids of all others; sums, not differences."""
+        """Return the competition on an agent's links. The other bids are summed, to avoid cancellation."""
         return {
             j: self._offer(agent, j, {i: own[j] for i, own in bids.items() if j in own})
             for j in sorted(self.needs[agent])
         }
 
     def best(self, bids: Bids, agent: str) -> BestBids:
-        """An agent's exact best response."""
+        """Return an agent's exact best response."""
 
         def fits(link: str, costs: Costs) -> bool:
             if any(own.get(link) for i, own in bids.items() if i != agent):
@@ -112,7 +112,7 @@ class Post:
         return best_response(self.offers(bids, agent), self.power, fits)
 
     def regrets(self, bids: Bids) -> dict[str, float]:
-        """Agent -> the most that it could gain by other bids, relative to what it gets; inf if that is 0."""
+        """Return each agent's gain from a best response relative to its amount; inf if the amount is 0."""
         users: dict[str, dict[str, float | None]] = {j: {} for j in self.supplies}
         for i, own in bids.items():
             for j, cost in own.items():
@@ -124,14 +124,15 @@ class Post:
         return found
 
     def is_equilibrium(self, bids: Bids, tolerance: float = 1e-9) -> bool:
-        """Whether nobody can gain more than that part of what it gets."""
+        """Return whether no agent can gain more than the fraction ``tolerance`` of its amount."""
         return max(self.regrets(bids).values()) <= tolerance
 
     def is_certified(self, bids: Bids, tolerance: float = 1e-9) -> bool:
-        """Three conditions that imply an equilibrium with the largest welfare: everybody gets something; the
-        same of every link that somebody pays for, and nothing of others; and its budget is spent.
+        """Test three conditions that imply a welfare-maximising equilibrium.
 
-        The paper has the last two, and takes them for equivalent to an equilibrium (docs/errata.md).
+        Every agent gets a positive amount. Among priced links, it gets exactly that amount of those it needs
+        and nothing of the others. It spends its whole budget. The paper states only the last two and treats
+        them as equivalent to an equilibrium (docs/errata.md).
         """
         got, prices = self.allocate(bids), self.prices(bids)
         for i, amount in self.utilities(bids).items():

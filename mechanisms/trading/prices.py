@@ -1,11 +1,12 @@
-"""A link's side of the trading post: how it sets its price, from what its own bidders tell it.
+"""The rules by which a link sets its price from the bids that it receives.
 
-The price q of a link is that of its price curve: x of it costs q x^power, power = 1 - rho. At prices at which
-all demands fit, and all that costs anything is used up, everybody's bids are a Nash equilibrium with the
-largest welfare. So prices solve a convex program, the dual of the planner's:
+At price q, an amount x of a link costs q x^power, where power = 1 - rho. If all demands fit and every priced
+link is fully used, the bids form a welfare-maximising Nash equilibrium. Such prices solve the convex dual of
+the planner's problem:
 
-    min over q >= 0 of  sum_j s_j q_j + sum_i phi(P_i),  P_i = sum of q_j over i's links,  -phi'(P) =
-    P^(-1/power)
+    min over q >= 0 of  sum_j s_j q_j + sum_i phi(P_i)
+
+Here P_i is the sum of q_j over agent i's links, and -phi'(P) = P^(-1/power).
 """
 
 from __future__ import annotations
@@ -19,23 +20,22 @@ from vicinal.mechanisms.trading.bids import raised
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-# A link is free once its supply exceeds what is wanted, and nobody spends more than that on it.
+# A link becomes free when the fraction SLACK of its supply is unused and every bid costs less than WORTHLESS.
 SLACK, WORTHLESS = 1e-6, 1e-9
-# What all ask for free may exceed the supply by that: a link that is exactly used up is no reason for a
-# penalty.
+# Free requests may exceed the supply by this fraction, so that an exactly full link causes no penalty.
 FITS = 1e-9
 ROUNDING = 1e-12
 
 
 @dataclass(frozen=True, slots=True)
 class BidderDemand:
-    """What a link knows of one of its bidders.
+    """A link's information about one bidder.
 
     Attributes:
-        amount: what the bidder can afford of this link.
-        weight: how much of its reaction to prices it lends to this link; over its links they add up to 1.
-        cost: what its bid costs; 0 for beta.
-        factor: its coefficient on this link to the power rho; an amount x costs it factor q x^power.
+        amount: the amount of this link that the bidder can afford.
+        weight: this link's share of the bidder's price response. A bidder's weights add up to 1.
+        cost: the cost of the bid; 0 for a free request.
+        factor: the bidder's coefficient on this link to the power rho. An amount x costs factor q x^power.
     """
 
     amount: float
@@ -45,42 +45,42 @@ class BidderDemand:
 
 
 class Rule(Protocol):
-    """How a price follows from the last one.
+    """A rule that updates a link's price.
 
     Attributes:
-        memory: all that it keeps from round to round.
+        memory: the state that the rule keeps between rounds.
     """
 
     memory: tuple[float, ...]
 
     def next(self, price: float, paid: float, wanted: Sequence[BidderDemand]) -> float:
-        """The next price; 0: the link is free.
+        """Return the next price, or 0 if the link is free.
 
         Args:
-            price: the last one, to which the bids respond.
-            paid: (B/s)^power, the price that the bids themselves come to; 0 if none is positive.
-            wanted: of all bidders.
+            price: the previous price, to which the bids respond.
+            paid: (B/s)^power, the price implied by the bids; 0 if none is positive.
+            wanted: the demands of all bidders.
         """
         ...
 
 
 class Response:
-    """The price that bids come to is the next one: q <- q (D/s)^power, D what all demand.
+    """The rule that posts the price implied by the bids: q <- q (D/s)^power, for total demand D.
 
-    By Jensen's inequality with the weights q_j / P_i that minimises a bound on the dual program which touches
-    it at the last prices, so the program's value never rises, and prices converge from any positive start.
-    With a relaxation a > 1 the step is a times as long in log q, which nothing is proved of.
+    By Jensen's inequality with weights q_j / P_i, this minimises an upper bound on the dual objective that is
+    tight at the previous prices. The objective therefore never rises, and prices converge from any positive
+    start. A relaxation a > 1 multiplies the step in log q by a, and has no convergence proof.
     """
 
     def __init__(self, supply: float, power: float, relaxation: float = 1.0) -> None:
         self._supply, self._relaxation = supply, relaxation
-        self.memory: tuple[float, ...] = (0.0,)  # the price that it had before it was free
+        self.memory: tuple[float, ...] = (0.0,)  # the link's last price before it became free
 
     def next(self, price: float, paid: float, wanted: Sequence[BidderDemand]) -> float:
-        """See ``Rule``."""
+        """Return the next price; see ``Rule.next``."""
         demand, (last,) = math.fsum(one.amount for one in wanted), self.memory
         if not price and not last:
-            return paid  # it has never had one
+            return paid  # the link has never had a positive price
         if not price:
             return last if demand > self._supply * (1.0 + FITS) else 0.0
         new = price * raised(paid / price, self._relaxation)
@@ -91,25 +91,25 @@ class Response:
 
 
 class Curvature:
-    """The same with weights that do not vanish with the price, so that it can fall to 0 and come back.
+    """A price rule whose steps do not vanish with the price, so a price can fall to 0 and recover.
 
     For any weights w_ij > 0 that add up to 1 over an agent's links, convexity bounds phi(P_i) by the sum over
-    j of w_ij phi(P_i + (q_j - last q_j) / w_ij), which touches it at the last prices. The bound falls apart
-    into one convex function for each link, which the link minimises exactly, by Newton's iteration. So the
-    value of the dual program never rises, as above; but the price of a link that is hardly needed, or hardly
-    not needed, takes steps of its own size, and not in proportion to itself.
+    j of w_ij phi(P_i + (q_j - previous q_j) / w_ij). The bound is tight at the previous prices and separates
+    into one convex function per link, which the link minimises exactly by Newton's method. As with
+    ``Response``, the dual objective never rises. But a link on the verge of being scarce takes steps that are
+    not proportional to its small price.
 
-    With momentum the next price is extrapolated (Nesterov), anew from wherever the own price turns. Nothing
-    is proved of that; it is what makes slow cases fast.
+    Momentum adds Nesterov extrapolation, restarted whenever the link's price changes direction. It has no
+    convergence proof, but greatly speeds up slow cases.
     """
 
     def __init__(self, supply: float, power: float, *, momentum: bool) -> None:
         self._supply, self._power, self._momentum = supply, power, momentum
-        # What it came to last without momentum, and how much of that there is.
+        # The last price before extrapolation, and Nesterov's theta.
         self.memory: tuple[float, ...] = (math.nan, 1.0)
 
     def next(self, price: float, paid: float, wanted: Sequence[BidderDemand]) -> float:
-        """See ``Rule``."""
+        """Return the next price; see ``Rule.next``."""
         new = self._minimum(price, wanted)
         if not self._momentum:
             return new
@@ -122,18 +122,17 @@ class Curvature:
         return max(new + push * moved, 0.25 * new)
 
     def _minimum(self, price: float, wanted: Sequence[BidderDemand]) -> float:
-        """The x >= 0 at which sum_i (P_i + (x - q) / w_i)^(-1/power) is the supply, q the last price; 0 if it
-        is less there.
+        """Solve sum_i (P_i + (x - q) / w_i)^(-1/power) = supply for x >= 0, where q is the previous price.
 
-        Both sides to the power -power: the left one is then concave and almost straight in x, so Newton's
-        iteration ascends to the root from its second step on.
+        The result is 0 if the sum is below the supply at x = 0. Both sides are raised to -power, which makes
+        the left side concave and almost linear, so Newton's method rises to the root from its second step on.
         """
         power = self._power
         budgets = [raised(one.amount, -power) for one in wanted]
         sides = [_side(total, one.cost, 1.0 / one.weight) for total, one in zip(budgets, wanted, strict=True)]
         sides = [(rest, slope * one.factor) for (rest, slope), one in zip(sides, wanted, strict=True)]
-        # The price that a bid answers is its cost by the sum of the agent's prices. Without rounds it may be
-        # an older one; from the highest of them on everybody has a budget.
+        # A bid responds to the price given by its cost times the sum of the agent's prices. In asynchronous
+        # mode that price may be stale. Start at the highest one, where all terms are positive.
         start = max(
             price, *(total * one.cost / one.factor for total, one in zip(budgets, wanted, strict=True))
         )
@@ -143,7 +142,7 @@ class Curvature:
         for _ in range(100):
             terms = [(rest + x * slope, slope) for rest, slope in sides]
             least = min(term for term, _ in terms)
-            if not least > 0.0:  # by rounding: next to the lowest price that leaves everybody a budget
+            if not least > 0.0:  # rounding pushed x below the lowest price with positive terms
                 x = 0.5 * (x + start)
                 continue
             ratios = [(raised(term / least, -1.0 / power), least / term * slope) for term, slope in terms]
@@ -162,7 +161,10 @@ class Curvature:
 
 
 def _side(total: float, cost: float, slope: float) -> tuple[float, float]:
-    """P - q / w, and 1 / w, where q / P is what the bid costs. Of an agent that needs this link alone nothing
-    is left but rounding, which must not stand beside a price that may be smaller by many decades."""
+    """Return P - q / w and 1 / w, where q / P is the cost of the bid.
+
+    For an agent that needs only this link, the difference is pure rounding error. It is set to 0, because it
+    could swamp a price that is many orders of magnitude smaller.
+    """
     rest = total * (1.0 - cost * slope)
     return (rest if abs(rest) > ROUNDING * total else 0.0), slope

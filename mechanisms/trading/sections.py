@@ -11,7 +11,7 @@ from vicinal.topologies.values import crossed
 
 
 class TradingMechanism(Section):
-    """ATP(rho), and how its equilibrium is found."""
+    """The trading post's welfare exponent and the dynamics that find its equilibrium."""
 
     name: Literal["trading-post"] = Field(description="the name of a mechanism")
     rho: float = Field(

@@ -1,4 +1,4 @@
-"""Links on random graphs for the simulator: everybody holds one, and needs some of those around it."""
+"""Random instances for ``vicinal simulate``. Each agent holds one link and needs some nearby ones."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ if TYPE_CHECKING:
 
 
 def workload(rules: Mapping[str, Any], **choices: tuple[Any, ...]) -> Workload:
-    """How a mechanism on links is simulated.
+    """Build a simulation workload for a mechanism on the ``bandwidth`` environment.
 
     Args:
-        rules: public, the same in every instance, but for when to stop.
-        choices: further rules, each drawn from the values given.
+        rules: the public rules shared by all instances. Stopping rules are sampled.
+        choices: further rules, each sampled from the given values.
     """
 
     def draw(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, PrivateInput]]:

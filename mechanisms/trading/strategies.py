@@ -1,4 +1,4 @@
-"""What an agent may do that does not play by the rule where links are shared out."""
+"""The strategy of misreporting needs in the ``bandwidth`` environment."""
 
 from __future__ import annotations
 
@@ -11,8 +11,9 @@ if TYPE_CHECKING:
 
 
 class Need(Strategy):
-    """Misreport needs: play as if ``size`` more links were needed, the first of those that the agent can
-    reach, or with a size below 0 so many fewer; a whole number, honest at 0."""
+    """Misreport needs: claim the first ``size`` additional links within reach, or omit links if ``size`` is
+    negative; a whole number, honest at 0.
+    """
 
     honest = 0.0
     sizes = (-1.0, 0.0, 1.0, 2.0, 3.0)
@@ -23,7 +24,7 @@ class Need(Strategy):
             raise ValueError(f"size {size:g}: expected a whole number of links")
 
     def needs(self, own: Mapping[str, Any]) -> dict[str, str]:
-        """Link -> who holds it, of all that it says it needs."""
+        """Return link -> holder for all links that the agent claims to need."""
         truth, others, size = dict(own["needs"]), dict(own.get("reach", {})), int(self.size)
         if size < 0:
             return dict(sorted(truth.items())[: max(1, len(truth) + size)])
@@ -31,5 +32,5 @@ class Need(Strategy):
 
 
 def claimed(own: Mapping[str, Any], strategy: Strategy | None) -> dict[str, str]:
-    """The links that an agent plays as if it needed them; the truth, unless its strategy says otherwise."""
+    """Return the links that an agent claims, which are its true needs unless the strategy is ``Need``."""
     return strategy.needs(own) if isinstance(strategy, Need) else dict(own["needs"])

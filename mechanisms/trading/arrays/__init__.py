@@ -1,5 +1,5 @@
-"""Many agents and links of the trading post as one program.
+"""The vectorised trading post, which runs many agents and links at once. ``block`` is the entry point.
 
-Every function here is its namesake of the folder above for all of them at once, with the same operations in
-the same order, and so the same bits. The reasons and guarantees stand there. ``block`` is what is played.
+Each function performs the same operations in the same order as its namesake in the parent package, so results
+are bit-identical. The reasoning and guarantees are documented there.
 """

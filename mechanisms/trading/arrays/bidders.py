@@ -1,4 +1,4 @@
-"""Many agents that respond to prices. See ``vicinal.mechanisms.trading.bidder``."""
+"""Vectorised bidders. See ``vicinal.mechanisms.trading.bidder``."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 class _Round(NamedTuple):
-    """A round of bids: costs, supply and the others' bids by bid, claim and price by agent."""
+    """One bidding round. ``claim`` and ``price`` have one entry per agent, the others one per bid."""
 
     costs: Vector
     supply: Vector
@@ -27,16 +27,16 @@ class _Round(NamedTuple):
 
 
 class Bidders:
-    """The m bids of n agents, round by round. A cost of nan is the bid beta.
+    """The m bids of n agents. A cost of nan represents beta, the request to use a link for free.
 
     Args:
         contract: the public rules.
-        agents: whose each bid is; some agents have none.
-        opening: what the first bids cost, shape (m,).
+        agents: the owner of each bid; some agents have no bids.
+        opening: the costs of the first bids, shape (m,).
 
     Attributes:
-        costs: of the round before the last, shape (m,).
-        allocation, could, regret, satisfied: of that round, shape (n,); no regret is nan.
+        costs: the costs in the second to last round, shape (m,).
+        allocation, could, regret, satisfied: that round's outcome, shape (n,). An undefined regret is nan.
     """
 
     def __init__(self, contract: Mapping[str, Any], agents: Segments, opening: Vector) -> None:
@@ -48,14 +48,14 @@ class Bidders:
         self.satisfied = self._idle = agents.sizes == 0
 
     def bids(self) -> Matrix:
-        """Cost, affordable amount, weight, what came of the last bids; shape (m, 4)."""
+        """Return each bid's cost, affordable amount, weight and previous amount; shape (m, 4)."""
         own = self._agents.owner
         weight = 0.5 * (np.minimum(np.nan_to_num(self._costs), 1.0) + 1.0 / self._agents.sizes[own])
         claim = self._last.claim[own] if self._last is not None else np.zeros(len(own))
         return np.column_stack([self._costs, self._amount[own], weight, claim])
 
     def hear(self, grants: Matrix) -> None:
-        """Take the answer to every bid, shape (m, 5): close the last round, and bid again."""
+        """Process the replies, shape (m, 5): evaluate the previous round and choose new bids."""
         agents = self._agents
         prices, paid, rest, supply, fits = grants.T
         if self._last is not None:

@@ -1,4 +1,4 @@
-"""What money buys, for many agents. See ``vicinal.mechanisms.trading.bids``."""
+"""Vectorised bid formulas. See ``vicinal.mechanisms.trading.bids``."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 def raised(base: Vector, exponent: float) -> Vector:
-    """A power that never overflows."""
+    """Raise each element to a power, substituting a large finite value on overflow."""
     positive = base > 0.0
     try:
         powers = map(math.pow, np.where(positive, base, 1.0).tolist(), repeat(exponent))
@@ -27,14 +27,14 @@ def raised(base: Vector, exponent: float) -> Vector:
 
 
 def pooled(links: Segments, costs: Vector, power: float) -> Vector:
-    """Of each link, what one bid costs that is as high as these together."""
+    """Return, for each link, the cost of a single bid equal to the sum of its bids."""
     top = links.max(costs, 0.0)
     parts = raised(np.where(costs > 0.0, costs / top[links.owner], 0.0), 1.0 / power)
     return top * raised(links.sum(parts), power)
 
 
 def most(agents: Segments, supply: Vector, others: Vector, power: float) -> Vector:
-    """Of each agent, the supremum of what it can get of all its links at once."""
+    """Return, for each agent, the supremum of the amount that it can get of all its links at once."""
     contested = others != 0.0
     cap = agents.min(np.where(contested, np.inf, supply))
     rivals = agents.any(contested)
@@ -44,7 +44,7 @@ def most(agents: Segments, supply: Vector, others: Vector, power: float) -> Vect
 
 
 def _bought(offers: Segments, supply: Vector, others: Vector, power: float) -> Vector:
-    """The amount at which each agent's costs add up to 1. An agent leaves the iteration when it has it."""
+    """Solve for the amount that costs each agent its whole budget. Solved agents leave the iteration."""
     smallest = least = offers.min(supply)
     logs, more = each(math.log, others), supply - least[offers.owner]
     found, searching = np.zeros(offers.count), np.arange(offers.count)

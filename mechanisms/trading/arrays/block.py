@@ -1,4 +1,4 @@
-"""What many agents and links play together. See ``vicinal.mechanisms.trading.agent``."""
+"""The vectorised trading post protocol. See ``vicinal.mechanisms.trading.agent``."""
 
 from __future__ import annotations
 
@@ -28,18 +28,18 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, AgentId
     from vicinal.node.protocol.block import Block, Outside
 
-# Fewer members are faster one by one: a round of arrays is some thousand calls of NumPy, however short.
+# Smaller groups run faster agent by agent, because a vectorised round makes about a thousand NumPy calls.
 FEWEST = 48
 BIDS, PRICES = "bids+counters", "prices+counters"
 
 
 def fits(part: AgentConfig) -> bool:
-    """All public rules do."""
+    """Return True, because ``block`` supports every configuration."""
     return True
 
 
 def longest(part: AgentConfig, agents: int) -> int:
-    """See ``vicinal.interface.registry.longest``."""
+    """Estimate the size of the agent's largest message; see ``vicinal.interface.registry.longest``."""
     bids = sum(
         70 + len(f"{link}{holder}{part.agent}".encode()) for link, holder in part.private["needs"].items()
     )
@@ -48,7 +48,7 @@ def longest(part: AgentConfig, agents: int) -> int:
 
 
 def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
-    """Play agents as ``trading`` would. Best responses and needs with coefficients are not vectorised.
+    """Run a group of agents like ``trading``. Best responses and coefficients are not vectorised.
 
     Raises:
         Misaligned: if members stop in different rounds.
@@ -64,7 +64,7 @@ def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
 
 
 def _bidding(parts: list[AgentConfig], edges: Edges, agents: int, diameter: int) -> Block:
-    """Rounds of bids and of prices in turn, beside counters."""
+    """Alternate rounds of bids and prices, with the stopping counters in the same messages."""
     market, counters = MarketBatch(parts), Counters(edges, diameter)
     progress, monitored = Progress(diameter, proved=False), "detect_stall" in parts[0].contract
     side = MonitoredRule(edges, counters, counter, progress, market._position, enabled=monitored)

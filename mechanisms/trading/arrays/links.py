@@ -1,4 +1,4 @@
-"""Many links and their prices. See ``vicinal.mechanisms.trading.link`` and ``prices``."""
+"""Vectorised links and price rules. See ``vicinal.mechanisms.trading.link`` and ``prices``."""
 
 from __future__ import annotations
 
@@ -17,14 +17,14 @@ if TYPE_CHECKING:
 
 
 class Links:
-    """n links.
+    """The state of n links.
 
     Args:
         contract: the public rules.
-        supply: shape (n,), > 0.
+        supply: the positive supplies, shape (n,).
 
     Attributes:
-        was, settled: of the round before the last, shape (n,).
+        was, settled: the price in the second to last round, and whether that round converged; shape (n,).
     """
 
     def __init__(self, contract: Mapping[str, Any], supply: Vector) -> None:
@@ -34,29 +34,31 @@ class Links:
         self._price: Vector | None = None
         self.was = self._paid = self._rest = np.zeros(len(supply))
         self._fits, self.settled = np.ones(len(supply), dtype=bool), np.zeros(len(supply), dtype=bool)
-        # The rules' memories: the price before a link was free; the last one without momentum, and theta.
+        # State of the price rules: the price before a link became free, the last price before extrapolation,
+        # and Nesterov's theta.
         self._dormant = np.zeros(len(supply))
         self._before, self._theta = np.full(len(supply), np.nan), np.ones(len(supply))
 
     @property
     def grants(self) -> Matrix:
-        """What all hear, once there have been bids; shape (n, 5)."""
+        """The links' replies to their bidders, shape (n, 5). Available after the first bids."""
         assert self._price is not None
         return np.column_stack([self._price, self._paid, self._rest, self._supply, self._fits])
 
     def hear(self, links: Segments, bids: Matrix, before: Matrix) -> None:
-        """Take the m bids of a round.
+        """Process the m bids of a round and update the prices.
 
         Args:
-            links: where each is made.
-            bids: shape (m, 4), as ``Bidders.bids``.
-            before: the same bidders' of the round before; a row of nan where there was none.
+            links: the link of each bid.
+            bids: shape (m, 4), as returned by ``Bidders.bids``.
+            before: the same bidders' previous bids, with a row of nan where there was none.
         """
         costs, amount, weight = np.nan_to_num(bids[:, 0]), bids[:, 1], bids[:, 2]
         self._close(links, bids[:, 3], before)
         highest = np.flatnonzero(costs == links.max(costs)[links.owner])
         rest = costs.copy()
-        rest[highest[np.unique(links.owner[highest], return_index=True)[1]]] = 0.0  # one of equal ones
+        # Remove only one highest bid per link, even if several are tied.
+        rest[highest[np.unique(links.owner[highest], return_index=True)[1]]] = 0.0
         self._paid = pooled(links, costs, self._power) / raised(self._supply, self._power)
         self._rest = pooled(links, rest, self._power)
         if self._price is None:
@@ -88,7 +90,7 @@ class Links:
         self.settled = ~there.any(got <= 0.0) & self._fits & (used | ~there.any(costs > tolerance)) & worthy
 
     def _responded(self, wanted: Flags, price: Vector, demand: Vector, top: Vector) -> Vector:
-        """``Response.next``."""
+        """Compute ``Response.next`` for all links that have bidders."""
         supply, paid, last = self._supply[wanted], self._paid[wanted], self._dormant[wanted]
         priced = price != 0.0
         new = price * raised(np.where(priced, paid / price, 0.0), self._relaxation)
@@ -97,7 +99,7 @@ class Links:
         return np.select([freed, priced, last == 0.0, demand > supply * (1.0 + FITS)], [0.0, new, paid, last])
 
     def _pushed(self, wanted: Flags, price: Vector, new: Vector) -> Vector:
-        """The momentum of ``Curvature.next``."""
+        """Extrapolate the new prices with momentum, as ``Curvature.next`` does."""
         last, moved = self._theta[wanted], new - self._before[wanted]
         theta = 0.5 * (1.0 + np.sqrt(1.0 + 4.0 * raised(last, 2.0)))
         anew = np.isnan(moved) | ((price - new) * moved > 0.0)
@@ -108,7 +110,7 @@ class Links:
 def _minimum(
     links: Segments, price: Vector, supply: Vector, bids: tuple[Vector, Vector, Vector], power: float
 ) -> Vector:
-    """``Curvature._minimum``. A link leaves the iteration when it has its price."""
+    """Compute ``Curvature._minimum`` for many links. Solved links leave the iteration."""
     costs, amount, weight = bids
     budgets, slopes = raised(amount, -power), 1.0 / weight
     rests = budgets * (1.0 - costs * slopes)

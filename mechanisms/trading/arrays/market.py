@@ -1,4 +1,4 @@
-"""The bidders and links of a block: which row of the arrays is whose, and their words to agents outside."""
+"""Map a group's bidders and links to array rows, and convert messages to and from other groups."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 
 class ClosedRound(NamedTuple):
-    """A round of bids of which all is known: costs by bid, prices by link, the others by member."""
+    """A fully evaluated round: one cost per bid, one price per link, and the other fields per member."""
 
     allocation: list[float]
     costs: list[float]
@@ -31,13 +31,15 @@ class ClosedRound(NamedTuple):
 
 
 class MarketBatch:
-    """The members' side of the trading post. A round is ``bids``, ``hear_bids``, ``grants``, ``hear_grants``.
+    """The bidders and links of a vectorised group of agents.
+
+    Each round calls ``bids``, ``hear_bids``, ``grants`` and ``hear_grants`` in this order.
 
     Args:
-        parts: of the members, in the order that all arrays have.
+        parts: the members' configurations, in array order.
 
     Attributes:
-        telling: the members that bid on a link of somebody else's.
+        telling: the members that bid on a link held by another agent.
     """
 
     def __init__(self, parts: Sequence[AgentConfig]) -> None:
@@ -58,7 +60,7 @@ class MarketBatch:
         self._by_holder = Segments(np.array([k for k, _, _ in held], dtype=np.intp), len(parts))
         self._links = Links(parts[0].contract, np.array([supply for _, _, supply in held], dtype=np.float64))
 
-        # Links that agents outside hold are numbered after the own.
+        # Links held outside the group are numbered after the group's own links.
         self._number = {(name, parts[k].agent): row for row, (k, name, _) in enumerate(held)}
         rows = [self._number.setdefault(link, len(self._number)) for link in self._wanted]
         self._link_of = np.array(rows, dtype=np.intp)
@@ -70,7 +72,7 @@ class MarketBatch:
         self._grants = np.zeros((0, 5))
 
     def bids(self, k: int) -> dict[AgentId, tuple[Any, ...]]:
-        """Holder -> what member k tells it, as ``LinkBidder.bids``; not itself."""
+        """Return member k's bids by holder, like ``LinkBidder.bids`` but without its own links."""
         said: dict[AgentId, tuple[Any, ...]] = {}
         own = self._by_bidder.slices[k]
         for (link, holder), (cost, *rest) in zip(self._wanted[own], self._bids[own].tolist(), strict=True):
@@ -87,7 +89,7 @@ class MarketBatch:
         self._links._fall_back()
 
     def hear_bids(self, told: Iterable[tuple[AgentId, AgentId, Any]]) -> None:
-        """Let links hear members, and agents outside: (bidder, holder, bids that ``Held`` accepts)."""
+        """Deliver the members' bids to the links, with validated (bidder, holder, bids) from outside."""
         foreign = {(self._number[bid[0], i], j): bid[1:] for j, i, bids in told for bid in bids}
         rows = np.append(self._link_of[self._here], np.array([row for row, _ in foreign], dtype=np.intp))
         order, none = np.argsort(rows, kind="stable"), (None,) * 4
@@ -98,20 +100,20 @@ class MarketBatch:
                 (self._before, [self._foreign.get(key, none) for key in foreign]),
             )
         )
-        with np.errstate(all="ignore"):  # both branches of a choice are computed
+        with np.errstate(all="ignore"):  # np.where also evaluates the branch that it discards
             self._links.hear(Segments(rows[order], len(self._names)), bids, before)
         self._before, self._foreign, self._grants = self._bids, foreign, self._links.grants
         if not (finite := np.isfinite(self._grants).all(axis=1)).all():
             raise ValueError(f"the price of link {self._names[int(np.argmin(finite))]} is not finite")
 
     def grants(self, k: int) -> tuple[Any, ...]:
-        """What all neighbours hear of the links of member k, as ``Held.grants``."""
+        """Return the broadcast replies of member k's links, like ``HostedLinks.grants``."""
         own = self._by_holder.slices[k]
         grants = zip(self._names[own], self._grants[own].tolist(), strict=True)
         return tuple((name, *numbers, bool(fits)) for name, (*numbers, fits) in grants)
 
     def hear_grants(self, said: Mapping[AgentId, Any]) -> None:
-        """Let bidders hear the members' links, and what agents outside say and ``LinkBidder`` accepts."""
+        """Deliver the replies of the group's links, and validated ones from outside, to the bidders."""
         foreign = {(grant[0], j): grant[1:] for j, grants in said.items() for grant in grants}
         theirs = np.array([foreign[link] for link in self._abroad], dtype=np.float64).reshape(-1, 5)
         with np.errstate(all="ignore"):
@@ -119,14 +121,14 @@ class MarketBatch:
         self._bids = self._bidders.bids()
 
     def close(self) -> tuple[ClosedRound, Flags]:
-        """The round before the last, and which members are satisfied with it."""
+        """Return the second to last round, and which members had converged in it."""
         bidders, links = self._bidders, self._links
         columns = bidders.allocation, bidders.costs, links.was, bidders.could, bidders.regret
         quiet = bidders.satisfied & ~self._by_holder.any(~links.settled)
         return ClosedRound(*(column.tolist() for column in columns)), quiet
 
     def profile(self, closed: ClosedRound, k: int) -> Profile:
-        """A round as member k saw it."""
+        """Return member k's outcome of a round."""
         own = self._by_bidder.slices[k]
         bids = zip(self._wanted[own], closed.costs[own], strict=True)
         costs = {link: _or_beta(cost) for (link, _), cost in bids}
@@ -136,7 +138,7 @@ class MarketBatch:
     def measured(
         self, closed: ClosedRound, k: int
     ) -> tuple[dict[str, float], tuple[float, ...], float | None]:
-        """Prices, allocation and regret of member k in a round."""
+        """Return the prices, allocation and regret of member k in a round."""
         held, regret = self._by_holder.slices[k], closed.regret[k]
         own = self._parts[k].utility
         return (

@@ -1,4 +1,4 @@
-"""The figures of ``vicinal reproduce trading-post``: what a lie pays, and price curves."""
+"""The figures of ``vicinal reproduce trading-post``: gains from misreporting, and price curves."""
 
 from __future__ import annotations
 
@@ -16,14 +16,14 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.trading.reproduction.reproduction import Pair
 
 _CURVES = (-1.0, 0.0, 0.5)
-_CROWDED = (-0.5, 0.4)  # their ticks would run into others
+_CROWDED = (-0.5, 0.4)  # values of rho whose tick labels would overlap others
 
 
 def lies(pairs: Sequence[Pair], path: Path) -> Path:
-    """What agent 4 gets over rho, honest and lying."""
+    """Plot agent 4's amount against rho, with truthful and with misreported needs."""
     played = sorted((pair for pair in pairs if pair.rho > -math.inf), key=lambda pair: pair.rho)
     rhos = [pair.rho for pair in played]
-    # Equal steps of the elasticity 1 / (1 - rho) are equal steps of what changes.
+    # Position points by the elasticity 1 / (1 - rho), with which the amounts change evenly.
     at = [_place(rho) for rho in rhos]
     truth, lie = np.array([pair.amounts() for pair in played]).T
     with page(path, (6.4, 3.6)) as figure:
@@ -48,7 +48,7 @@ def _place(rho: float) -> float:
 
 
 def curves(pairs: Sequence[Pair], path: Path) -> Path:
-    """What an amount of a link costs at the equilibrium, and where agents buy."""
+    """Plot the equilibrium price curves, and mark the amounts that agents buy."""
     shown = [pair for pair in pairs if pair.rho in _CURVES] or [p for p in pairs if p.rho > -math.inf][:1]
     x = np.linspace(0.0, 0.8, 200)
     with page(path, (2.9 * len(shown) + 0.6, 3.2)) as figure:

@@ -1,4 +1,4 @@
-"""What the paper on the trading post claims, held against recorded runs."""
+"""Compare the claims of Plaut's paper on the trading post with recorded runs."""
 
 from __future__ import annotations
 
@@ -24,17 +24,17 @@ RHOS = (-10.0, -1.0, -0.5, 0.0, 0.4, 0.5, 0.9, 0.99)
 QUICK = (-1.0, 0.0, 0.5)
 TOLERANCE = 1e-7
 ACCURACY = 1e-5
-# Beyond which a printed amount is another one.
+# The largest difference at which an amount still matches the published one.
 PRINTED = 1e-3
 
 
 @dataclass(frozen=True, slots=True)
 class Pair:
-    """Two recorded runs: agent 4 says what it needs, or claims the common link, too.
+    """Two recorded runs: one truthful, and one in which agent 4 also claims the common link.
 
     Attributes:
-        rho: the exponent; -inf: maxmin.
-        truth, lie: ``result.json`` of both.
+        rho: the exponent, or -inf for maxmin.
+        truth, lie: the contents of each run's ``result.json``.
     """
 
     rho: float
@@ -42,15 +42,15 @@ class Pair:
     lie: Mapping[str, Any]
 
     def amounts(self) -> tuple[float, float]:
-        """Of agent 4."""
+        """Return agent 4's amount in the truthful run and in the run with the misreport."""
         return self.truth["allocation"]["a4"][0], self.lie["allocation"]["a4"][0]
 
 
 class Plaut:
-    """Equilibria, price curves, and who gains by lies about needs."""
+    """The reproduction of equilibria, price curves and gains from misreported needs."""
 
     def play(self, wish: ReproduceOptions) -> None:
-        """Every rho with and without the lie; with ``over`` one rho over a broker."""
+        """Run each rho with and without the misreport. With ``over``, run one rho over a broker."""
         from vicinal.runner.api import run
 
         rhos = (0.0,) if wish.over else QUICK if wish.quick else RHOS
@@ -72,10 +72,10 @@ class Plaut:
                 wish.told(f"rho = {rho:g}, {what}: {found.play_rounds} rounds") if not wish.quiet else None
 
     def report(self, where: Path, warn: Callable[[str], None]) -> tuple[list[Claim], list[Path]]:
-        """From the runs that a directory holds.
+        """Evaluate the claims and plot the figures from the runs in a directory.
 
         Raises:
-            RecordError: if it holds none.
+            RecordError: if the directory has no runs.
         """
         from vicinal.runner.show.figures.canvas import PlotUnavailable
 
@@ -97,7 +97,7 @@ class Plaut:
 
 
 def name_of(rho: float) -> str:
-    """Of the folders of a pair."""
+    """Return the prefix of the two run directories for this rho."""
     return "maxmin" if rho == -math.inf else f"rho-{rho:g}"
 
 
@@ -115,15 +115,17 @@ def _pairs(where: Path) -> Iterator[Pair]:
 
 
 def printed(rho: float) -> float:
-    """What the paper has agent 4 get when all say what they need (lemma 5.1): 1/3 if the common link is used
-    up, else by a formula; it is if by the formula more would be asked for than there is."""
+    """Return agent 4's amount under truthful reports according to lemma 5.1 of the paper.
+
+    The amount is 1/3 if the unconstrained formula would overload the common link.
+    """
     if rho == -math.inf:
         return 0.5
     return max(1.0 / 3.0, 1.0 - 1.0 / (1.0 + math.pow(2.0 / 3.0, 1.0 / (1.0 - rho))))
 
 
 def _lies(pairs: list[Pair]) -> Iterator[Claim]:
-    """Theorems 5.1 and 5.2."""
+    """Yield the claims about misreported needs (theorems 5.1 and 5.2)."""
     for pair in pairs:
         rho, (truth, lie) = pair.rho, pair.amounts()
         where = "maxmin" if rho == -math.inf else f"rho = {rho:g}"
@@ -147,7 +149,7 @@ def _lies(pairs: list[Pair]) -> Iterator[Claim]:
 
 
 def _equilibria(pairs: list[Pair]) -> Iterator[Claim]:
-    """Theorems 3.1 and 4.1 on the same runs."""
+    """Yield the claims about equilibria, welfare and price curves (theorems 3.1 and 4.1)."""
     runs = [run for pair in pairs if pair.rho > -math.inf for run in (pair.truth, pair.lie)]
     powers = [1.0 - pair.rho for pair in pairs if pair.rho > -math.inf for _ in range(2)]
     if not runs:
@@ -169,7 +171,7 @@ def _equilibria(pairs: list[Pair]) -> Iterator[Claim]:
 
 
 def _wasteful() -> Claim:
-    """Theorem 4.1 for all equilibria."""
+    """Test theorem 4.1, that every equilibrium is optimal, on a counterexample."""
     post = Post({"l1": 1.0, "l2": 10.0}, {"a1": ("l1", "l2"), "a2": ("l2",)}, 0.0)
     bids: Bids = {"a1": {"l1": 0.01, "l2": 0.99}, "a2": {"l2": 1.0}}
     optimal = post.is_certified(bids) or not post.is_equilibrium(bids)
