@@ -23,10 +23,10 @@ if TYPE_CHECKING:
 Position = tuple[float, ...]
 
 FIRST_INTERVAL = 256  # rounds; longer on graphs of large diameter
-SAMPLES = 16  # per interval
-SHRINKAGE = 0.7  # of the path, to count as progress
+SAMPLES = 16  # position samples per interval
+SHRINKAGE = 0.7  # a path must shrink by this factor to count as progress
 PATIENCE = 2  # consecutive intervals without progress that make a stall
-# Bounds on the drift and the path that rounding can cause, per round played and relative to the positions.
+# Bounds on the drift and path length that rounding can cause, per round and relative to the positions.
 ROUNDING_DRIFT, ROUNDING_PATH = 1e-15, 1e-13
 SUMMARY = many(AMOUNT, 3, 3)
 
@@ -145,7 +145,7 @@ class ProgressMonitor:
         self.progress = Progress(1, proved=proved)  # replaced once the diameter is known
 
     def watch(self, rule: Factory, diameter: int, resume: Any = None) -> Protocol:
-        """Extend a stopping rule so that it also gives a verdict when ``progress.stalled`` is set."""
+        """Extend a stopping rule so that it also decides to stop when ``progress.stalled`` is set."""
         return self._watch(rule, diameter, resume) if self._enabled else rule(resume)
 
     def _watch(self, rule: Factory, diameter: int, resume: Any) -> Protocol:

@@ -1,4 +1,4 @@
-"""Stall detection for all members of a block, with the messages and decisions of ``ProgressMonitor``."""
+"""Vectorised stall detection, with the same messages and decisions as ``ProgressMonitor``."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ if TYPE_CHECKING:
 
 
 class MonitoredRule:
-    """A block's stopping rule, extended by stall detection.
+    """A vectorised stopping rule, extended by stall detection.
 
     Args:
-        edges: whom the members hear.
-        rule, accepts: the stopping rule, and the check of its messages.
+        edges: the members' incoming edges.
+        rule, accepts: the stopping rule and the validator of its messages.
         progress: receives the decisions.
         position: returns the current position of member k.
         enabled: if false, the rule is left as it is.

@@ -31,7 +31,7 @@ def agree_on_bounds(part: AgentConfig, diameter: int) -> Generator[Say, Heard, B
 
 
 def centre(part: AgentConfig, bounds: Bounds) -> AgentConfig:
-    """Return the part with its input as an offset from the middle, and with an absolute tolerance."""
+    """Return the configuration with its input centred on the range, and with an absolute tolerance."""
     if not bounds:
         return part
     (low, high), (x,), stopping = bounds, part.utility["value"], part.contract["stopping"]

@@ -1,9 +1,9 @@
-"""What the averaging protocols share: what they report while they run, and what they return.
+"""The result type, input limits and measurements shared by the averaging protocols.
 
-All of them run until a side protocol gives its verdict or ``max_rounds`` is over. Without a ``tolerance``
-they report their estimate, which windows read; with one they report whether their neighbours' estimates lie
-within it, which counters read. Section 4: such a residual of ``tol`` bounds the spread over all agents only
-by ``D tol``, so counters want ``tol / D``; windows measure the spread itself.
+Each protocol runs until its stopping rule decides to stop, or for ``max_rounds``. Without a ``tolerance`` it
+reports its estimate, for the ``windows`` rule. With one it reports whether the neighbours' estimates are
+within it, for the ``counters`` rule. A local residual of ``tol`` bounds the global spread only by ``D tol``,
+so counters need ``tol / D``. Windows measure the spread directly.
 """
 
 from __future__ import annotations
@@ -15,20 +15,20 @@ from typing import TYPE_CHECKING, TypeGuard
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-# The report of an agent that has no estimate at the moment. A Say without a report keeps the last one, so
-# None would let the stopping rule go on with an estimate that no longer stands.
+# The report of an agent that currently has no estimate. None cannot be used, because it means that the
+# previous report still holds, and the stopping rule would use an outdated estimate.
 VETO = math.inf
 
 
 @dataclass(frozen=True, slots=True)
 class AverageResult:
-    """How averaging ended for one agent.
+    """One agent's result of an averaging protocol.
 
     Attributes:
-        estimate: of the mean (or the sum, or a value between the inputs: as the protocol promises); the last
-            one that stood. None if there never was one.
-        rounds: rounds of averaging; the same at every agent in rounds mode.
-        agreed: whether the side protocol ended it; False if ``max_rounds`` or a stall did.
+        estimate: the last valid estimate, or None if there was none. Depending on the protocol it estimates
+            the mean, the sum or a value within the range of the inputs.
+        rounds: the number of averaging rounds; the same at every agent in rounds mode.
+        agreed: whether the stopping rule detected convergence; False after ``max_rounds`` or a stall.
         stalled: the reason for a stall.
     """
 
@@ -38,14 +38,14 @@ class AverageResult:
     stalled: str | None = None
 
 
-# Doubles end at 2^1024. Inputs up to here, however many and for however many rounds, are told in numbers
-# below PLAUSIBLE; what is larger no honest neighbour says, and a sum of it with others might overflow.
+# Doubles overflow at 2^1024. With inputs up to LARGEST_INPUT, honest messages always stay below PLAUSIBLE.
+# Larger values are rejected, because adding them could overflow.
 LARGEST_INPUT = 2.0**960
 PLAUSIBLE = 2.0**1000
 
 
 def finite_input(x: float) -> float:
-    """``x`` as a float.
+    """Validate an input and return it as a float.
 
     Raises:
         ValueError: if it is not finite, or larger than LARGEST_INPUT.
@@ -56,12 +56,12 @@ def finite_input(x: float) -> float:
 
 
 def plausible(value: object) -> TypeGuard[float]:
-    """Whether a neighbour's word is a number that averaging may have led to."""
+    """Return whether a received value is a float that honest averaging could have produced."""
     return type(value) is float and -PLAUSIBLE <= value <= PLAUSIBLE
 
 
 def measured(estimate: float | None, residual: float, facts: Mapping[str, float] | None) -> dict[str, float]:
-    """What an averaging agent records of the round just heard; infinite residuals are left out."""
+    """Return the measurements to record for the last round, omitting an infinite residual."""
     rows = dict(facts) if facts is not None else {}
     if estimate is not None:
         rows["estimate"] = estimate

@@ -1,7 +1,7 @@
-"""Ratio consensus, Metropolis averaging and flow updating for all members of a block, in arrays.
+"""Vectorised ratio consensus, Metropolis averaging and flow updating.
 
-Each is its generator in rounds, where every neighbour is heard every time; operations keep their order, and
-so their bits. The reasons and guarantees stand there.
+Each class mirrors its protocol in rounds mode, where every neighbour's message arrives in every round.
+Operations keep their order, so results are bit-identical. The protocols document the guarantees.
 """
 
 from __future__ import annotations
@@ -25,18 +25,18 @@ if TYPE_CHECKING:
 
 
 class Averages(abc.ABC):
-    """The state of n members. A round is ``prepare``, their words, ``hear``.
+    """The averaging state of n agents. Each round calls ``prepare``, then ``word``, then ``hear``.
 
     Args:
-        edges: whom they hear; the graph is undirected, and nobody is alone.
-        x: their inputs, shape (n,).
+        edges: the members' incoming edges. The graph must be undirected, without isolated agents.
+        x: the inputs, shape (n,).
 
     Attributes:
-        kind: which protocol they speak in this round.
-        private: whether they tell each neighbour something of its own in it.
-        estimate: shape (n,); nan where there is none.
-        residual: of the last round, shape (n,).
-        rounds: of averaging so far.
+        kind: the message kind of the current round.
+        private: whether this round includes direct messages to individual neighbours.
+        estimate: the estimates, shape (n,); nan for an agent without one.
+        residual: the residuals of the last round, shape (n,).
+        rounds: the number of averaging rounds so far.
     """
 
     kind: str
@@ -48,43 +48,43 @@ class Averages(abc.ABC):
 
     @property
     def report(self) -> Vector:
-        """The estimates that stand, for windows; not finite elsewhere."""
+        """The estimates for the ``windows`` stopping rule. Invalid ones are not finite."""
         return self.estimate
 
     def prepare(self) -> None:
-        """Work out what is said in the next round."""
+        """Compute the messages of the next round."""
         return
 
     @abc.abstractmethod
     def word(self, k: int) -> Any:
-        """What member k says to all."""
+        """Return the message that member k broadcasts."""
 
     def told(self, k: int) -> dict[AgentId, Any]:
-        """What member k tells single neighbours."""
+        """Return member k's direct messages, by recipient."""
         return {}
 
     @abc.abstractmethod
     def accepts(self, body: object, src: AgentId) -> bool:
-        """Whether a word of an agent outside can be read."""
+        """Return whether a message from outside the group is well-formed."""
 
     @abc.abstractmethod
     def hear(self, said: Sequence[Any], told: Told) -> None:
-        """Go on by a round.
+        """Process one round's messages.
 
         Args:
-            said: the words of ``edges.outside``.
-            told: (member, agent outside) -> what it was told alone.
+            said: the broadcasts of ``edges.outside``.
+            told: direct messages, by (member, outside sender).
         """
 
 
 class Ratios(Averages):
-    """See ``vicinal.node.consensus.ratio``. All links are of one age, so an agent's running sums are one."""
+    """Vectorised ``ratio``. All links start together, so each agent needs only one pair of sums."""
 
     kind = "ratio"
 
     def __init__(self, edges: Edges, x: Vector) -> None:
         super().__init__(edges, x)
-        self._mass = np.stack([x, np.ones(len(x))])  # y and z
+        self._mass = np.stack([x, np.ones(len(x))])  # the numerator y and the denominator z
         self._offered, self._read = np.zeros((2, len(x))), np.zeros((2, len(edges.owner)))
         self._stands = np.ones(len(x), dtype=bool)
 
@@ -117,13 +117,13 @@ class Ratios(Averages):
 
 
 class Metropolis(Averages):
-    """See ``vicinal.node.consensus.metropolis``."""
+    """Vectorised Metropolis averaging; see ``vicinal.node.consensus.metropolis``."""
 
     def __init__(self, edges: Edges, x: Vector, rho: float | None) -> None:
         super().__init__(edges, x)
         self.kind = "metropolis-degrees"
         self._squared, self._before, self._omega = metropolis.square_of(rho), x, 1.0
-        self._weights: tuple[Vector, Vector] | None = None  # of the own value, and of the edges
+        self._weights: tuple[Vector, Vector] | None = None  # self-weights and edge weights
 
     def word(self, k: int) -> Any:
         return int(self.edges.sizes[k]) if self._weights is None else float(self.estimate[k])
@@ -148,13 +148,13 @@ class Metropolis(Averages):
 
 
 class Flows(Averages):
-    """See ``vicinal.node.consensus.flow``."""
+    """Vectorised flow updating; see ``vicinal.node.consensus.flow``."""
 
     kind = "flow"
 
     def __init__(self, edges: Edges, x: Vector) -> None:
         super().__init__(edges, np.full(len(x), np.nan))
-        self._x, self._average = x, x + 0.0  # as the generator's sum of nothing, which leaves no -0.0
+        self._x, self._average = x, x + 0.0  # turn -0.0 into 0.0, as the protocol's empty sum does
         self._flows = self._theirs = np.zeros(len(edges.owner))
         number = {pair: e for e, pair in enumerate(edges.pairs)}
         self._back = np.array([number.get((j, i), e) for (i, j), e in number.items()], dtype=np.intp)

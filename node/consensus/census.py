@@ -1,8 +1,8 @@
-"""The survey for all members of a block, where they need N and D and no routes.
+"""Vectorised discovery of the number of agents N and the diameter D, without routes.
 
-It takes the rounds of ``survey``, and in each a member tells of the same agents. A set of agents is the bits
-of one integer, over a list of ids that the members share: N / 8 bytes where ids would take 6 N. So neighbours
-in other blocks must be played by this program, too.
+It takes the same rounds as ``survey`` and announces the same agents in each. Sets of agents are bitmasks over
+a list of ids that the group shares, which takes N / 8 bytes instead of 6 N. Because the format differs,
+neighbours in other groups must also run ``census``.
 """
 
 from __future__ import annotations
@@ -27,11 +27,11 @@ if TYPE_CHECKING:
 
 
 def census(edges: Edges) -> Generator[BlockMessages, Outside, tuple[int, int]]:
-    """Find how many agents there are, and the diameter. A body is (ids, (bits, largest eccentricity)).
+    """Find the number of agents and the diameter. A message is (ids, (bits, largest eccentricity)).
 
     Raises:
-        ValueError: if more than MOST_AGENTS are told of, naming the neighbour.
-        Misaligned: if members leave in different rounds, which honest neighbours never cause.
+        ValueError: if neighbours report more than MOST_AGENTS agents. The message names the neighbour.
+        Misaligned: if members finish in different rounds, which honest neighbours never cause.
     """
     roll = _Roll(tuple(edges.members))
     speakers = edges.speaker.tolist()
@@ -65,7 +65,7 @@ def census(edges: Edges) -> Generator[BlockMessages, Outside, tuple[int, int]]:
 
 
 def named(ids: Sequence[AgentId], bits: bytes) -> list[AgentId]:
-    """The agents that a body tells of."""
+    """Return the ids that a message's bitmask selects."""
     return [ids[k] for k in _set_in(bits)]
 
 
@@ -79,10 +79,10 @@ def _set_in(bits: bytes) -> Indices:
 
 
 class _Roll:
-    """The ids that the members have heard of, numbered.
+    """A numbering of all ids that the group has seen.
 
-    All agents of another block come with one list of ids, the same object. It is checked and translated once
-    a round, and held meanwhile so that its ``id`` stays its own.
+    All agents of another group share one tuple of ids, which is validated and translated once per round. A
+    reference to it is kept during the round, so that its ``id()`` cannot be reused.
     """
 
     def __init__(self, members: Sequence[AgentId]) -> None:
@@ -91,12 +91,12 @@ class _Roll:
         self._translated: dict[int, tuple[Sequence[AgentId], Indices]] = {}
 
     def begin(self) -> tuple[AgentId, ...]:
-        """Begin a round; the ids, by their numbers."""
+        """Begin a round and return the known ids in the order of their numbers."""
         self._translated.clear()
         return tuple(self._number)
 
     def accepts(self, body: object, src: AgentId) -> bool:
-        """Whether a body is what ``census`` says."""
+        """Return whether a message body is a valid ``census`` message."""
         match body:
             case (tuple() as ids, (bytes(bits), int(largest))) if 0 <= largest <= MOST_AGENTS:
                 if ids is not self._checked and not IDS(ids):
@@ -107,7 +107,7 @@ class _Roll:
                 return False
 
     def read(self, src: AgentId, ids: Sequence[AgentId], bits: bytes) -> int:
-        """A set of another block's, in the own numbers."""
+        """Translate another group's bitmask into this group's numbering."""
         if not bits:
             return 0
         number = self._number

@@ -1,8 +1,7 @@
-"""Two closed sets of agents in a graph of any size: likely places first, then a search that may prove that
-there are none.
+"""Search large graphs for two disjoint closed sets, by heuristics or by branch and bound.
 
-A set is *closed* if none of its members hears ``r`` agents from outside of it. Sets are integers: bit k is
-agent k.
+A set is *closed* if none of its members has ``r`` in-neighbours outside it. Sets are bitmasks in which bit k
+stands for agent k.
 """
 
 from __future__ import annotations
@@ -16,27 +15,27 @@ if TYPE_CHECKING:
 
     from numpy.typing import NDArray
 
-# Branches that the search looks at, times agents: a few seconds.
+# The search limit, as branches times agents. It corresponds to a few seconds.
 EFFORT = 400_000
-# Eigenvectors whose orders of the agents are cut in two.
+# The number of Laplacian eigenvectors that are used to propose cuts.
 VECTORS = 8
-# Up to so many agents there are matrices; eigenvectors take time with the cube.
+# The largest graph for which dense matrices are used, since eigenvectors take cubic time.
 MOST_SPECTRAL = 1500
-# Sides tried at once, times agents: memory.
+# A memory limit on each batch, as candidate sets times agents.
 _AT_ONCE = 2_000_000
-# Places tried in graphs that are larger still.
+# The number of candidates tried in graphs that are too large for dense matrices.
 _FEW = 400
 
 
 def likely(near: Sequence[int], r: int) -> tuple[int, int] | None:
-    """Two disjoint closed sets, if they lie where such sets mostly do.
+    """Search heuristically for two disjoint closed sets, and return None if there is no hit.
 
-    Tried are balls around every agent, and the prefixes of orders in which those who hear each other are
-    close together: by the first eigenvectors of the Laplacian. Each, and the rest of the agents, is peeled.
+    The candidates are balls around each agent, and prefixes of the orderings given by the Laplacian's first
+    eigenvectors. Each candidate and its complement are reduced to their largest closed subsets.
 
     Args:
-        near: whom each agent hears.
-        r: >= 1.
+        near: each agent's in-neighbours, as a bitmask.
+        r: the required robustness, at least 1.
     """
     n = len(near)
     if n > MOST_SPECTRAL:
@@ -55,7 +54,7 @@ def likely(near: Sequence[int], r: int) -> tuple[int, int] | None:
 
 
 def peel(side: int, near: Sequence[int], r: int) -> int:
-    """The largest closed set within ``side``, perhaps empty; such sets join to such sets."""
+    """Return the largest closed subset of ``side``. It is unique, as unions of closed sets are closed."""
     while True:
         loud = 0
         for k in members(side):
@@ -67,7 +66,7 @@ def peel(side: int, near: Sequence[int], r: int) -> int:
 
 
 def members(side: int) -> Iterator[int]:
-    """The numbers of the agents of a set, ascending."""
+    """Yield the indices of the agents in a bitmask, in ascending order."""
     while side:
         lowest = side & -side
         yield lowest.bit_length() - 1
@@ -75,20 +74,20 @@ def members(side: int) -> Iterator[int]:
 
 
 def search(near: Sequence[int], r: int, effort: int = EFFORT) -> tuple[tuple[int, int] | None, bool]:
-    """Two disjoint closed sets, or the proof that there are none.
+    """Find two disjoint closed sets, or prove that there are none.
 
-    If there are two, one of them has at most half of the agents. So: for every agent in turn, look for such a
-    set that contains it and none of the agents before, and branch on whom its members have with them. A
-    branch ends when its set is closed and the agents outside hold another; when they hold none, which they
-    do not either when the set grows; when the set is too large, or one of its members must hear ``r`` agents
-    from outside.
+    The smaller set has at most half of the agents. For each agent in turn, the search looks for such a set
+    that contains it and no earlier agent, branching on the members' neighbours. A branch succeeds if its set
+    is closed and the complement contains another closed set. It fails if the complement contains none
+    (growing the set cannot help), if the set is too large, or if a member must have ``r`` in-neighbours
+    outside.
 
     Args:
-        near: whom each agent hears.
-        r: >= 1.
-        effort: branches, times agents, that are looked at before it gives up.
+        near: each agent's in-neighbours, as a bitmask.
+        r: the required robustness, at least 1.
+        effort: the search limit, as branches times agents.
     Returns:
-        The sets or None; and whether that is proven, which None is unless the search gave up.
+        The two sets or None, and whether that answer is proved. It is, unless the limit was reached.
     """
     return _Search(near, r).run(max(1, effort // len(near)))
 
@@ -104,7 +103,7 @@ class _Search:
 
     def run(self, branches: int) -> tuple[tuple[int, int] | None, bool]:
         barred = 0
-        # Who hears few first: a set around it needs few others, and those are then rid of it.
+        # Start with agents of low degree. Their sets are small, and later searches can exclude them.
         for k in sorted(range(len(self.near)), key=lambda k: (self.near[k].bit_count(), k)):
             open_ = [(1 << k, barred)]
             while open_:
@@ -128,11 +127,13 @@ class _Search:
         return None, True
 
     def _grown(self, inside: int, barred: int) -> tuple[int, int, int] | None:
-        """A set with all whom its members must have with them, who may not join, and whom to branch on (-1:
-        it is closed already); None if no closed set contains it, or none that is small enough."""
+        """Add all forced members, and return (set, excluded agents, agent to branch on or -1 if closed).
+
+        The result is None if no sufficiently small closed set contains ``inside``.
+        """
         near, r, most = self.near, self.r, len(self.near) // 2
         while inside.bit_count() <= most:
-            # Branch where a few more that stay outside settle all others: that ends soonest.
+            # Branch at the most constrained member, where a few exclusions force all its other neighbours.
             forced, pressed, pressure = 0, -1, (-1, 0)
             for k in members(inside):
                 lost = (near[k] & barred).bit_count()
@@ -149,12 +150,12 @@ class _Search:
             if pressed < 0:
                 return inside, barred, -1
             free = near[pressed] & ~inside & ~barred
-            # Whoever hears most of the set belongs to it most likely.
+            # The agent with the most in-neighbours in the set is the most likely member.
             return inside, barred, max(members(free), key=lambda j: ((near[j] & inside).bit_count(), -j))
         return None
 
     def _barred(self, barred: int, new: int) -> int:
-        """With the new ones, and with those who then hear ``r`` agents from outside of any set of theirs."""
+        """Exclude the ``new`` agents, and then repeatedly any agent with ``r`` excluded in-neighbours."""
         while new:
             barred |= new
             asked = 0
@@ -168,7 +169,7 @@ class _Search:
 
 
 def _sides(links: NDArray[np.float32]) -> NDArray[np.bool_]:
-    """(S, N): what is tried as one of the two sets."""
+    """Return the candidate sets as a boolean matrix with one row per set and one column per agent."""
     n = len(links)
     ball = np.eye(n, dtype=bool)
     sides = [ball]
@@ -189,7 +190,7 @@ def _sides(links: NDArray[np.float32]) -> NDArray[np.bool_]:
 
 
 def _peel_all(sides: NDArray[np.bool_], links: NDArray[np.float32], r: int) -> NDArray[np.bool_]:
-    """``peel`` of every row."""
+    """Reduce every row to its largest closed subset, like ``peel``."""
     left = sides.copy()
     while True:
         loud = left & (((~left).astype(np.float32) @ links.T) >= r)

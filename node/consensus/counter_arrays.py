@@ -1,4 +1,4 @@
-"""The stopping rules of many agents at once: counters and windows in arrays."""
+"""Vectorised versions of the stopping rules: counters, tree counters and windows."""
 
 from __future__ import annotations
 
@@ -19,10 +19,10 @@ if TYPE_CHECKING:
 
 
 class TreeCounters:
-    """The counters of all members of a block.
+    """The ``tree_counters`` stopping rule for a group of agents.
 
     Args:
-        trees: member -> its place on the tree, in the order that all arrays have.
+        trees: each member's position in the tree, in array order.
     """
 
     def __init__(self, trees: Mapping[AgentId, ConvergecastResult]) -> None:
@@ -46,20 +46,20 @@ class TreeCounters:
         self._stop = np.full(len(trees), NEVER, dtype=np.int64)
 
     def word(self, k: int) -> tuple[int, int]:
-        """What member k says."""
+        """Return member k's message: its count and the stop round."""
         return int(self._count[k]), int(self._stop[k])
 
     def hear(self, quiet: Flags, said: Mapping[AgentId, tuple[int, int]], round_: int) -> bool:
-        """Go on by a round.
+        """Process one round's messages.
 
         Args:
-            quiet: which members' main protocols report that they are satisfied.
-            said: what agents outside say.
-            round_: which round this is, from 0.
+            quiet: which members report convergence.
+            said: the messages from outside the group.
+            round_: the current round, counted from 0.
         Returns:
-            Whether all stop at its end.
+            Whether all members stop after this round.
         Raises:
-            Misaligned: if some stop and others do not.
+            Misaligned: if only some of them stop.
         """
         theirs = np.array([said[j] for j in self._outside], dtype=np.int64).reshape(-1, 2)
         least = self._count.copy()
@@ -76,7 +76,7 @@ class TreeCounters:
 
 
 class Counters:
-    """``counters`` of all members of a block, who hear along these edges."""
+    """The ``counters`` stopping rule for a group of agents."""
 
     def __init__(self, edges: Edges, diameter: int) -> None:
         self._edges, self._diameter = edges, diameter
@@ -84,11 +84,11 @@ class Counters:
         self._stop = np.full(edges.count, NEVER, dtype=np.int64)
 
     def word(self, k: int) -> tuple[int, int]:
-        """What member k says."""
+        """Return member k's message: its count and the stop round."""
         return int(self._count[k]), int(self._stop[k])
 
     def hear(self, quiet: Flags, said: Mapping[AgentId, tuple[int, int]], round_: int) -> bool:
-        """As ``TreeCounters.hear``."""
+        """Process one round and return whether all stop. Arguments are as for ``TreeCounters.hear``."""
         edges = self._edges
         theirs = np.array([said[j] for j in edges.outside], dtype=np.int64).reshape(-1, 2)
         for own, outside in zip((self._count, self._stop), theirs.T, strict=True):
@@ -100,19 +100,19 @@ class Counters:
 
 
 class Windows:
-    """``windows`` of all members of a block, who hear along these edges. A veto is the pair (inf, -inf)."""
+    """The ``windows`` stopping rule for a group of agents. The pair (inf, -inf) vetoes a window."""
 
     def __init__(self, edges: Edges, diameter: int, tolerance: float) -> None:
         self._edges, self._length, self._tolerance = edges, max(1, diameter), tolerance
         self._high, self._low = np.full(edges.count, np.inf), np.full(edges.count, -np.inf)
 
     def word(self, k: int) -> tuple[float, ...]:
-        """What member k says."""
+        """Return member k's message: the largest and smallest estimate seen, or () for a veto."""
         high = float(self._high[k])
         return () if high == np.inf else (high, float(self._low[k]))
 
     def hear(self, estimates: Vector, said: Mapping[AgentId, tuple[float, ...]], round_: int) -> bool:
-        """As ``TreeCounters.hear``, with the estimates that the members report."""
+        """Process one round with the members' current estimates, and return whether all stop."""
         edges = self._edges
         theirs = [said[j] or (np.inf, -np.inf) for j in edges.outside]
         self._high = edges.max(edges.heard(self._high, [pair[0] for pair in theirs]), self._high)

@@ -1,4 +1,4 @@
-"""Stopping by counters: all agents stop in the same round, and none before everybody is satisfied."""
+"""Termination detection by counters: all agents stop in the same round, after all have converged."""
 
 from __future__ import annotations
 
@@ -17,20 +17,19 @@ Snapshot = tuple[int, int, int]
 
 
 def counters(diameter: int, resume: Snapshot | None = None) -> Generator[Say, Heard, None]:
-    """Side protocol that tells when everybody's main protocol has been satisfied at the same time.
+    """Detect a round in which all agents had converged. Run this beside a main protocol with ``together``.
 
-    ``count`` says for how many hops around everybody was satisfied: an agent whose main protocol reports
-    True counts one more than the smallest count it hears, otherwise it starts again from 0. A count of
-    D + 1 in round k means that in round k - D all agents were satisfied; the stop round k + D is then
-    flooded, and the smallest announced one holds. The report turns from None to that round in the round
-    itself, at every agent.
+    ``count`` is the radius within which all agents had converged. If the main protocol reports True, it
+    becomes one more than the smallest count seen; otherwise it is reset to 0. A count of D + 1 in round k
+    means that all agents had converged in round k - D. The stop round k + D is then flooded, and the earliest
+    announced one wins. In that round, every agent's report changes from None to the round number.
 
-    Guarantee: no stop before a round in which every agent was satisfied; the stop comes 2D rounds after
-    the first round from which on every agent stays satisfied, the same at all agents.
+    Guarantee: agents never stop before a round in which all had converged. They stop together, 2D rounds
+    after the round from which all stay converged.
 
     Args:
-        diameter: D or any larger number, the same at every agent. Where neighbours may be lost on the way: of
-            whatever is left, for which N - 1 is enough.
+        diameter: an upper bound on the diameter D, the same at every agent. If agents may leave, it must also
+            hold for the remaining graph; N - 1 always does.
         resume: a snapshot, or None.
     """
     count, stop, round_ = resume if resume is not None else (0, NEVER, 0)
@@ -58,25 +57,22 @@ def tree_counters(
     depth: int,
     resume: Snapshot | None = None,
 ) -> Generator[Say, Heard, None]:
-    """``counters`` on a tree that is known: counts go up to the root, the stop round comes down from it.
+    """Detect convergence on a known tree: counts travel up, and the root sends down the stop round.
 
-    An agent whose main protocol reports True counts one more than the smallest of its own count and its
-    children's, otherwise it starts again from 0. Then a count of h + 1 in round k says that every agent of
-    its subtree that is at most h hops below it was satisfied in round k - h: it counted at least h + 1 - d
-    in round k - d if it is d hops below, which took as many rounds of being satisfied, up to k - d. The
-    root is at most ``depth`` hops from anybody, so its count of depth + 1 in round k means that in round
-    k - depth all agents were satisfied. It then says the stop round, k + depth, which has reached
-    everybody when it falls due. Nobody else says one: there is nothing to be agreed.
+    If the main protocol reports True, the count becomes one more than the minimum of the agent's and its
+    children's counts; otherwise it is reset to 0. A count of h + 1 in round k implies that a descendant d <=
+    h hops below counted at least h + 1 - d in round k - d, and so had converged in round k - h. When the root
+    counts depth + 1 in round k, all agents had therefore converged in round k - depth. The root alone then
+    announces the stop round k + depth, which reaches every agent in time.
 
-    Guarantee: no stop before a round in which every agent was satisfied; the stop comes 2 depth rounds
-    after the first round from which on every agent stays satisfied, the same at all agents. (On a path
-    whose smallest id is at one end that is as late as with ``counters``; on a balanced tree it is half of it,
-    for the diameter is twice the depth there.) Neighbours beside the tree are heard and not needed.
+    Guarantee: agents never stop before a round in which all had converged. They stop together, 2 depth rounds
+    after the round from which all stay converged. That equals the delay of ``counters`` on a path rooted at
+    one end, and is half of it on a balanced tree. Messages on edges outside the tree are ignored.
 
     Args:
         parent: the neighbour towards the root; None at the root.
-        children: the neighbours away from it.
-        depth: the largest distance of an agent to the root, or any larger number, the same at every agent.
+        children: the tree neighbours away from the root.
+        depth: an upper bound on the distance of any agent from the root, the same at every agent.
         resume: a snapshot, or None.
     """
     count, stop, round_ = resume if resume is not None else (0, NEVER, 0)
@@ -98,7 +94,7 @@ def tree_counters(
 
 
 def counter(body: object, src: AgentId) -> bool:
-    """Whether a body is what these protocols say."""
+    """Return whether a message body is a valid pair of count and stop round."""
     match body:
         case (count, stop) if isinstance(count, int) and isinstance(stop, int):
             return 0 <= count <= NEVER and 0 <= stop <= NEVER

@@ -1,4 +1,4 @@
-"""A diameter that was given by hand, checked before anybody relies on it."""
+"""Distributed verification of a diameter that the user has specified."""
 
 from __future__ import annotations
 
@@ -13,29 +13,27 @@ if TYPE_CHECKING:
 
 
 class DiameterTooSmall(AgentError):
-    """The graph is wider than the number that was given; the text names two agents that are too far apart."""
+    """The graph's diameter exceeds the given one. The message names two agents that are too far apart."""
 
 
 def confirm_diameter(me: AgentId, diameter: int) -> Generator[Say, Heard, int]:
-    """Make sure that nobody is further away than a number that was given.
+    """Verify that no agent is more than ``diameter`` hops away.
 
-    With a D that is too small an extremum is wrong somewhere, and stopping rules stop agents in different
-    rounds (section 4.3). So before it is used: everybody says the ids that it has first heard in the round
-    before, for D rounds and one more. An id first heard in round k is k hops away, so whoever hears a new one
-    in round D + 1 has found somebody who is too far.
+    If D is too small, flooded extrema are wrong and agents stop in different rounds. To detect this, each
+    agent forwards newly seen ids for D + 1 rounds. An id first received in round k is k hops away, so a new
+    id in round D + 1 disproves the bound.
 
-    Guarantee, on every strongly connected graph: if D is at least the diameter, all agents leave at the end
-    of round D + 1; if it is less, at least the agents from which somebody is more than D hops away raise, at
-    the end of that round. D + 1 rounds and every id once on every link: half of what the survey takes, which
-    needs no D.
+    Guarantee, on a strongly connected graph: if D is at least the diameter, all agents return after round D +
+    1. Otherwise, every agent that is more than D hops from another raises after that round. Each id crosses
+    each link once. This takes half the rounds of ``survey``, which needs no bound.
 
     Args:
-        me: the own id.
+        me: this agent's id.
         diameter: D >= 1, the same at every agent.
     Returns:
-        (as a generator) how many agents there are.
+        The number of agents, as the generator's return value.
     Raises:
-        DiameterTooSmall: naming this agent and the first by id of those that are further away.
+        DiameterTooSmall: naming this agent and the smallest id that is too far away.
         ValueError: if D is less than 1.
     """
     if diameter < 1:

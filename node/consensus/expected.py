@@ -1,4 +1,4 @@
-"""What a consensus run should find: the yardstick of whoever knows all values, never used by agents."""
+"""Centrally computed reference values for consensus runs. Agents never use this module."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ Numbers = tuple[float, ...]
 
 
 class ConsensusProblem:
-    """Everybody's private values, and what they amount to.
+    """The private values of all agents, and their aggregates.
 
     Args:
-        values: agent -> its numbers, as many for each.
+        values: each agent's numbers, equally many per agent.
     Attributes:
-        sum, mean, minimum, maximum: of every component; sums and means are correctly rounded.
+        sum, mean, minimum, maximum: one per coordinate; sums and means are correctly rounded.
     Raises:
         ValueError: if there are no agents, or their values differ in length or are not finite.
     """
@@ -37,7 +37,7 @@ class ConsensusProblem:
         self.maximum: Numbers = tuple(map(max, columns))
 
     def expected(self, primitive: str, diameter: int | None = None) -> Numbers:
-        """What a primitive should give; for trimmed averaging the mean, which it only comes near.
+        """Return a primitive's exact result. For trimmed averaging, return the mean that it approximates.
 
         Raises:
             ValueError: for an unknown primitive.
@@ -56,9 +56,10 @@ class ConsensusProblem:
         raise ValueError(f"unknown primitive {primitive!r}")
 
     def error(self, primitive: str, value: Sequence[float], diameter: int | None = None) -> float:
-        """The largest absolute error of an agent's result; infinite without one.
+        """Return the largest absolute error of an agent's value, or infinity if it has none.
 
-        Trimmed averaging promises the range of the inputs: its error is the distance from that range.
+        Trimmed averaging only guarantees the range of the inputs, so its error is the distance from that
+        range.
         """
         if not len(value):
             return math.inf

@@ -13,30 +13,30 @@ Pick = Callable[[float, float], float]
 
 
 def minimum(values: Numbers, rounds: int) -> Generator[Say, Heard, Numbers]:
-    """The smallest of every component over all agents; see ``_flood`` for the guarantee."""
+    """Compute the minimum of each coordinate over all agents; exact if ``rounds`` >= the diameter."""
     return _flood(values, rounds, min, "minimum")
 
 
 def maximum(values: Numbers, rounds: int) -> Generator[Say, Heard, Numbers]:
-    """The largest of every component over all agents; see ``_flood`` for the guarantee."""
+    """Compute the maximum of each coordinate over all agents; exact if ``rounds`` >= the diameter."""
     return _flood(values, rounds, max, "maximum")
 
 
 def _flood(values: Numbers, rounds: int, pick: Pick, kind: str) -> Generator[Say, Heard, Numbers]:
-    """Repeat the best heard so far.
+    """Broadcast the most extreme values seen so far in every round.
 
-    Guarantee: exact at every agent, and the same bits, if ``rounds`` is at least the diameter. All agents
-    enter and leave in the same round. Idempotent and independent of order.
+    Guarantee: the result is exact and bit-identical at all agents if ``rounds`` is at least the diameter. All
+    agents start and finish in the same round. Duplicates and message order do not matter.
 
     Args:
-        values: this agent's numbers, finite; as many as every other agent's.
-        rounds: the diameter of the graph or any larger number, the same at every agent.
+        values: this agent's finite numbers, equally many at every agent.
+        rounds: an upper bound on the diameter, the same at every agent.
     """
     width = len(values)
 
     accepts = reals(width)
 
-    best = tuple(float(v) + 0.0 for v in values)  # no -0.0, which equals 0.0 but has other bits
+    best = tuple(float(v) + 0.0 for v in values)  # turn -0.0 into 0.0, so that results are bit-identical
     if not all(map(math.isfinite, best)):
         raise ValueError(f"only finite numbers can be flooded, got {values}")
     for _ in range(rounds):

@@ -1,4 +1,4 @@
-"""Set flooding: everybody learns every agent's value, so any function of them is exact and the same."""
+"""Set flooding: each agent learns all values, and can then compute any function of them exactly."""
 
 from __future__ import annotations
 
@@ -28,28 +28,28 @@ def set_flooding(
     accepts: Callable[[Any], bool] | None = None,
     resume: Snapshot | None = None,
 ) -> Generator[Say, Heard, dict[AgentId, Any]]:
-    """Collect every agent's value: a map from id to value, ids ascending.
+    """Collect every agent's value and return them by id, in ascending order.
 
-    Section 2.2. Entries are merged by the largest version. An agent says the entries that some neighbour is
-    not known to hold, and the marks (id, version) of what the neighbours have just said, which tells
-    them that it holds those. Both are state: any message may be lost, repeated or overtaken.
+    When entries are merged, the highest version wins. An agent sends the entries that some neighbour has not
+    acknowledged, and acknowledges the entries just received by (id, version). Messages carry state, so they
+    may be lost, duplicated or reordered.
 
-    Guarantee: after D rounds without loss, or once everything said in between has got through somehow, all
-    agents hold the same map, bit for bit. O(N) values per link in total without loss. An agent that has lost
-    its state says a larger version of its own entry; its neighbours then tell it everything anew.
+    Guarantee: all agents hold bit-identical maps after D rounds without loss, or once retransmissions have
+    got through. Without loss, O(N) values cross each link in total. An agent that has lost its state sends a
+    higher version of its own entry, and its neighbours then resend everything.
 
-    Leaves after ``rounds`` rounds (rounds mode: D, the same at every agent), or at the verdict of a side
-    protocol, to which it reports whether it holds ``size`` entries (free mode: counters in rounds).
-    Reveals every value to everybody: not for private data.
+    In rounds mode, the protocol returns after ``rounds`` rounds. In asynchronous mode, it reports to a
+    stopping rule (``counters``) whether it holds ``size`` entries, and returns when that rule decides. Every
+    value is revealed to every agent, so do not use it for private data.
 
     Args:
-        me: the own id.
-        value: plain and immutable; the same type at every agent.
-        neighbours: whom it hears and who hears it.
-        rounds: rounds until all leave; None if a side protocol decides.
-        size: N; None if unknown.
-        version: of the own value; must be larger than in an earlier life whose state is lost.
-        accepts: whether somebody's value is well formed; default: a tuple of as many floats as mine.
+        me: this agent's id.
+        value: plain, immutable data of the same type at every agent.
+        neighbours: the neighbours in an undirected graph.
+        rounds: the diameter D, the same at every agent; None if a stopping rule decides.
+        size: the number of agents N, or None if unknown.
+        version: the version of this agent's value. It must increase after a restart with state loss.
+        accepts: validates a received value. The default requires a tuple of as many floats as ``value``.
         resume: a snapshot, or None.
     """
     if accepts is None:
@@ -93,7 +93,7 @@ def set_flooding(
         for j, (life, entries, marks) in heard.said.items():
             if j in heard.gone:
                 continue
-            if life != lives.get(j):  # first words, or a new life that has forgotten what the last one held
+            if life != lives.get(j):  # first contact, or the neighbour restarted and lost its state
                 lives[j], theirs[j] = life, {}
             for i, v, given in entries:
                 if i not in held or v > held[i][0]:
@@ -111,7 +111,7 @@ def set_flooding(
 
 
 def exact_sum(values: Mapping[AgentId, Numbers]) -> Numbers:
-    """Sum of every component, correctly rounded and therefore the same at every agent, in any order."""
+    """Return the correctly rounded sum of each coordinate, which is identical at every agent."""
     return tuple(math.fsum(column) for column in zip(*(values[i] for i in sorted(values)), strict=True))
 
 

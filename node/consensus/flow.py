@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from collections.abc import Generator, Mapping, Sequence
 
 
-# neighbour, flow to it, its newest estimate (None before it was heard), the tick at which it said so
+# (neighbour, flow to it, its latest estimate or None before its first message, the tick of that estimate)
 Link = tuple[str, float, float | None, int]
 Snapshot = tuple[int, bool, float, tuple[Link, ...]]
 
@@ -25,33 +25,32 @@ def flow_updating(
     facts: Mapping[str, float] | None = None,
     resume: Snapshot | None = None,
 ) -> Generator[Say, Heard, AverageResult]:
-    """Average by flows on the links: my estimate is my input less all that flows out of me.
+    """Compute the mean by flow updating. An agent's estimate is its input minus its outgoing flows.
 
-    Section 3.3. Each message holds a link's whole flow, and its reader adopts the negative; so whatever went
-    wrong on a link (loss, repetition, amnesia of one end or both) the next message that arrives repairs.
+    Each message carries a link's total flow, and the receiver adopts its negative. The next message that
+    arrives therefore repairs any loss, duplicate or state loss at either end.
 
-    Guarantee: what an agent hears of a link becomes the exact negative of its own flow there, so that the
-    estimates of all add up to the inputs whenever no message is in flight; on a connected undirected graph
-    on which no link fails for ever, every estimate converges to the mean geometrically.
+    Guarantee: the estimates add up to the inputs whenever no message is in flight. On a connected undirected
+    graph without permanent link failures, every estimate converges geometrically to the mean.
 
-    An agent says its flow on a link only once it has heard the neighbour there. At a fresh start that makes
-    no difference, since all flows are zero; after a restart without a snapshot it lets the neighbour's
-    memory of the link stand and be adopted. Until every neighbour was heard the estimate does not stand.
-    Flows are private to their link; the public body is (tick, estimate). The tick tells a message that is
-    heard again, which must not undo what has been done since, from a new one.
+    An agent sends a link's flow only after receiving from that neighbour. This changes nothing at a fresh
+    start, when all flows are zero. After a restart without a snapshot, it makes the agent adopt the
+    neighbour's flow. The estimate is invalid until every neighbour has sent a message. Flows travel as direct
+    messages, and the broadcast is (tick, estimate). The tick identifies repeated messages, which must not
+    undo later updates.
 
     Args:
-        x: this agent's input, finite.
-        neighbours: whom it hears and who hears it.
-        tolerance: report whether all neighbours' estimates lie within it of mine, instead of the estimate.
-        max_rounds: leave after so many rounds, the same number at every agent.
-        facts: to record with the first round.
+        x: this agent's finite input.
+        neighbours: the neighbours in an undirected graph.
+        tolerance: if set, report whether all neighbours' estimates are this close, instead of the estimate.
+        max_rounds: the round limit, the same at every agent.
+        facts: measurements to record with the first round.
         resume: a snapshot, or None.
     Raises:
         ValueError: if ``x`` is not finite.
     """
     x = finite_input(x)
-    # neighbour -> [flow, its estimate, its tick]; an estimate of None marks a link not heard yet.
+    # neighbour -> (flow, its estimate, its tick). The estimate is None until its first message arrives.
     links: dict[AgentId, tuple[float, float | None, int]]
     if resume is None:
         tick, quiet, residual = 0, False, math.inf
@@ -61,7 +60,7 @@ def flow_updating(
         links = {j: (flow, theirs, seen) for j, flow, theirs, seen in ledger}
     while True:
         snapshot = (tick, quiet, residual, tuple((j, *link) for j, link in links.items()))
-        # The step: everybody heard and I meet at our average.
+        # Adjust the flows so that this agent and its known neighbours move to their common average.
         own = x - math.fsum(flow for flow, _, _ in links.values())
         known = [theirs for _, theirs, _ in links.values() if theirs is not None]
         average = (own + sum(known)) / (1 + len(known))
@@ -96,7 +95,7 @@ def flow_updating(
 
 
 def accepts(body: object, src: AgentId) -> bool:
-    """Whether a body is what this protocol says."""
+    """Return whether a message body is a valid pair of tick and estimate."""
     return (
         type(body) is tuple
         and len(body) == 2

@@ -1,4 +1,4 @@
-"""Metropolis averaging, plain or with Chebyshev acceleration: few rounds, but only where none is lost."""
+"""Metropolis averaging with optional Chebyshev acceleration. It is fast but needs reliable rounds."""
 
 from __future__ import annotations
 
@@ -24,28 +24,28 @@ def metropolis(
     facts: Mapping[str, float] | None = None,
     resume: Snapshot | None = None,
 ) -> Generator[Say, Heard, AverageResult]:
-    """Average with the weights ``1 / (1 + max(d_i, d_j))``; one round of degrees comes first.
+    """Average with the weights ``1 / (1 + max(d_i, d_j))``, after one round to exchange degrees.
 
-    Section 3.2. With ``rho``, a bound on the second largest absolute eigenvalue of the weights, the
-    two-step recursion ``x[k+1] = omega (W x[k] - x[k-1]) + x[k-1]`` needs about the square root of the
-    rounds. A wrong ``rho`` below 1 costs speed only; guess high, not low.
+    ``rho`` is a bound on the second largest absolute eigenvalue of the weights. With it, the recursion
+    ``x[k+1] = omega (W x[k] - x[k-1]) + x[k-1]`` needs about the square root of the plain number of rounds. A
+    wrong ``rho`` below 1 only costs speed, and too high is better than too low.
 
-    Guarantee, in rounds mode on a connected undirected graph: the sum over all agents does not change but
-    for rounding, and every estimate converges to the mean geometrically. *Not* to be used in free mode: a
-    value used twice or missing conserves nothing, and the result is wrong for good. A restart needs this
-    very snapshot and the round's messages; without them, or when a neighbour has gone, open a new epoch.
+    Guarantee, in rounds mode on a connected undirected graph: the sum of estimates is conserved up to
+    rounding, and every estimate converges geometrically to the mean. Do *not* use this in asynchronous mode,
+    where a repeated or missing value corrupts the sum permanently. A restart needs the latest snapshot and
+    that round's messages. Without them, or after a neighbour has left, start a new epoch.
 
     Args:
-        x: this agent's input, finite.
-        neighbours: whom it hears and who hears it.
+        x: this agent's finite input.
+        neighbours: the neighbours in an undirected graph.
         rho: in [0, 1), the same at every agent; None for the plain iteration.
-        tolerance: report whether all neighbours' values lie within it of mine, instead of the estimate.
-        max_rounds: leave after so many rounds of averaging, the same number at every agent.
-        facts: to record with the first round.
+        tolerance: if set, report whether all neighbours' values are this close, instead of the estimate.
+        max_rounds: the limit on averaging rounds, the same at every agent.
+        facts: measurements to record with the first round.
         resume: a snapshot, or None.
     Raises:
-        ValueError: if ``x`` is not finite or ``rho`` outside [0, 1).
-        RuntimeError: if a neighbour has gone.
+        ValueError: if ``x`` is not finite or ``rho`` is outside [0, 1).
+        RuntimeError: if a neighbour has left.
     """
     squared = square_of(rho)
     weights: dict[AgentId, float] | None = None
@@ -94,7 +94,7 @@ def metropolis(
 
 
 def square_of(rho: float | None) -> float | None:
-    """rho squared.
+    """Validate ``rho`` and return its square, or None if it is None.
 
     Raises:
         ValueError: if it is outside [0, 1).
@@ -105,12 +105,12 @@ def square_of(rho: float | None) -> float | None:
 
 
 def next_omega(omega: float, squared: float, rounds: int) -> float:
-    """Chebyshev's weight for the round after this one, which is counted from 0."""
+    """Return the Chebyshev weight for the round after ``rounds``, which counts from 0."""
     return 1.0 / (1.0 - squared * (0.5 if rounds == 0 else 0.25 * omega))
 
 
 def is_degree(body: object, src: AgentId) -> bool:
-    """Whether a body is what the first round says."""
+    """Return whether a message body is a valid degree."""
     return type(body) is int and 1 <= body < 2**31
 
 

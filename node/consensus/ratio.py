@@ -1,4 +1,4 @@
-"""Running-sum ratio consensus: an exact mean under loss, delay, reordering, duplication and amnesia."""
+"""Running-sum ratio consensus: a mean that tolerates loss, delay, reordering, duplicates and state loss."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ Snapshot = tuple[
     float, float, float | None, float | bool, float, int, tuple[tuple[str, float, float, float, float], ...]
 ]
 
-# Below this the ratio says nothing: z can be zero or negative for some rounds after a restart (section 3.1).
+# The smallest z for which y / z is a valid estimate. After a restart, z can be zero or negative for a while.
 LEAST = 1e-6
 
 
@@ -29,34 +29,32 @@ def ratio(
     facts: Mapping[str, float] | None = None,
     resume: Snapshot | None = None,
 ) -> Generator[Say, Heard, AverageResult]:
-    """Average by handing out shares of (y, z) and saying, on each link, all that was ever offered there.
+    """Compute the mean as y / z, by sharing y and z with neighbours through running sums.
 
-    Section 3.1. Mass is never sent, only the running sums (S, T) of what was offered; the reader takes the
-    difference to the sums (RS, RT) it has read before. So the newest message holds everything, and any
-    earlier one may be lost, repeated or overtaken. Every agent says first and then absorbs what was said in
-    the same round, which takes half the rounds of the other order or less.
+    An agent sends the running sums (S, T) of all shares offered on a link. The receiver adds their difference
+    from the sums (RS, RT) that it received before. The latest message thus supersedes all earlier ones, which
+    may be lost, duplicated or reordered. Agents send first and then absorb that round's messages, which takes
+    at most half as many rounds as the opposite order.
 
-    Guarantee: at every instant and for every agent, ``y + sum_j S_j - sum_j RS_j = x`` and the same for z,
-    up to rounding; hence, on a connected undirected graph on which no link fails for ever, every estimate
-    converges to ``sum x / sum weight`` geometrically. Any snapshot is a valid restart point, also none: the
-    sums a restarted agent says are then *lower*, and the difference takes back what its earlier life handed
-    out. Agents hold different floating-point numbers: never compare them with ``==``, nor pay by them.
+    Guarantee: every agent always satisfies ``y + sum_j S_j - sum_j RS_j = x`` up to rounding, and likewise
+    for z. On a connected undirected graph without permanent link failures, every estimate therefore converges
+    geometrically to ``sum x / sum weight``. An agent may restart from any snapshot or from none: its sums are
+    then *lower*, and the difference takes back the shares of its previous incarnation. Estimates differ
+    slightly between agents, so never compare them with ``==`` or base payments on them.
 
-    What is offered is the same number on every link for as long as all links are of one age, so (S, T)
-    travels as one public body, in rounds and in free mode alike; loss plays no part in it. Only a link made
-    later (a neighbour heard that was not there before) starts from zero on both sides and makes the sums
-    differ; from then on each travels privately. A neighbour declared gone is unwound once: what was offered
-    to it comes back, what came from it is returned.
+    While all of an agent's links are equally old, their sums are equal and are sent as one broadcast, in
+    either mode and regardless of loss. A link that is added later starts from zero at both ends, and the sums
+    then travel as direct messages. When a neighbour leaves, all shares exchanged with it are reversed once.
 
-    S grows by about mean / (1 + d) a round and resolution falls with it: open a new epoch every 1e5 rounds.
+    S grows by about mean / (1 + d) per round and loses precision, so start a new epoch every 1e5 rounds.
 
     Args:
-        x: this agent's input, finite.
-        neighbours: whom it hears and who hears it.
-        weight: initial z; 1 everywhere for the mean. For the sum: 1 at one agreed agent, 0 at all others.
-        tolerance: report whether all neighbours' shares agree with mine within it, instead of the estimate.
-        max_rounds: leave after so many rounds, the same number at every agent.
-        facts: to record with the first round.
+        x: this agent's finite input.
+        neighbours: the neighbours in an undirected graph.
+        weight: the initial z. Use 1 everywhere for the mean, or 1 at one agent and 0 elsewhere for the sum.
+        tolerance: if set, report whether all neighbours' ratios are this close, instead of the estimate.
+        max_rounds: the round limit, the same at every agent.
+        facts: measurements to record with the first round.
         resume: a snapshot, or None.
     Raises:
         ValueError: if ``x`` or ``weight`` is not finite.
@@ -73,7 +71,7 @@ def ratio(
         y, z, estimate, report, residual, rounds, ledger = resume
         links = {j: list(amounts) for j, *amounts in ledger}
     while True:
-        # The state before the shares are dealt: dealing again gives the very same doubles.
+        # Take the snapshot before splitting into shares. Repeating the split gives identical doubles.
         snapshot = (y, z, estimate, report, residual, rounds, tuple((j, *sums) for j, sums in links.items()))
         a, b = y / (1 + len(links)), z / (1 + len(links))
         for sums in links.values():
@@ -95,7 +93,7 @@ def ratio(
         for j, body in heard.said.items():
             offered = heard.told.get(j, body)
             if offered is None or not accepts(offered, j) or j in heard.gone:
-                continue  # nothing new, or a private part that cannot be read: as good as lost
+                continue  # treat an empty or malformed direct message as lost
             s, t = offered
             sums = links.setdefault(j, [0.0, 0.0, 0.0, 0.0])
             gain, more = s - sums[2], t - sums[3]
@@ -111,7 +109,7 @@ def ratio(
         stands = z > LEAST
         if stands:
             estimate = y / z
-        # Where nothing new was heard, nothing was violated either: the last residual holds on.
+        # Keep the previous residual if no new shares arrived.
         residual = max((abs(e - y / z) for e in shares), default=residual) if stands else math.inf
         report = y / z if stands else VETO
         if tolerance is not None:
@@ -121,7 +119,7 @@ def ratio(
 
 
 def accepts(body: object, src: AgentId) -> bool:
-    """Whether a body is what this protocol says."""
+    """Return whether a message body is empty or a valid pair of running sums."""
     if body is None:
-        return True  # all that is said is private
+        return True  # the sums were sent as direct messages
     return type(body) is tuple and len(body) == 2 and plausible(body[0]) and plausible(body[1])

@@ -1,4 +1,4 @@
-"""Whether a graph is r-robust, and if not, the cut that shows it. For the runner, which knows the graph."""
+"""Test whether a graph is r-robust. This runs in the runner, which knows the whole graph."""
 
 from __future__ import annotations
 
@@ -16,28 +16,27 @@ if TYPE_CHECKING:
 
 Cut = tuple[tuple[str, ...], tuple[str, ...]]
 
-# Up to so many agents every subset is looked at: 2^18 of them in well under a second.
+# Up to this many agents, all subsets are tested. The 2^18 subsets take well under a second.
 EXACT_UP_TO = 18
-# Of the search's effort: what it takes on most graphs that are sparse, or far from a cut.
+# The limit of a first short search, which settles most graphs that are sparse or clearly robust.
 A_LITTLE = 20_000
 
 
 def find_cut(hears: Mapping[AgentId, Sequence[AgentId]], r: int) -> tuple[Cut | None, bool]:
-    """Look for two disjoint sets of agents in neither of which anybody hears ``r`` agents from outside it.
+    """Search for two disjoint sets in which no agent has ``r`` in-neighbours outside its own set.
 
-    A graph is r-robust if there are no such sets (section 8; trimmed averaging against f liars needs
-    r = 2f + 1): two sets that each hear too little of the outside can hold different values for ever.
+    A graph is r-robust if there is no such cut. Trimmed averaging with f Byzantine agents needs r = 2f + 1,
+    because the two sets could otherwise keep different values forever.
 
-    Exact for up to ``EXACT_UP_TO`` agents: all subsets are tried. For more there is a search that proves what
-    it says when it comes to its end, and likely places before it is long; see
-    ``vicinal.node.consensus.closed_sets``. It is given up after a few seconds.
+    Up to ``EXACT_UP_TO`` agents, all subsets are tested. Larger graphs use the heuristics and the exhaustive
+    search of ``vicinal.node.consensus.closed_sets``, which gives up after a few seconds.
 
     Args:
-        hears: agent -> whom it hears.
-        r: >= 1.
+        hears: each agent's in-neighbours.
+        r: the required robustness, at least 1.
     Returns:
-        The cut, each side ascending, the smaller first, or None; and whether the answer is proven. A cut
-        always is.
+        The cut (two sorted sets, the smaller first) or None, and whether that answer is proved. A cut is
+            always a proof.
     """
     agents = sorted(hears)
     index = {agent: k for k, agent in enumerate(agents)}
@@ -49,14 +48,14 @@ def find_cut(hears: Mapping[AgentId, Sequence[AgentId]], r: int) -> tuple[Cut | 
     return (tuple(agents[k] for k in members(first)), tuple(agents[k] for k in members(second))), True
 
 
-# A scenario is read, and then asked for its guarantee.
+# Cached, because loading a scenario and its pre-run check test the same graph.
 @lru_cache(maxsize=16)
 def _cut(near: tuple[int, ...], r: int) -> tuple[tuple[int, int] | None, bool]:
     n = len(near)
     if n <= EXACT_UP_TO:
         return _exact(near, r), True
-    # Any two disjoint sets: the smaller has at most n/2 members, so each of them hears at least
-    # (degree - n/2 + 1) from outside.
+    # The smaller of two disjoint sets has at most n/2 members, so each member has at least degree - n/2 + 1
+    # in-neighbours outside it.
     if min(own.bit_count() for own in near) >= n // 2 + r - 1:
         return None, True
     found, proven = search(near, r, A_LITTLE)
@@ -72,13 +71,13 @@ def _exact(near: Sequence[int], r: int) -> tuple[int, int] | None:
     counts = np.zeros(1 << 9, dtype=np.uint8)
     for bit in range(9):
         counts += ((np.arange(1 << 9) >> bit) & 1).astype(np.uint8)
-    closed = np.ones(1 << n, dtype=bool)  # nobody inside hears r agents from outside
+    closed = np.ones(1 << n, dtype=bool)  # whether no member of the subset has r in-neighbours outside
     for k in range(n):
         outside = ~masks & np.uint32(near[k])
         heard = counts[outside & 0x1FF] + counts[outside >> 9]
         closed &= (masks >> k & 1 == 0) | (heard < r)
     closed[0] = False
-    # within[m]: a closed set inside m, or 0. One pass a bit over all subsets.
+    # within[m] is a closed subset of m, or 0. It is computed in one pass over all subsets per bit.
     within = np.where(closed, masks, np.uint32(0))
     for k in range(n):
         halves = within.reshape(-1, 2, 1 << k)

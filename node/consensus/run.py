@@ -1,4 +1,4 @@
-"""A consensus primitive as a mechanism of its own: survey, run it, stop together."""
+"""Run a consensus primitive as a complete protocol: discovery, computation and a common stop."""
 
 from __future__ import annotations
 
@@ -27,26 +27,27 @@ if TYPE_CHECKING:
 
 EXACT = ("minimum", "maximum", "set", "tree", "diameter")
 AVERAGES = ("ratio", "metropolis", "flow", "trimmed")
-# What may run in free mode; the others would be wrong there, or gain nothing.
+# The primitives allowed in asynchronous mode. The others would be wrong there, or no faster.
 FREE = ("ratio", "flow", "set")
 
 
 @dataclass(frozen=True, slots=True)
 class ConsensusAgentResult:
-    """What an agent knows at the end of a consensus run.
+    """One agent's result of a consensus run.
 
     Attributes:
-        primitive: which one.
-        value: the result: the extremum or the exact sum of every component (set, tree), the diameter, or
-            the agent's own estimate of the mean; empty if it never had one.
-        agents, diameter: N and D as found, or a D that the rules give.
-        rounds: of the primitive, the same at every agent; in free mode its ticks, which differ. The survey's
-            come on top, but for the diameter, which is what the survey finds.
-        exact: whether all agents hold the same bits.
-        satisfied: whether it is exact, or the stopping rule ended it, or trimmed averaging, which cannot ask,
-            has played its rounds; False if another primitive was ended by ``max_rounds``.
-        root, parent, height: the tree and this agent's place in it; None elsewhere, and parent at the root.
-        stopped: free mode: the round of the stopping rule, counted with the survey, in which all stopped.
+        primitive: the name of the primitive.
+        value: the extremum or exact sum (set, tree) of each coordinate, the diameter, or the agent's estimate
+            of the mean. Empty if the agent never had an estimate.
+        agents, diameter: N and D from discovery, or the D given in the rules.
+        rounds: the rounds of the primitive, or this agent's ticks in asynchronous mode. Discovery is not
+            counted, except for the ``diameter`` primitive.
+        exact: whether the value is bit-identical at all agents.
+        satisfied: False if ``max_rounds`` or a stall ended an average. Always true for exact primitives and
+            for trimmed averaging, which runs a fixed number of rounds.
+        root, parent, height: this agent's position in the ``tree`` primitive, otherwise None. The root's
+            parent is None.
+        stopped: in asynchronous mode, the stopping rule's last round, including the rounds of discovery.
         stalled: why the agents gave up, if they did.
     """
 
@@ -65,18 +66,18 @@ class ConsensusAgentResult:
 
 
 def consensus(part: AgentConfig) -> Generator[Say, Heard, ConsensusAgentResult]:
-    """Learn what the run's primitive gives from everybody's private values, in rounds.
+    """Run the primitive that the public rules select, in rounds mode.
 
-    The contract: ``primitive`` (one of ``EXACT`` and ``AVERAGES``); ``stopping`` for averages: ``rule``
-    (``windows`` or ``counters``), ``tolerance``: the spread of the estimates that ends the run (absolute,
-    or with ``relative`` a fraction of the range of the inputs), ``detect_stall``,
-    ``max_rounds``; ``rho`` for Metropolis; ``f`` for trimmed, which always plays ``max_rounds``;
-    a ``diameter`` takes the place of the survey and is checked.
+    The rules hold ``primitive`` (from ``EXACT`` or ``AVERAGES``), ``rho`` for Metropolis averaging and ``f``
+    for trimmed averaging. An optional ``diameter`` is verified and replaces discovery. Averages also read
+    ``stopping``: ``rule`` (``windows`` or ``counters``), ``detect_stall``, ``max_rounds``, and ``tolerance``,
+    the spread of estimates that ends the run. The tolerance is absolute, or with ``relative`` a fraction of
+    the range of the inputs. Trimmed averaging always runs for ``max_rounds``.
 
     Raises:
-        ValueError: for an unknown primitive or rule, or a rule that the primitive needs and lacks.
-        DiameterTooSmall: if the given one is.
-        NotRobust: at every agent in the same round, if trimmed averaging finds too few neighbours somewhere.
+        ValueError: for an unknown primitive or stopping rule, or a missing setting.
+        DiameterTooSmall: if the given diameter is less than the graph's.
+        NotRobust: at all agents in the same round, if an agent has too few neighbours for trimmed averaging.
     """
     rules = part.contract
     primitive, _ = primitive_of(part)
@@ -93,12 +94,12 @@ def consensus(part: AgentConfig) -> Generator[Say, Heard, ConsensusAgentResult]:
 
 
 def surveyed(part: AgentConfig, agents: int, diameter: int) -> Generator[Say, Heard, ConsensusAgentResult]:
-    """The rest of ``consensus``, once N and D are known."""
+    """Run the primitive once the number of agents and the diameter are known."""
     primitive, values = primitive_of(part)
     facts = facts_of(agents, diameter)
     match primitive:
         case "diameter":
-            # The survey is all there is to it.
+            # Discovery has already computed the result.
             return ConsensusAgentResult(
                 primitive, (float(diameter),), agents, diameter, 2 * diameter + 2, True, True
             )
@@ -146,7 +147,7 @@ class _Averaging:
         self._monitor = ProgressMonitor(enabled="detect_stall" in part.contract["stopping"], proved=True)
 
     def average(self, agents: int, diameter: int, bounds: Bounds, resume: Any) -> Protocol:
-        """Run the main protocol."""
+        """Run the averaging protocol on centred inputs, and feed its estimates to the stall monitor."""
         protocol = average(centre(self._part, bounds), agents, diameter, resume)
         try:
             say = next(protocol)
@@ -164,7 +165,7 @@ class _Averaging:
         return replace(result, estimate=estimate, agreed=result.agreed and not stalled, stalled=stalled)
 
     def stop(self, diameter: int, bounds: Bounds, resume: Any) -> Protocol:
-        """Return the side protocol."""
+        """Return the stopping rule, extended by stall detection."""
         part = centre(self._part, bounds)
         return self._monitor.watch(lambda state: stopping_rule(part, diameter, state), diameter, resume)
 
@@ -172,12 +173,12 @@ class _Averaging:
 def recording(
     protocol: Protocol, measure: Callable[[Say], dict[str, float]], facts: Mapping[str, float] | None = None
 ) -> Protocol:
-    """An exact primitive that also records what this agent knows; what is said and returned is the same.
+    """Add measurements to an exact primitive without changing its messages or its result.
 
     Args:
-        protocol: the primitive; it records nothing itself.
-        measure: what of a Say is to be recorded: its body or its snapshot is what the agent knows.
-        facts: to record with the first round.
+        protocol: the primitive, which records nothing itself.
+        measure: extracts measurements from the body or snapshot of a ``Say``.
+        facts: measurements to record with the first round.
     """
     known = dict(facts or {})
     try:
@@ -185,12 +186,12 @@ def recording(
         while True:
             say.record, known = {**known, **measure(say)}, {}
             say = protocol.send((yield say))
-    except StopIteration as end:  # at once where an agent is alone
+    except StopIteration as end:  # an isolated agent returns before its first message
         return end.value
 
 
 def extremum_so_far(say: Say) -> dict[str, float]:
-    """The smallest (largest) values heard of; several numbers as ``estimate.0``, ``estimate.1``, ..."""
+    """Return the current extremum as ``estimate``, or as ``estimate.0``, ... for several coordinates."""
     best: tuple[float, ...] = say.body
     if len(best) == 1:
         return {"estimate": best[0]}
@@ -198,21 +199,21 @@ def extremum_so_far(say: Say) -> dict[str, float]:
 
 
 def known_so_far(say: Say) -> dict[str, float]:
-    """The agents whose values set flooding has brought."""
+    """Return the number of agents whose values set flooding has delivered so far."""
     return {"known": float(len(say.snapshot[0]))}
 
 
 def _summed_so_far(say: Say) -> dict[str, float]:
-    """The agents in the largest sum known: one's own, the subtree's, all."""
+    """Return the number of agents in the largest known sum: this agent's, its subtree's or the total."""
     _, _, _, ready, down = say.body
     return {"known": float(down[0][3] if down is not None else ready[3] if ready is not None else 1)}
 
 
 def primitive_of(part: AgentConfig) -> tuple[str, tuple[float, ...]]:
-    """Which primitive is to be played, and this agent's values.
+    """Return the name of the primitive and this agent's values.
 
     Raises:
-        ValueError: for an unknown one, or values that it cannot take.
+        ValueError: if the primitive is unknown or cannot take these values.
     """
     primitive = part.contract["primitive"]
     if primitive not in EXACT + AVERAGES:
@@ -226,11 +227,11 @@ def primitive_of(part: AgentConfig) -> tuple[str, tuple[float, ...]]:
 
 
 def average(part: AgentConfig, agents: int, diameter: int, resume: Any) -> Protocol:
-    """The averaging protocol of the contract but trimmed averaging, to run beside ``stopping_rule``."""
+    """Return the ratio, Metropolis or flow protocol, to be run together with ``stopping_rule``."""
     rules, hears = part.contract, part.hears
     (x,), stopping = part.utility["value"], rules["stopping"]
     limit, facts = stopping.get("max_rounds"), facts_of(agents, diameter)
-    # A residual of tol at every agent bounds the spread by D tol only (section 4).
+    # A local residual of tol at every agent bounds the global spread only by D tol.
     local = float(stopping["tolerance"]) / max(1, diameter) if rule_of(part) == "counters" else None
     match rules["primitive"]:
         case "ratio":
@@ -242,7 +243,7 @@ def average(part: AgentConfig, agents: int, diameter: int, resume: Any) -> Proto
 
 
 def stopping_rule(part: AgentConfig, diameter: int, resume: Any) -> Protocol:
-    """The side that ends an average.
+    """Return the protocol that decides when averaging stops.
 
     Raises:
         ValueError: for an unknown rule.
@@ -253,7 +254,7 @@ def stopping_rule(part: AgentConfig, diameter: int, resume: Any) -> Protocol:
 
 
 def rule_of(part: AgentConfig) -> str:
-    """The name of the stopping rule; raises as ``stopping_rule``."""
+    """Return the name of the stopping rule, or raise ValueError if it is unknown."""
     rule = part.contract["stopping"].get("rule", "windows")
     if rule not in ("windows", "counters"):
         raise ValueError(f"unknown stopping rule {rule!r}; expected windows or counters")
@@ -261,14 +262,14 @@ def rule_of(part: AgentConfig) -> str:
 
 
 def facts_of(agents: int, diameter: int) -> dict[str, float]:
-    """What is recorded with the first round."""
+    """Return the measurements that are recorded with the first round."""
     return {"N": float(agents), "diameter": float(diameter)}
 
 
 def agreed(
     primitive: str, averaged: AverageResult, agents: int, diameter: int, stopped: int | None = None
 ) -> ConsensusAgentResult:
-    """The result of an average."""
+    """Convert an averaging result into the agent's final result."""
     value = () if averaged.estimate is None else (averaged.estimate,)
     return ConsensusAgentResult(
         primitive,
@@ -286,7 +287,7 @@ def agreed(
 def _trimmed(part: AgentConfig, x: float, diameter: int, facts: dict[str, float]) -> Protocol:
     limit = part.contract.get("stopping", {}).get("max_rounds")
     if limit is None:
-        # A liar can hold up or hurry any rule that asks the agents.
+        # A Byzantine agent could delay or trigger any stopping rule that relies on agents' reports.
         raise ValueError("trimmed averaging stops after stopping.max_rounds, which is missing")
     liars = int(part.contract["f"])
     yield from degree_condition(part.agent, part.hears, liars, diameter)

@@ -1,4 +1,4 @@
-"""Consensus primitives in free mode: ratio consensus, flow updating and set flooding."""
+"""Consensus in asynchronous mode: ratio consensus, flow updating and set flooding."""
 
 from __future__ import annotations
 
@@ -24,25 +24,24 @@ from vicinal.node.protocol.in_rounds import newest, throughout
 if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, Protocol
 
-# N and D, as surveyed.
+# The number of agents and the diameter, from discovery.
 Size = tuple[int, int]
 
 
 def consensus_freely(part: AgentConfig, resume: Any = None) -> Protocol:
-    """Learn what the run's primitive gives from everybody's private values, with no barrier between agents.
+    """Return the asynchronous protocol for the primitive that the public rules select.
 
-    The contract is that of ``vicinal.node.consensus.run``. The survey and the stopping rule keep
-    rounds; what is between them runs freely. Set flooding ends by counters once everybody holds N values, so
-    it is exact and the same bits as in rounds.
+    The rules are those of ``vicinal.node.consensus.run``. Discovery and the stopping rule use rounds, but the
+    primitive does not wait for neighbours. Set flooding stops by counters once every agent holds N values, so
+    its result is bit-identical to that of rounds mode.
 
     Args:
-        part: what this agent knows.
-        resume: a snapshot taken once the survey was over, or None.
+        part: the agent's configuration.
+        resume: a snapshot taken after discovery, or None.
     Returns:
-        (as a generator) ``ConsensusAgentResult``; its ``rounds`` are this agent's ticks of the primitive.
+        A generator that returns a ``ConsensusAgentResult``, whose ``rounds`` are this agent's ticks.
     Raises:
-        ValueError: for a primitive that is not right in free mode, or as
-        ``vicinal.node.consensus.run``.
+        ValueError: if the primitive needs rounds, or if the rules are invalid.
     """
     primitive, values = primitive_of(part)
     if primitive not in FREE:

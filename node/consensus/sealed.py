@@ -1,4 +1,4 @@
-"""Sealed messages: everybody is bound to a value before anybody else's can be read."""
+"""Commit and reveal: every agent commits to a value before it can read any other agent's value."""
 
 from __future__ import annotations
 
@@ -18,18 +18,18 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.routes import Routes
 
 Record = tuple[Any, ...]
-Held = dict[str, Record]  # by its text
+Held = dict[str, Record]  # keyed by the record's repr
 Records = dict[AgentId, Held]
 DIGEST = hashlib.sha256().digest_size
 
 
 @dataclass(frozen=True, slots=True)
 class RevealedValues:
-    """What came out of the seals, the same at every agent.
+    """The result of a commit-and-reveal exchange, identical at all honest agents.
 
     Attributes:
-        values: agent -> its value; ids ascending. Without those in ``broken``.
-        broken: agent -> what it did instead of committing to a value and opening it, in words.
+        values: each agent's value, in order of id, except for the agents in ``broken``.
+        broken: a description of the fault of each agent that did not commit and reveal correctly.
     """
 
     values: Mapping[AgentId, Any]
@@ -45,33 +45,32 @@ def sealed(
     context: str,
     accepts: Callable[[Any], bool] | None = None,
 ) -> Generator[Say, Heard, RevealedValues]:
-    """Commit to a value, hold everybody's commitment, then open, and learn all values.
+    """Commit to a value, collect all commitments, then reveal the value and collect all values.
 
-    First the SHA-256 of id, context, nonce and value is flooded, then nonce and value. The nonce follows from
-    secret, context and value, so a new life of this agent that replays its log says the same again, and no
-    nonce that is known from another exchange opens this one. The id in the hash makes a commitment that is
-    copied from somebody else worthless.
+    The first phase floods the SHA-256 of id, context, nonce and value. The second floods nonce and value. The
+    nonce is derived from secret, context and value, so a restarted agent that replays its log sends the same
+    messages, and nonces from other exchanges are useless. The id in the hash defeats copied commitments.
 
-    Guarantee, on every strongly connected graph: all leave in the same round, after 2 ``rounds`` of them;
-    nobody says a value before everybody is bound to its own; all honest agents end with the same ``RevealedValues``,
-    bit for bit. An agent is believed about itself in the first round of each half only, so second thoughts
-    come too late. One that tells neighbours different things is named by all if ``rounds`` is more than the
-    diameter of the graph without it (N - 1 is, if that is connected). What others have said must be handed on
-    as it was heard: records carry no signatures.
+    Guarantee, on a strongly connected graph: all agents return after 2 ``rounds`` rounds, no value is sent
+    before all have committed, and all honest agents get bit-identical results. An agent's own record is
+    accepted only in the first round of each phase, so it cannot change its mind. An agent that sends
+    different records to different neighbours is identified by all if ``rounds`` exceeds the diameter of the
+    graph without it (N - 1 does, if that graph is connected). Records are not signed, so agents are trusted
+    to forward them unchanged.
 
-    Reports how many agents' commitments, and then values, it holds.
+    In each round, the protocol reports how many commitments or values it holds.
 
     Args:
-        me: the own id.
-        value: None, bool, int, float, str, bytes and tuples of them.
-        agents: all ids, as ``survey`` finds them.
-        rounds: the diameter or any larger number, the same at every agent.
-        secret: known to this agent alone; whoever guesses it can read the value too early.
-        context: of ``AgentConfig.context``, the same at every agent. Where a computation starts again it is another
-            one; two exchanges that share one would show who says the same in both.
-        accepts: whether somebody's value is well formed; one that is not is named in ``broken``.
+        me: this agent's id.
+        value: None, bool, int, float, str, bytes or a tuple of these.
+        agents: all ids, as found by ``survey``.
+        rounds: an upper bound on the diameter, the same at every agent.
+        secret: known only to this agent. An agent that guesses it can learn the value early.
+        context: from ``AgentConfig.context``, the same at every agent and different after a restart of the
+            computation. Reusing a context would show which agents repeat their value.
+        accepts: validates a revealed value. Agents with invalid values are listed in ``broken``.
     Raises:
-        TypeError: if the value is not of these types.
+        TypeError: if the value has an unsupported type.
     """
     own = _bound(me, value, secret, context)
     seals: Records = {}
@@ -86,11 +85,11 @@ def surveyed(
     context: str,
     accepts: Callable[[Any], bool] | None = None,
 ) -> Generator[Say, Heard, tuple[Routes, Generator[Say, Heard, RevealedValues]]]:
-    """``sealed`` for those who do not know one another yet: commitments travel with the survey.
+    """Run discovery and the commit phase of ``sealed`` in the same messages.
 
     Returns:
-        What the survey finds, and what is left to do: to open, in as many rounds as the diameter. All are
-        bound by then.
+        The routes, and the protocol for the reveal phase, which takes as many rounds as the diameter. All
+            agents have committed by then.
     """
     own, seals = _bound(me, value, secret, context), dict[AgentId, Held]()
     routes: Routes = yield from together(
@@ -101,7 +100,7 @@ def surveyed(
 
 @dataclass(frozen=True, slots=True)
 class _CommittedAgent:
-    """An agent that has made up its mind."""
+    """An agent's chosen value and the nonce that opens its commitment."""
 
     me: AgentId
     value: Any
@@ -110,7 +109,7 @@ class _CommittedAgent:
 
     @property
     def record(self) -> Record:
-        """Its commitment."""
+        """The commitment, in the form in which it is flooded."""
         return (seal(self.me, self.context, self.nonce, self.value),)
 
     def opened(
@@ -120,7 +119,7 @@ class _CommittedAgent:
         rounds: int,
         accepts: Callable[[Any], bool] | None,
     ) -> Generator[Say, Heard, RevealedValues]:
-        """Open when all commitments are held, and see who keeps to its own."""
+        """Reveal the value, and verify every agent's value against its commitment."""
         openings: Records = {}
         yield from _flood(self.me, (self.nonce, self.value), openings, rounds, "opening")
         return _judged(self.context, agents, seals, openings, accepts)
@@ -156,18 +155,20 @@ def _judged(
 
 
 def seal(agent: AgentId, context: str, nonce: bytes, value: Any) -> bytes:
-    """The commitment of this agent to this value."""
+    """Return the hash that commits this agent to this value."""
     return hashlib.sha256(nonce + _text(agent, context, value)).digest()
 
 
 def _text(agent: AgentId, context: str, value: Any) -> bytes:
-    # repr of plain values tells 1 from 1.0 and True, and gives every float exactly.
+    # repr distinguishes 1, 1.0 and True, and represents every float exactly.
     return repr((context, agent, value)).encode()
 
 
 def drawn_secret(seed: int, agent: AgentId) -> str:
-    """The secret that an environment may tell an agent beside its utility: it follows from the scenario's
-    seed, which agents are not told, so a scenario that is loaded again is the same."""
+    """Derive an agent's secret from the scenario's seed, for use in its private input.
+
+    Agents do not know the seed. Loading the scenario again gives the same secrets.
+    """
     return hashlib.sha256(f"sealed/{seed}/{agent}".encode()).hexdigest()
 
 
@@ -195,7 +196,7 @@ def _fault(
 
 
 def _flood(me: AgentId, own: Record, held: Records, rounds: int, kind: str) -> Generator[Say, Heard, None]:
-    """``_spread`` for so many rounds."""
+    """Flood records with ``_spread`` for a fixed number of rounds."""
     spreading = _spread(me, own, held, kind)
     say = next(spreading)
     for _ in range(rounds):
@@ -204,10 +205,10 @@ def _flood(me: AgentId, own: Record, held: Records, rounds: int, kind: str) -> G
 
 
 def _spread(me: AgentId, own: Record, held: Records, kind: str) -> Generator[Say, Heard, None]:
-    """Collect every agent's record, and a second one of those that have said two; without end.
+    """Flood records indefinitely. A second record of an agent is kept as proof that it equivocated.
 
-    Said are ids and records one after the other, without a tuple for each: a message of thousands of values
-    is read twice as fast.
+    Messages are flat sequences of ids and fields. For thousands of values, this decodes twice as fast as
+    nested tuples.
     """
     width = 1 + len(own)
 

@@ -1,4 +1,4 @@
-"""Tree convergecast: exact sums, maxima and the largest values, by a tree that elects and builds itself."""
+"""Convergecast of exact sums, maxima and top values over a spanning tree that the agents elect."""
 
 from __future__ import annotations
 
@@ -15,10 +15,10 @@ if TYPE_CHECKING:
 
 
 Numbers = tuple[float, ...]
-Partial = tuple[Numbers, ...]  # per component: non-overlapping doubles whose exact sum is meant
-# Of all agents of a subtree: sums, maxima, the largest of each list, how many; its height and diameter.
+Partial = tuple[Numbers, ...]  # per coordinate, an exact sum stored as non-overlapping doubles
+# The aggregate of a subtree: sums, maxima, top values of each list, number of agents, height and diameter.
 Account = tuple[Partial, Numbers, Partial, int, int, int]
-# The account of the whole tree; the root's smallest child; the round at whose end all leave.
+# The root's broadcast: the aggregate of the whole tree, its smallest child, and the final round.
 Down = tuple[Account, str, int]
 Children = tuple[tuple[str, Account], ...]
 Snapshot = tuple[int, str, int, str, Account | None, Children, Down | None]
@@ -32,12 +32,12 @@ _LONG = 2**62
 
 @dataclass(frozen=True, slots=True)
 class SubtreeSummary:
-    """What an agent knows of all agents that it reaches through one neighbour on the tree.
+    """The aggregate of all agents that are reached through one tree neighbour.
 
     Attributes:
-        total: their sums, correctly rounded.
-        largest: those of the largest values of all agents that are theirs, descending, one list each.
-        agents: how many they are.
+        total: their correctly rounded sums.
+        largest: their contributions to each list of top values, in descending order.
+        agents: their number.
     """
 
     total: Numbers
@@ -47,23 +47,23 @@ class SubtreeSummary:
 
 @dataclass(frozen=True, slots=True)
 class ConvergecastResult:
-    """What an agent knows after a convergecast. All but the last six attributes are equal at every agent.
+    """One agent's result of a convergecast. The attributes up to ``rounds`` are equal at all agents.
 
     Attributes:
-        total: the sums, correctly rounded.
-        maxima: the maxima.
-        largest: the ``most`` largest values of each list, descending, fewer if there are fewer agents.
-        agents: N.
-        depth: of the tree: the largest distance to the root.
-        diameter: of the tree: the largest distance between two agents along it.
-        root: the smallest id of all.
+        total: the correctly rounded sums.
+        maxima: the maximum of each coordinate.
+        largest: up to ``most`` top values of each list, in descending order.
+        agents: the number of agents.
+        depth: the largest distance from the root.
+        diameter: the largest distance between two agents along the tree.
+        root: the smallest id.
         first: the root's smallest child; "" if the root is alone.
-        rounds: how many it took.
+        rounds: the number of rounds taken.
         parent: the neighbour towards the root; None at the root.
-        children: the neighbours whose parent is this agent, ascending.
-        hops: distance to the root.
-        height: of the subtree below this agent; 0 at a leaf.
-        behind: neighbour on the tree -> all that is behind it; ids ascending.
+        children: the neighbours whose parent is this agent, in order of id.
+        hops: this agent's distance from the root.
+        height: the height of this agent's subtree; 0 at a leaf.
+        behind: for each tree neighbour in order of id, the aggregate of the agents reached through it.
     """
 
     total: Numbers
@@ -82,14 +82,14 @@ class ConvergecastResult:
     behind: Mapping[AgentId, SubtreeSummary]
 
     def pack(self) -> tuple[Any, ...]:
-        """As plain values; ``unpack`` is the inverse."""
+        """Return the result as plain values, for snapshots."""
         values = [getattr(self, f.name) for f in fields(self)]
         behind = tuple((j, one.total, one.largest, one.agents) for j, one in self.behind.items())
         return (*values[:-1], behind)
 
     @classmethod
     def unpack(cls, values: tuple[Any, ...]) -> ConvergecastResult:
-        """Inverse of ``pack``."""
+        """Rebuild a result from the output of ``pack``."""
         *plain, behind = values
         return cls(*plain, {j: SubtreeSummary(*one) for j, *one in behind})  # type: ignore[call-arg]
 
@@ -97,7 +97,7 @@ class ConvergecastResult:
 def tree_sum(
     me: AgentId, values: Sequence[float], resume: Snapshot | None = None
 ) -> Generator[Say, Heard, ConvergecastResult]:
-    """Sum every component over all agents, exactly: ``convergecast`` of nothing but sums."""
+    """Sum each coordinate exactly over all agents, using ``convergecast``."""
     return convergecast(me, values, resume=resume)
 
 
@@ -109,28 +109,26 @@ def convergecast(
     most: int = 1,
     resume: Snapshot | None = None,
 ) -> Generator[Say, Heard, ConvergecastResult]:
-    """Gather sums, maxima and largest values over all agents; the root is whoever has the smallest id.
+    """Aggregate sums, maxima and top values over a tree rooted at the smallest id.
 
-    Section 2.3, election and aggregation in one wave. Every agent says (root, hops, parent, account of its
-    subtree, down). It follows the neighbour with the smallest root, then the fewest hops, then the smallest
-    id, and drops its account when it turns. The account of its subtree is ready when every neighbour but
-    the parent names the same root and either names another parent or names this agent and has its own
-    ready; the parent must name the root, too. The smallest id's wave reaches everybody by shortest paths at
-    once, and only that root ever becomes ready as one. In its round k it sends down the totals and the
-    end, k + height. The tree's diameter comes with the accounts: the two deepest branches of some agent.
+    Election and aggregation happen together. Each agent broadcasts (root, hops, parent, subtree aggregate,
+    root's broadcast). Its parent is the neighbour with the smallest root, then the fewest hops, then the
+    smallest id, and it discards its aggregate when that choice changes. The aggregate is ready when all
+    neighbours name the same root and all children have sent theirs. The smallest id spreads along shortest
+    paths, and no other root ever becomes ready. When that happens in round k, the root sends down the totals
+    and the final round, k + height. The tree's diameter is computed from each agent's two deepest branches.
 
-    Guarantee, in rounds mode on a connected undirected graph: all agents return the same bits, sums being
-    those of ``math.fsum`` over all values, whatever the graph and the order; all leave at the end of the
-    same round, 3 to 3 height + 1 of them in all. Needs no bound on the diameter. An agent's work and
-    memory do not grow with the number of agents. Parents see the accounts of subtrees. If an agent goes,
-    open a new epoch.
+    Guarantee, in rounds mode on a connected undirected graph: results are bit-identical at all agents, and
+    sums equal ``math.fsum`` of all values. All agents return in the same round, after 3 to 3 height + 1
+    rounds. No bound on the diameter is needed, and an agent's work and memory do not grow with the number of
+    agents. Parents see the aggregates of subtrees. If an agent leaves, start a new epoch.
 
     Args:
-        me: the own id.
-        sums: this agent's numbers to be added, each at most 2^1000 in size; as many as every other agent's.
-        maxima: likewise, to be maximised. A minimum is a negated maximum, and "all of us" a minimum of 0/1.
-        largest: likewise; of each the ``most`` largest are found.
-        most: >= 1, the same at every agent.
+        me: this agent's id.
+        sums: numbers to add, equally many at every agent and at most 2^1000 in magnitude.
+        maxima: numbers to maximise, with the same limits. Negate for a minimum; use 0 and 1 for booleans.
+        largest: numbers for which the ``most`` top values are found, with the same limits.
+        most: at least 1, the same at every agent.
         resume: a snapshot, or None.
     Raises:
         ValueError: for a number that is too large or not finite.
@@ -140,7 +138,7 @@ def convergecast(
             f"only finite numbers up to 2^1000 can be gathered, got {(*sums, *maxima, *largest)}"
         )
     accepts = _accepts(len(sums), len(maxima), len(largest), most)
-    # No -0.0, which equals 0.0 but has other bits.
+    # Turn -0.0 into 0.0, so that results are bit-identical.
     own: Account = (
         tuple((float(v),) if v else () for v in sums),
         tuple(float(v) + 0.0 for v in maxima),
@@ -164,11 +162,11 @@ def convergecast(
             kind="tree",
             accepts=accepts,
             snapshot=(round_, root, hops, parent, ready, children, down),
-            # Until all leave only what the neighbours say can change anything.
+            # Until the final round, the state changes only if a neighbour's message changes.
             steady=down[2] - round_ - 1 if down is not None and ready is not None else _LONG,
         )
         round_ += 1 + heard.skipped
-        if down is None and heard.said != said:  # what was heard before changes nothing
+        if down is None and heard.said != said:  # repeated messages change nothing
             said = heard.said
             best = min([(r, h + 1, j) for j, (r, h, *_) in said.items()], default=(root, hops, parent))
             if best < (root, hops, parent):
@@ -189,7 +187,7 @@ def convergecast(
 def _account(
     me: AgentId, root: AgentId, parent: AgentId, own: Account, said: Mapping[AgentId, Any], most: int
 ) -> tuple[Account | None, Children]:
-    """The account of the subtree, and the children's, if all of it is there."""
+    """Return the aggregates of the subtree and of the children, or (None, ()) if any is missing."""
     children = []
     for j, (their_root, _, their_parent, account, _) in said.items():
         if their_root != root:
@@ -226,7 +224,7 @@ def _gathered(
     (sums, maxima, largest, agents, depth, diameter), first, _ = down
     behind = {j: SubtreeSummary(_rounded(theirs[0]), theirs[2], theirs[3]) for j, theirs in children}
     if parent != me:
-        # The difference of exact sums: rounded totals would leave nothing of a small rest beside a large own.
+        # Subtract exact sums. With rounded totals, a large subtree would swamp a small remainder.
         rest = tuple(whole + tuple(-v for v in own) for whole, own in zip(sums, account[0], strict=True))
         behind[parent] = SubtreeSummary(
             _rounded(rest), tuple(map(_without, largest, account[2])), agents - account[3]
@@ -250,11 +248,11 @@ def _gathered(
 
 
 def _rounded(sums: Partial) -> Numbers:
-    return tuple(math.fsum(column) + 0.0 for column in sums)  # no -0.0
+    return tuple(math.fsum(column) + 0.0 for column in sums)  # adding 0.0 avoids a negative zero
 
 
 def _without(whole: Numbers, own: Numbers) -> Numbers:
-    """The values of a descending list that are left without those of another one."""
+    """Remove the values of ``own`` from the descending list ``whole``."""
     left = list(whole)
     for v in own:
         if v in left:
@@ -263,7 +261,7 @@ def _without(whole: Numbers, own: Numbers) -> Numbers:
 
 
 def exactly(first: Numbers, second: Numbers) -> Numbers:
-    """Non-overlapping doubles, ascending in size, whose exact sum is that of all the given ones.
+    """Return the exact sum of both tuples as non-overlapping doubles of increasing magnitude.
 
     Shewchuk's grow-expansion, as ``math.fsum`` keeps its partial sums; no rounding takes place.
     """
@@ -283,7 +281,7 @@ def exactly(first: Numbers, second: Numbers) -> Numbers:
     return tuple(partials)
 
 
-@lru_cache(maxsize=64)  # all agents of a process share it
+@lru_cache(maxsize=64)  # all agents in a process share one validator
 def _accepts(sums: int, maxima: int, largest: int, most: int) -> Accepts:
     partials, ranked = many(many(REAL, 0, _MOST), sums, sums), many(many(REAL, 1, most), largest, largest)
     account = row(partials, reals(maxima), ranked, COUNT, COUNT, COUNT)

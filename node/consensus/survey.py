@@ -1,7 +1,7 @@
-"""The survey: who is there, how far, and through whom, learnt from neighbours alone.
+"""Discovery: learn all agents, their distances and the next hops from messages between neighbours.
 
-A distance vector in which every id is said exactly once by every agent, with an exact end that needs no
-bound on the diameter.
+This is a distance-vector protocol in which each agent sends each id exactly once. It terminates exactly,
+without a bound on the diameter.
 """
 
 from __future__ import annotations
@@ -15,28 +15,28 @@ if TYPE_CHECKING:
     from collections.abc import Generator
 
 
-# A neighbour that invents agents in each of its words must not fill the memory. Nobody has a network of so
-# many: it would need as many processes or, in one, tens of gigabytes.
+# This limit stops a neighbour from filling the memory with invented ids. A real network of this size would
+# need as many processes, or tens of gigabytes in a single one.
 MOST_AGENTS = 1 << 20
-_NEWS = row(IDS, integer(0, 2**64))  # who has been heard of; the largest distance
+_NEWS = row(IDS, integer(0, 2**64))  # newly seen ids, and the largest known eccentricity
 
 
 def survey(me: AgentId) -> Generator[Say, Heard, Routes]:
-    """Find all agents, the distances to them, the next hops towards them, and the diameter.
+    """Find all agents, the distances and next hops to them, and the diameter.
 
-    In round k (from 1) everybody says the ids it first heard in round k-1, so an id said by a neighbour in
-    round k is k-1 hops from that neighbour. The levels of a breadth-first search have no gaps: the first
-    round without a new id completes the list, and the round before gives the own eccentricity. The largest
-    eccentricity M known so far is flooded along; whoever knows its own leaves at the end of round 2M + 2.
+    In round k (from 1), each agent sends the ids that it first received in round k - 1, which are k - 1 hops
+    away. Breadth-first levels have no gaps, so the first round without a new id completes the list and gives
+    the agent's eccentricity. The largest known eccentricity M is flooded too. An agent that knows its own
+    returns after round 2M + 2.
 
-    Guarantee, on every strongly connected graph: exact, and all agents leave at the end of round 2D + 2.
-    For let agent i hold M < D, M at least its own eccentricity. Eccentricities grow by at most one from an
-    agent to one that listens to it, so somewhere on a path from i to the agent of eccentricity D there is
-    an r of eccentricity M + 1. It knows so at the end of round M + 2, and i hears of it d(i,r) <= M rounds
-    later: in time not to leave.
+    Guarantee, on a strongly connected graph: the result is exact, and all agents return after round 2D + 2.
+    Proof: suppose that agent i holds M < D, with M at least its own eccentricity. Eccentricity grows by at
+    most one from a sender to a receiver, so some agent r on a path from i to an agent of eccentricity D has
+    eccentricity M + 1. Agent r knows this after round M + 2, and i learns it d(i,r) <= M rounds later, before
+    it would return.
 
     Raises:
-        ValueError: if more than MOST_AGENTS are told of, naming the neighbour that told most in that round.
+        ValueError: if more than MOST_AGENTS are reported, naming the neighbour that sent most in that round.
     """
     distance, hop = {me: 0}, {me: me}
     echo = 0

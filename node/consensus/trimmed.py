@@ -1,4 +1,4 @@
-"""Trimmed averaging (W-MSR): agreement inside the honest range although some agents lie."""
+"""Trimmed averaging (W-MSR): agreement within the range of honest inputs despite Byzantine agents."""
 
 from __future__ import annotations
 
@@ -19,27 +19,27 @@ _DEGREE = row(COUNT, ID)
 
 
 class NotRobust(AgentError):
-    """The graph cannot bear as many liars as the run file declares; the text names the cut."""
+    """The graph cannot tolerate the declared number of Byzantine agents. The message names a cut."""
 
 
 def degree_condition(
     me: AgentId, neighbours: Sequence[AgentId], liars: int, rounds: int
 ) -> Generator[Say, Heard, None]:
-    """Make sure that everybody has at least ``2 f + 1`` neighbours.
+    """Verify that every agent has at least ``2 f + 1`` neighbours.
 
-    Section 8. Necessary for the (2f+1)-robustness that trimmed averaging needs: an agent with fewer and all
-    others together form a cut across which too little is heard (see ``vicinal.node.consensus.robustness``).
+    This is necessary for the (2f+1)-robustness of trimmed averaging, because an agent with fewer neighbours
+    forms a cut with all the others (see ``vicinal.node.consensus.robustness``).
 
-    Guarantee: with ``rounds`` at least the diameter, all agents leave in the same round, and either all or
-    none of them raise. Degrees are believed as they are said; the runner's check of the graph is not.
+    Guarantee: if ``rounds`` is at least the diameter, all agents finish in the same round, and either all or
+    none raise. Reported degrees are trusted. The runner's check of the graph does not depend on them.
 
     Args:
-        me: the own id.
-        neighbours: whom it hears.
-        liars: f >= 0, the same at every agent.
-        rounds: the diameter or any larger number, the same at every agent.
+        me: this agent's id.
+        neighbours: this agent's in-neighbours.
+        liars: the number f >= 0 of Byzantine agents to tolerate, the same at every agent.
+        rounds: an upper bound on the diameter, the same at every agent.
     Raises:
-        NotRobust: at every agent in the same round, naming the agent of smallest degree, the first by id.
+        NotRobust: naming the agent of smallest degree, with ties broken by id.
     """
     least = (len(neighbours), me)
     for _ in range(rounds):
@@ -62,21 +62,21 @@ def trimmed(
     facts: Mapping[str, float] | None = None,
     resume: Snapshot | None = None,
 ) -> Generator[Say, Heard, AverageResult]:
-    """Drop up to ``f`` heard values above and up to ``f`` below the own one; average the rest with it.
+    """Average with the neighbours, ignoring up to ``f`` values above and ``f`` below this agent's value.
 
-    Section 8. Guarantee, in rounds mode, if the graph is (2f+1)-robust and at most ``f`` agents lie, to each
-    neighbour as they please: every honest estimate lies between the smallest and the largest honest input,
-    in every round, and all of them converge to one value. That value is *not* the mean. The bounds hold on
-    every graph on which no agent hears more than ``f`` liars; agreement needs the robustness.
+    Guarantee, in rounds mode on a (2f+1)-robust graph with at most ``f`` Byzantine agents: honest estimates
+    always stay within the range of the honest inputs, and converge to a common value. That value is *not* the
+    mean. The range holds on any graph where no agent has more than ``f`` Byzantine in-neighbours; only
+    agreement needs robustness. A Byzantine agent may send different values to different neighbours.
 
-    A liar can hold up or hurry counters and windows; where liars are expected, leave after ``max_rounds``.
+    It could also delay or trigger the ``counters`` and ``windows`` rules, so stop by ``max_rounds`` instead.
 
     Args:
-        x: this agent's input, finite.
-        liars: f >= 0, the same at every agent.
-        tolerance: report whether all kept values lie within it of mine, instead of the estimate.
-        max_rounds: leave after so many rounds, the same number at every agent.
-        facts: to record with the first round.
+        x: this agent's finite input.
+        liars: the number f >= 0 of Byzantine agents to tolerate, the same at every agent.
+        tolerance: if set, report whether all kept values are this close, instead of the estimate.
+        max_rounds: the round limit, the same at every agent.
+        facts: measurements to record with the first round.
         resume: a snapshot, or None.
     Raises:
         ValueError: if ``x`` is not finite or ``liars`` is negative.
@@ -96,10 +96,9 @@ def trimmed(
         kept = trim(now, heard.said.values(), liars)
         residual = max((abs(other - now) for other in kept), default=0.0)
         quiet = tolerance is not None and residual <= tolerance
-        # A mean computed in floating point may leave the range of its terms by a rounding; the range is
-        # what is promised.
+        # Rounding can move a mean outside the range of its terms. Clamp it, because the range is guaranteed.
         lowest, highest = min([now, *kept]), max([now, *kept])
-        # Each term divided first: the sum of liars' huge values must not overflow.
+        # Divide before adding, so that huge Byzantine values cannot overflow the sum.
         mean = math.fsum(term / (1 + len(kept)) for term in (now, *kept))
         now = min(max(mean, lowest), highest)
         rounds += 1
@@ -108,10 +107,7 @@ def trimmed(
 
 
 def trim(own: float, heard: Iterable[float], liars: int) -> list[float]:
-    """The values that survive: without the ``liars`` largest above and smallest below the own one.
-
-    If fewer than ``liars`` lie above (below), all of those are dropped. Ascending.
-    """
+    """Sort the received values and drop up to ``liars`` extreme ones on each side of ``own``."""
     values = sorted(heard)
     low = min(liars, sum(value < own for value in values))
     high = min(liars, sum(value > own for value in values))

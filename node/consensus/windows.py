@@ -16,21 +16,20 @@ Snapshot = tuple[int, Pair | None, bool]
 
 
 def windows(diameter: int, tolerance: float, resume: Snapshot | None = None) -> Generator[Say, Heard, None]:
-    """Side protocol that tells when all agents' estimates lie within ``tolerance`` of one another.
+    """Detect when all estimates are within ``tolerance`` of each other. Run this with ``together``.
 
-    Section 4.2. Rounds are cut into windows of D. At the start of one every agent takes the estimate that
-    its main protocol reports; the largest and the smallest are flooded, and at the end all agents hold the
-    same pair. An agent without an estimate (its report is not a finite number) vetoes the window: an empty
-    pair, which wins over every other, goes out in place of (inf, -inf), for infinities do not travel.
+    Rounds are grouped into windows of D. At the start of a window, each agent takes the estimate that its
+    main protocol reports. The maximum and minimum are flooded, so all agents hold the same pair at the end.
+    An agent without a finite estimate vetoes the window. It sends an empty tuple, which overrides every pair,
+    because messages cannot carry (inf, -inf).
 
-    Guarantee: the report turns from None to True in the same round at all agents, the last one of a window;
-    at the start of that window the largest and the smallest estimate of all agents were no further apart
-    than the tolerance; it comes within 2D rounds after the first round from which on that always holds.
+    Guarantee: the report changes from None to True at all agents in the last round of a window at whose start
+    the spread was within the tolerance. This happens within 2D rounds after the spread stays that small.
 
     Args:
-        diameter: D or any larger number, the same at every agent. Where neighbours may be lost on the way: of
-            whatever is left, for which N - 1 is enough.
-        tolerance: >= 0, the same at every agent; below the rounding of the estimates it never holds.
+        diameter: an upper bound on the diameter D, the same at every agent. If agents may leave, it must also
+            hold for the remaining graph; N - 1 always does.
+        tolerance: >= 0, the same at every agent. A tolerance below rounding error is never met.
         resume: a snapshot, or None.
     Raises:
         ValueError: if the tolerance is negative or not finite.
@@ -60,7 +59,7 @@ def windows(diameter: int, tolerance: float, resume: Snapshot | None = None) -> 
 
 
 def accepts(body: object, src: AgentId) -> bool:
-    """Whether a body is what this protocol says."""
+    """Return whether a message body is a veto or a valid pair (maximum, minimum)."""
     return type(body) is tuple and (
         body == ()
         or (len(body) == 2 and type(body[0]) is float and type(body[1]) is float and body[0] >= body[1])
