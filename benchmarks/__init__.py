@@ -1,1 +1,1 @@
-"""What things cost. Figures and commands are in benchmarks/README.md; nothing here runs in the tests."""
+"""Performance benchmarks. The results and commands are in benchmarks/README.md."""

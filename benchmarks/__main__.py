@@ -1,6 +1,6 @@
-"""All figures of benchmarks/README.md in one go: ``python -m benchmarks [--repeats K]``.
+"""Measure the main figures of benchmarks/README.md: ``python -m benchmarks [--repeats K]``.
 
-Compared settings run interleaved, so that a machine whose speed drifts treats them alike; medians count.
+Compared settings are interleaved, so that drift in machine speed affects them equally. Medians are reported.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ COLUMNS = ("rounds_per_second", "agent_us_per_message", "broker_us_per_message",
 
 
 def exchange(repeats: int) -> None:
-    """Neighbour exchange, every cell."""
+    """Measure neighbour exchange for every configuration in ``CELLS``."""
     runs: dict[str, list[dict[str, float]]] = {name: [] for name in CELLS}
     for _ in range(repeats):
         for name, cell in CELLS.items():
@@ -46,7 +46,7 @@ def exchange(repeats: int) -> None:
 
 
 def main_job(repeats: int) -> None:
-    """The main job over the embedded broker, one process per agent."""
+    """Time the two 31-agent allocation scenarios over the embedded broker, with one process per agent."""
     for name in ("binary-tree-31", "erdos-renyi-31"):
         seconds, first = [], []
         for _ in range(repeats):
@@ -63,7 +63,7 @@ def main_job(repeats: int) -> None:
 
 
 def start_up(repeats: int) -> None:
-    """How long the command line takes to answer."""
+    """Measure the start-up time of the command line."""
     script = str(Path(sys.executable).with_name("vicinal"))
     times = []
     for _ in range(repeats):
@@ -76,7 +76,7 @@ def start_up(repeats: int) -> None:
 
 
 def _demo(script: str) -> tuple[float, float, float]:
-    """Seconds from Enter to the first line, until all 31 have completed a round, and to the verdict."""
+    """Return the seconds until the first output line, the first complete round and the verdict."""
     with tempfile.TemporaryDirectory() as directory:
         out, began = Path(directory) / "run", time.monotonic()
         command = [script, "run", "summary-tree-31", "--json", "--out", out]
@@ -89,7 +89,7 @@ def _demo(script: str) -> tuple[float, float, float]:
 
 
 def main() -> None:
-    """Measure and print."""
+    """Run the benchmarks and print the results."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--repeats", type=int, default=5)
     parser.add_argument("--peers", action="store_true", help="the table beside other frameworks alone")

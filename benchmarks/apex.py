@@ -1,5 +1,4 @@
-"""Decisions per second of 31 voters over a real broker, beside the rounds of plain neighbour exchange on that
-tree.
+"""Measure decisions per second for 31 voters over a broker, compared with plain neighbour exchange.
 
 python -m benchmarks.apex [--rounds R] [--repeats K]
 """
@@ -24,10 +23,11 @@ EXCHANGED = "benchmarks.exchange:exchange"
 
 
 def measure(rounds: int, lag: int | None) -> tuple[float, float]:
-    """Rounds of messages a second, and CPU microseconds a message, broker included.
+    """Return message rounds per second, and CPU microseconds per message including the broker.
 
     Args:
-        rounds: of messages, about. lag: of the vote; None: exchange.
+        rounds: the approximate number of message rounds.
+        lag: the voting lag, or None to measure plain exchange.
     """
     loaded = load_scenario(
         SCENARIO, ["record.every=0", f"mechanism.rounds={rounds}", f"mechanism.lag={lag or 1}"]
@@ -48,12 +48,12 @@ def measure(rounds: int, lag: int | None) -> tuple[float, float]:
 
 
 def main() -> None:
-    """Measure in turn, and print medians."""
+    """Alternate both measurements and print the medians."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--rounds", type=int, default=1500)
     parser.add_argument("--repeats", type=int, default=3)
     chosen = parser.parse_args()
-    # A tree of depth 4: with a lag of 8 there is a decision in every round of messages.
+    # The tree has depth 4, so a lag of 8 gives one decision per message round.
     runs = [(measure(chosen.rounds, None), measure(chosen.rounds, 8)) for _ in range(chosen.repeats)]
     exchange, vote = ([statistics.median(one[k][m] for one in runs) for m in (0, 1)] for k in (0, 1))
     print(

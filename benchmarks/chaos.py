@@ -1,11 +1,12 @@
-"""What real faults do: 31 processes, a real broker, signals and a proxy.
+"""Measure the effect of real faults on 31 processes and a broker, using signals and a proxy.
 
-python -m benchmarks.chaos --what kill10|killall|broker|loss|flood|amnesia|partition|down|all [--repeats K]
+    python -m benchmarks.chaos --what kill10|killall|broker|loss|flood|amnesia|partition|down|all
+        [--repeats K]
 
-Every repetition is compared with an undisturbed run, most with one in virtual time: allocation, taxes, prices
-and rounds have to be equal to the last bit. One line of JSON a repetition, and one that sums up and says
-which goals were reached. Exit code 1 if any repetition came to another result, 3 if all were right but a goal
-of time or memory was missed. Faults are spread over the time that an undisturbed run takes on this machine.
+Allocation, taxes, prices and rounds must be bit-identical to those of a run without faults, usually in
+virtual time. Faults are spread over the duration of a normal run on this machine. The output is one JSON line
+per repetition and a summary. The exit code is 1 if a result differed, and 3 if only a time or memory goal was
+missed.
 """
 
 from __future__ import annotations
@@ -39,7 +40,7 @@ from vicinal.runner.launch import faults, launch
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-# what -> the figure of a repetition -> the most it may be
+# experiment -> measurement -> its upper limit
 GOALS: dict[str, dict[str, float]] = {
     "kill10": {},
     "killall": {},
@@ -53,7 +54,7 @@ GOALS: dict[str, dict[str, float]] = {
 
 
 async def kill(number: int, durable: str, k: int) -> dict[str, Any]:
-    """SIGKILL: some agents at random times, or all of them at once."""
+    """Send SIGKILL to some agents at random times, or to all agents at once."""
 
     async def attempt(observer: Observer, until: float) -> dict[str, Any]:
         rng = random.Random(k)
@@ -75,7 +76,7 @@ async def kill(number: int, durable: str, k: int) -> dict[str, Any]:
 
 
 async def kill_broker(k: int) -> dict[str, Any]:
-    """kill -9 of the broker three times, once with its store deleted."""
+    """Kill the broker three times, and delete its store on one of them."""
 
     async def attempt(observer: Observer, until: float) -> dict[str, Any]:
         rng = random.Random(k)
@@ -108,7 +109,7 @@ async def kill_broker(k: int) -> dict[str, Any]:
 
 
 async def lose(loss: float, both_ways: bool, k: int) -> dict[str, Any]:
-    """PUBLISH packets dropped by the proxy, against a run through the proxy without."""
+    """Compare a run in which the proxy drops PUBLISH packets with a lossless run through the proxy."""
     still = await play(ignore, ignore, "faults.loss=1e-12", f"faults.seed={k}")
     counts: dict[str, int] = {}
     real = faults.LinkFaultModel.__init__
@@ -141,12 +142,12 @@ async def lose(loss: float, both_ways: bool, k: int) -> dict[str, Any]:
 
 
 def _playing(result: Any) -> float:
-    """Seconds from the first round to the last."""
+    """Return the seconds from the first round to the end of the run."""
     return float(result.seconds - (result.first_round_seconds or 0.0))
 
 
 async def repetition(what: str, chosen: argparse.Namespace, k: int) -> dict[str, Any]:
-    """The k-th repetition of what was chosen."""
+    """Run repetition k of an experiment."""
     match what:
         case "kill10":
             return await kill(10, chosen.durable, k)
@@ -167,13 +168,13 @@ async def repetition(what: str, chosen: argparse.Namespace, k: int) -> dict[str,
 
 
 def figures(done: list[dict[str, Any]], name: str) -> list[float]:
-    """All values of a figure; a repetition may have several, or none."""
+    """Collect all values of a measurement. A repetition may have several, or none."""
     values = [each[name] for each in done if each.get(name) is not None]
     return [x for value in values for x in (value if isinstance(value, list) else [value])]
 
 
 def repeat(what: str, chosen: argparse.Namespace, say: Callable[[str], None]) -> tuple[bool, bool]:
-    """Repeat, print, sum up; whether every result was right, and whether every goal was reached."""
+    """Repeat and print an experiment. Return whether all results were right and all goals were met."""
     done: list[dict[str, Any]] = []
     for k in range(chosen.repeats):
         try:
@@ -197,7 +198,7 @@ def repeat(what: str, chosen: argparse.Namespace, say: Callable[[str], None]) ->
 
 
 def main() -> int:
-    """Measure what was chosen."""
+    """Run the selected experiments and return the exit code."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--what", choices=(*GOALS, "all"), required=True)
     parser.add_argument("--repeats", type=int, default=3)

@@ -1,16 +1,15 @@
-"""Rounds of every consensus primitive against the specified ones: same graphs, same inputs, median.
+"""Compare the median rounds of each consensus primitive with reference values.
 
-python -m benchmarks.consensus_rounds [--graphs tree ...] [--primitives ratio ...] [--draws R] [--quick]
+    python -m benchmarks.consensus_rounds [--graphs tree ...] [--primitives ratio ...] [--draws R] [--quick]
 
-Absolute tolerance 1e-9, synchronous ticks, independent loss per directed link and tick. An average has
-converged at the first tick after which every estimate is within the tolerance of the exact mean; a minimum
-once everybody holds it. An estimate of flow updating is the agent's own one, its input less its flows; the
-average with the neighbours' that it says next is nearer, and on dense graphs ten per cent sooner.
+Ticks are synchronous, and losses are independent per directed link and tick. An average has converged once
+all estimates are within 1e-9 of the mean, and a minimum once all agents hold it. For flow updating, the
+estimate is the agent's input minus its flows. The neighbourhood average that it sends is more accurate, and
+converges 10 % sooner on dense graphs.
 
-The specified figures are medians over the inputs ``numpy.random.default_rng(seed).uniform(0, 1, N)`` of as
-many seeds from 0 as ``SEEDS`` says: with these, what is not left to chance agrees to the round. Which
-messages were lost in them is not known. So where messages get lost the generators' median stands beside the
-interval in which 95 of 100 medians lie, over fresh draws of losses, by ``benchmarks.vectorised``.
+The reference values are medians over the inputs ``numpy.random.default_rng(seed).uniform(0, 1, N)`` for the
+first ``SEEDS`` seeds, so lossless runs match exactly. The reference's loss patterns are unknown. With loss,
+the output therefore adds the 95 % interval of the median over new patterns, from ``benchmarks.vectorised``.
 """
 
 from __future__ import annotations
@@ -42,7 +41,7 @@ TOLERANCE = 1e-9
 LIMIT = 60_000
 Hears = dict[str, list[str]]
 
-# primitive, graph -> loss in percent -> rounds (sections 2.1, 3.1, 3.2, 3.3)
+# The reference values: primitive -> graph -> loss in percent -> rounds.
 SPEC: dict[str, dict[str, dict[int, int]]] = {
     "minimum": {
         "tree": {0: 7, 30: 12, 70: 32},
@@ -77,12 +76,12 @@ SPEC: dict[str, dict[str, dict[int, int]]] = {
 }
 
 
-# graph -> how many seeds of inputs the specified medians are over
+# The number of input seeds behind the reference medians of each graph.
 SEEDS = {"tree": 10, "er": 10, "path": 10, "ring": 5, "grid": 3}
 
 
 def network(name: str) -> Hears:
-    """The graph by this name; agent -> whom it hears."""
+    """Return each agent's neighbours in the named graph."""
     match name:
         case "tree":
             graph = nx.full_rary_tree(2, 31)
@@ -101,13 +100,13 @@ def network(name: str) -> Hears:
 
 
 def inputs(hears: Hears, seed: int) -> dict[str, float]:
-    """Everybody's input, uniform on [0, 1]."""
+    """Sample each agent's input uniformly from [0, 1]."""
     drawn = np.random.default_rng(seed).uniform(0.0, 1.0, len(hears)).tolist()
     return dict(zip(sorted(hears), drawn, strict=True))
 
 
 def second_eigenvalue(hears: Hears) -> float:
-    """The second largest absolute eigenvalue of the Metropolis weights."""
+    """Return the second largest absolute eigenvalue of the Metropolis weights."""
     index = {agent: k for k, agent in enumerate(sorted(hears))}
     weights = np.zeros((len(index), len(index)))
     for i, neighbours in hears.items():
@@ -118,12 +117,12 @@ def second_eigenvalue(hears: Hears) -> float:
 
 
 def own_estimate(x: float, say: Say) -> float:
-    """Of flow updating: what the input and the flows come to, before the average with the neighbours'."""
+    """Return a flow-updating agent's input minus its flows, before it averages with its neighbours."""
     return x - math.fsum(flow for _, flow, _, _ in say.snapshot[3])
 
 
 def rounds_of(primitive: str, hears: Hears, x: dict[str, float], loss: float, seed: int) -> int:
-    """Rounds of the generators until everybody is right; the Metropolis round of degrees does not count."""
+    """Count the protocol's rounds until all agents converge, excluding Metropolis' exchange of degrees."""
     mean, least = math.fsum(x.values()) / len(x), min(x.values())
     name, *guess = primitive.split()
     rho = None
@@ -154,7 +153,7 @@ def rounds_of(primitive: str, hears: Hears, x: dict[str, float], loss: float, se
     behind = set(hears)
     while True:
         net.step()
-        # One that is not right yet is proof enough; everybody is looked at only when it is.
+        # Test only the agents that had not converged. Once they have, test all agents again.
         behind = {i for i in behind if not done(i)} or {i for i in hears if not done(i)}
         if not behind:
             return net.ticks - extra
@@ -165,7 +164,7 @@ def rounds_of(primitive: str, hears: Hears, x: dict[str, float], loss: float, se
 def rounds_by_numpy(
     primitive: str, hears: Hears, x: dict[str, float], loss: float, draws: int, draw: vectorised.Draw
 ) -> list[int]:
-    """The same by the other account, for every draw of losses; minimum, ratio and flow only."""
+    """Count the rounds per loss pattern with the NumPy implementation (minimum, ratio and flow only)."""
     wiring, mean = vectorised.Wiring(hears), math.fsum(x.values()) / len(x)
     values = np.array([x[i] for i in wiring.agents])
     if primitive == "minimum":
@@ -177,10 +176,10 @@ def rounds_by_numpy(
 
 
 def interval(primitive: str, graph: str, loss: float, draws: int) -> tuple[float, float, float]:
-    """The mean of the median over the inputs, and between what 95 of 100 such medians lie."""
+    """Return the mean and the 95 % interval, over loss patterns, of the median number of rounds."""
     hears, by_seed = network(graph), []
     for seed in range(SEEDS[graph]):
-        rng = np.random.default_rng([seed, 1])  # not the one of the inputs
+        rng = np.random.default_rng([seed, 1])  # independent of the inputs' generator
         draw = lambda count, rng=rng: rng.random((draws, count))  # noqa: E731
         by_seed.append(rounds_by_numpy(primitive, hears, inputs(hears, seed), loss, draws, draw))
     medians = np.median(by_seed, axis=0)
@@ -189,7 +188,7 @@ def interval(primitive: str, graph: str, loss: float, draws: int) -> tuple[float
 
 
 def exact_rounds(graph: str, seed: int) -> str:
-    """Rounds of what ends by itself, and whether it was right."""
+    """Return a line with the rounds of the exact primitives, and whether their results were correct."""
     hears = network(graph)
     x = inputs(hears, seed)
     found = lockstep.run({i: survey(i) for i in hears}, hears)
@@ -209,7 +208,7 @@ def exact_rounds(graph: str, seed: int) -> str:
 
 
 def cell(primitive: str, graph: str, percent: int, expected: int, draws: int, by_generators: bool) -> str:
-    """One row: specified, measured, what the draw of losses leaves open, and by which account."""
+    """Format one row: the reference rounds, the measured rounds and the interval over loss patterns."""
     hears, loss = network(graph), percent / 100
     ours: float | None = None
     row = f"{primitive:17}{graph:6}{percent:4}%{expected:8}"
@@ -230,7 +229,7 @@ def cell(primitive: str, graph: str, percent: int, expected: int, draws: int, by
 
 
 def main() -> None:
-    """Print specified rounds, ours, the deviation and what chance leaves open."""
+    """Print the table of reference and measured rounds."""
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--graphs", nargs="+", default=list(SEEDS), choices=list(SEEDS))
     parser.add_argument("--primitives", nargs="+", default=list(SPEC), choices=list(SPEC))
@@ -246,7 +245,7 @@ def main() -> None:
         for graph in chosen.graphs:
             for percent, expected in SPEC[primitive].get(graph, {}).items():
                 work = expected * sizes[graph]
-                # Averages vary little with the draw, and these cells are large.
+                # Use fewer loss patterns for expensive cases, since the rounds of averages vary little.
                 draws = chosen.draws if work < 1e6 else max(chosen.draws // 10, 1)
                 row = cell(primitive, graph, percent, expected, draws, work < 1e6 or not chosen.quick)
                 print(row, flush=True)

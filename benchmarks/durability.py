@@ -1,11 +1,11 @@
-"""What durability costs: rounds per second of neighbour exchange for ``durable`` none, snapshot and round.
+"""Measure the rounds per second of neighbour exchange for each value of ``recovery.durable``.
 
-python -m benchmarks.durability [--repeats K] [--graph tree|er] [--hosts H] [--connections agent|host]
+    python -m benchmarks.durability [--repeats K] [--graph tree|er] [--hosts H] [--connections agent|host]
 
-``none`` keeps nothing; ``snapshot`` has all that was heard on file before an agent speaks; ``round`` on
-the disk, by fdatasync. The settings run in turn, so that a machine whose speed drifts treats them alike;
-medians count, and ratios to ``none`` of the same repetition more than they. Stores are in the folder for
-temporary files (TMPDIR): on a memory file system a sync costs nothing, which is no measurement.
+``none`` stores nothing, ``snapshot`` writes all received messages before an agent sends, and ``round`` also
+calls fdatasync. The settings are interleaved to cancel drift in machine speed, so the ratios to ``none`` are
+more reliable than the medians. Stores are placed in TMPDIR, which must be on a real disk: a sync costs
+nothing on a memory file system.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ SETTINGS = ("none", "snapshot", "round")
 
 
 def sync_seconds(count: int = 200) -> float:
-    """How long this disk takes to acknowledge one small write, in the median."""
+    """Return the median time that the disk takes to sync one small write."""
     with tempfile.TemporaryDirectory() as directory:
         fd = os.open(Path(directory) / "log", os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
         times = []
@@ -40,7 +40,7 @@ def sync_seconds(count: int = 200) -> float:
 
 
 def main() -> None:
-    """Measure in turn and print medians."""
+    """Measure the settings alternately and print the medians."""
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )

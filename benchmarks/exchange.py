@@ -1,4 +1,4 @@
-"""The work that agent runtimes are compared on: every agent sends 33 float64 to its neighbours each round."""
+"""The workload for comparing runtimes: each agent sends 33 float64 to its neighbours in every round."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ NUMBERS = 33
 
 @dataclass(frozen=True)
 class Exchanged:
-    """Proof that the messages were read: the mean of what was heard last."""
+    """The mean of an agent's final vector, which shows that the messages were processed."""
 
     mean: float
 
@@ -36,7 +36,7 @@ def exchange(part: AgentConfig, resume: None = None) -> Generator[Say, Heard, Ex
 
 
 def in_arrays(parts: Mapping[str, AgentConfig], protocol: object) -> Block:
-    """``exchange`` for all agents of a host, a row each; sums keep their order."""
+    """Run ``exchange`` for all agents of a host, with one array row per agent and the same sum order."""
     edges = Edges({i: part.hears for i, part in parts.items()})
     x = np.array([np.full(NUMBERS, float(len(i))) for i in parts])
     places, shares = np.arange(x.size).reshape(x.shape)[edges.owner].ravel(), 1.0 + edges.sizes[:, None]

@@ -1,4 +1,4 @@
-"""A flood of malformed messages to one agent, and what it costs the run that goes on meanwhile."""
+"""Measure how much a flood of malformed messages to one agent slows down a run."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from vicinal.broker.transport import Address
 
 PER_SECOND = 5000
-# Rounds before the flood begins, and of the run that tells how many rounds so many seconds are.
+# The rounds before the flood starts, and the length of the trial run that measures rounds per second.
 FIRST, TRIAL = 200, 2000
 MALFORMED = (
     b"",
@@ -39,7 +39,7 @@ MALFORMED = (
 
 
 async def flood(address: Address, user: Any, topic: str, sent: list[int]) -> None:
-    """Publish ``PER_SECOND`` malformed messages a second, in bursts of a hundredth, until cancelled."""
+    """Publish ``PER_SECOND`` malformed messages per second, in bursts every 10 ms, until cancelled."""
     mine = replace(address, user=user.user, password=user.password)
     transport = make_transport("gmqtt", mine, secrets.token_hex(8), lambda topic, payload: None)
     await transport.open()
@@ -56,12 +56,12 @@ async def flood(address: Address, user: Any, topic: str, sent: list[int]) -> Non
 
 
 def resident(pid: int) -> float:
-    """Memory of a process in MiB."""
+    """Return the resident memory of a process in MiB."""
     return int(Path(f"/proc/{pid}/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE") / 2**20
 
 
 async def exchange(rounds: int, flooded: bool) -> dict[str, Any]:
-    """So many rounds of neighbour exchange; agent a01 may be flooded by its neighbour a00 meanwhile."""
+    """Run neighbour exchange, optionally while a01 is flooded in the name of its neighbour a00."""
     loaded = load_scenario(SCENARIO, PLAIN)
     parts = {i: replace(p, contract={"rounds": rounds}) for i, p in loaded.parts("flood").items()}
     made: dict[str, Any] = {}
@@ -109,7 +109,7 @@ async def exchange(rounds: int, flooded: bool) -> dict[str, Any]:
         "means": {i: report["result"]["mean"].hex() for i, report in reports.items()},
         "seconds": launched
         + seconds
-        - began[0],  # from the beginning of the flood, or when it would have been
+        - began[0],  # measured from round FIRST, in which the flood starts if there is one
         "sent": sent[0],
         "rejected": reports["a01"]["rejected"],
         "grown": max(memory) - memory[0],
@@ -117,9 +117,9 @@ async def exchange(rounds: int, flooded: bool) -> dict[str, Any]:
 
 
 async def flooded(seconds: float) -> dict[str, Any]:
-    """5,000 malformed messages a second to one agent for so many seconds, against the same run without."""
+    """Flood one agent for the given time, and compare with the same run without the flood."""
     trial = await exchange(TRIAL, False)
-    # A third more than the trial's pace asks for: the pace of a machine drifts, and start-up is slow.
+    # Add a third to the estimated rounds, because machine speed drifts and start-up is slow.
     rounds = FIRST + int(1.33 * seconds * (TRIAL - FIRST) / trial["seconds"])
     calm, hit = await exchange(rounds, False), await exchange(rounds, True)
     return {

@@ -1,9 +1,9 @@
-"""Free-running play when little is well: ``python -m benchmarks.free_running [--seeds 20] [--jobs 2]``.
+"""Test asynchronous mode on a bad network: ``python -m benchmarks.free_running [--seeds 20] [--jobs 2]``.
 
-The private-goods mechanism in virtual time, on the full binary tree of 31 and on a connected ER(0.3) of 31:
-30 % of the messages are lost, the others take up to 20 ticks, and one agent ticks ten times as slowly. Every
-seed draws utilities, the graph of ER, the slow agent and the network anew. What is wanted is the allocation
-of the central optimum to 1e-6 of the largest share, with all agents stopping in one round of the rule.
+The private-goods mechanism runs in virtual time with 31 agents, on a full binary tree and on a connected
+ER(0.3) graph. 30 % of the messages are lost, the others take up to 20 ticks, and one agent ticks ten times
+more slowly. The seed selects the utilities, the ER graph, the slow agent and the faults. The allocation must
+match the optimum to 1e-6 of the largest share, and all agents must stop in the same round.
 """
 
 from __future__ import annotations
@@ -18,13 +18,13 @@ from pathlib import Path
 
 from vicinal.runner import run
 
-TICK = 0.2  # virtual seconds: ticks rather than heartbeats are what is simulated
+TICK = 0.2  # virtual seconds; short enough that ticks, not heartbeats, dominate the simulation
 LOSS, DELAY, SLOW = 0.3, 20, 10
 GRAPHS = {"tree": "binary-tree-31", "er": "erdos-renyi-31"}
 
 
 def play(graph: str, seed: int) -> dict[str, float]:
-    """One run: its error, how long it took and how many messages it was."""
+    """Run one seed and return its error, duration and number of messages."""
     began = time.process_time()
     with tempfile.TemporaryDirectory() as directory:
         result = run(
@@ -53,7 +53,7 @@ def play(graph: str, seed: int) -> dict[str, float]:
 
 
 def main() -> None:
-    """Measure and print; exits with 1 if a run is not as exact as wanted."""
+    """Print the results, and exit with 1 if any run misses the required accuracy."""
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--seeds", type=int, default=20)
     parser.add_argument("--jobs", type=int, default=1)

@@ -1,4 +1,4 @@
-"""What the benchmarks of faults share: the jobs, what must not change in them, and how to watch one."""
+"""Scenarios, reference results and progress tracking shared by the fault benchmarks."""
 
 from __future__ import annotations
 
@@ -15,17 +15,17 @@ if TYPE_CHECKING:
 
 SCENARIO = "binary-tree-31"
 AGENTS = [f"a{k:02}" for k in range(31)]
-# Played to a far tighter tolerance the main job takes some four times as many rounds: time for faults.
+# This tolerance makes the scenario take about four times as many rounds, which leaves time for faults.
 LONGER = ("stopping.tolerance=1e-12",)
-# With these parameters it takes 6953: time for a broker to die three times.
+# These settings take 6953 rounds, enough to kill the broker three times.
 LONGEST = ("mechanism.parameters=eta", "stopping.tolerance=1e-9")
-# Nothing is judged by eye, so nothing is recorded.
+# No plots are needed, so recording is turned off.
 PLAIN = ("record.every=0",)
 BACK = ("recovery.restart=true",)
 
 
 def facts(result: Any) -> dict[str, Any]:
-    """What must not depend on anything that happens to messages and processes, to the last bit."""
+    """Return the result fields that must be bit-identical under all faults."""
     plain = result.as_dict()
     if "values" in plain:
         return {"values": {i: [x.hex() for x in row] for i, row in plain["values"].items()}}
@@ -38,18 +38,18 @@ def facts(result: Any) -> dict[str, Any]:
 
 
 class Observer:
-    """Watches one run: who is where, when the broker came back, when everybody played again."""
+    """A tracker of the agents' rounds and of their recovery after broker restarts."""
 
     def __init__(self) -> None:
         self.rounds: dict[str, int] = {}
         self.warnings: list[str] = []
         self.killed = 0
-        self.back: list[float] = []  # when a broker was there again
-        self.again: list[float] = []  # seconds from there until every agent had gone on
+        self.back: list[float] = []  # the times at which the broker was restarted
+        self.again: list[float] = []  # seconds from each restart until all agents had advanced
         self._pending: tuple[float, dict[str, int]] | None = None
 
     def watch(self, agent: str, info: Mapping[str, Any]) -> None:
-        """Take in progress."""
+        """Record an agent's progress report."""
         self.rounds[agent] = info["round"]
         if self._pending is not None:
             at, rounds = self._pending
@@ -58,12 +58,12 @@ class Observer:
                 self._pending = None
 
     def warn(self, text: str) -> None:
-        """Take in a warning."""
+        """Record a warning, and count it if it reports a killed process."""
         self.warnings.append(text)
         self.killed += "was killed by signal" in text
 
     def broker_is_back(self) -> None:
-        """A broker has been started again."""
+        """Record that the broker has restarted."""
         self.back.append(time.monotonic())
         self._pending = (self.back[-1], dict(self.rounds))
 
@@ -75,7 +75,7 @@ async def play(
     scenario: str = SCENARIO,
     virtual: bool = False,
 ) -> Any:
-    """One run, over processes unless virtual; its result."""
+    """Run a scenario over processes, or in virtual time, and return its result."""
     with tempfile.TemporaryDirectory() as directory:
         return await run_async(
             scenario,
@@ -91,15 +91,13 @@ async def play(
 async def struck(
     attempt: Callable[[Observer, float], Awaitable[dict[str, Any]]], *overrides: str, scenario: str = SCENARIO
 ) -> dict[str, Any]:
-    """One run in which all faults happened before it ended.
+    """Run an experiment, making sure that all its faults happen before the run ends.
 
-    On a machine whose speed changes a run may end before its faults: that shows nothing, so it is played
-    again with faults earlier. If the third one is too short as well, it counts as wrong.
+    A run that ends early is repeated with earlier faults. After three such attempts it counts as a failure.
 
     Args:
-        attempt: called with a fresh observer and the time, in seconds, by which all faults are to have
-            happened; returns the figures of the run.
-        overrides, scenario: the job, for ``calm``.
+        attempt: takes a new observer and the deadline for faults in seconds, and returns the measurements.
+        overrides, scenario: passed to ``calm`` to time a run without faults.
     """
     first, seconds = await calm(*overrides, scenario=scenario)
     for attempts, share in enumerate((0.8, 0.5, 0.2), 1):
@@ -115,7 +113,7 @@ _calm: dict[tuple[str, ...], tuple[float, float]] = {}
 
 
 async def reference(*overrides: str, scenario: str = SCENARIO) -> dict[str, Any]:
-    """The facts of the same job in virtual time, where nothing goes wrong; played once."""
+    """Return the cached ``facts`` of a fault-free run in virtual time."""
     key = (scenario, *overrides)
     if key not in _references:
         result = await play(ignore, ignore, *overrides, scenario=scenario, virtual=True)
@@ -124,9 +122,9 @@ async def reference(*overrides: str, scenario: str = SCENARIO) -> dict[str, Any]
 
 
 async def calm(*overrides: str, scenario: str = SCENARIO) -> tuple[float, float]:
-    """Seconds to the first round and to the end, over processes and with nothing going wrong; played once.
+    """Return the cached seconds to the first round and to the end of a fault-free run over processes.
 
-    Faults are spread over this time, so that on any machine they strike while the agents play.
+    Faults are spread over this interval, so that they hit running agents on any machine.
     """
     key = (scenario, *overrides)
     if key not in _calm:
@@ -136,11 +134,11 @@ async def calm(*overrides: str, scenario: str = SCENARIO) -> tuple[float, float]
 
 
 def ignore(*_: Any) -> None:
-    """Whatever it is."""
+    """Do nothing; a placeholder for unused callbacks."""
 
 
 def events(*tables: Mapping[str, Any]) -> str:
-    """Events as an override of ``faults.event``."""
+    """Format fault events as an override of ``faults.event``."""
     return "faults.event=[" + ",".join(_inline(table) for table in tables) + "]"
 
 

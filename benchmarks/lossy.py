@@ -1,9 +1,9 @@
-"""Free-running agents in synchronous ticks: the newest message of each neighbour, under a seeded network.
+"""A seeded lossy network that steps asynchronous protocols in synchronous ticks.
 
-No drivers, no bytes and no time but ticks, unlike ``vicinal.runner.testing.Network``: generators alone, so
-that rounds can be counted as they are specified. Every agent speaks once a tick. A message may be lost,
-may take some ticks and may come twice; its reader hears the newest it has by (life, tick), as the driver's
-free mode does. Agents may crash, come back with or without a snapshot, and be declared gone.
+Unlike ``vicinal.runner.testing.Network``, it has no drivers, encoding or clock, so rounds can be counted
+exactly. Each agent sends once per tick. Messages may be lost, delayed or duplicated. The receiver sees the
+latest one by (incarnation, tick), as in the driver's asynchronous mode. Agents can crash, restart with or
+without a snapshot, or be removed.
 """
 
 from __future__ import annotations
@@ -21,22 +21,22 @@ if TYPE_CHECKING:
 
 
 class Lossy:
-    """A network of protocols.
+    """A lossy network of protocol generators.
 
     Args:
-        protocols: agent -> a generator not yet started.
-        hears: agent -> the agents it listens to.
-        loss: probability that a message is lost, independent for each directed link and tick.
-        seed: of all that is random.
-        delay: messages take 0 to so many ticks; 0: they are heard in the tick they are said.
-        twice: probability that a message comes a second time, later.
+        protocols: each agent's unstarted generator.
+        hears: each agent's in-neighbours.
+        loss: the probability of losing a message, independent per directed link and tick.
+        seed: the seed of all random choices.
+        delay: the largest delay in ticks. With 0, messages arrive in the tick in which they are sent.
+        twice: the probability that a duplicate arrives later.
 
     Attributes:
-        says: agent -> what it said last.
-        results: agent -> what its protocol returned; it goes on resending what it said last.
-        left: agent -> ticks until then.
-        ticks: so far.
-        rejected: messages that ``accepts`` refused.
+        says: each agent's latest message.
+        results: the return values of finished agents, which keep resending their last message.
+        left: the tick at which each agent finished.
+        ticks: the number of ticks so far.
+        rejected: the number of messages that ``accepts`` refused.
     """
 
     def __init__(
@@ -65,7 +65,7 @@ class Lossy:
         self._random = random.Random(seed)
 
     def step(self) -> None:
-        """One tick: everybody speaks, messages arrive, everybody up hears its newest ones."""
+        """Advance by one tick: send, deliver, and pass each running agent its latest messages."""
         chance, arriving = self._random.random, self._late.popleft()
         self._late.append([])
         for i, neighbours in self.hears.items():
@@ -109,19 +109,19 @@ class Lossy:
         self.ticks += 1
 
     def crash(self, agent: str) -> None:
-        """The agent neither speaks nor hears from now on, and its memory of messages is lost."""
+        """Stop an agent from sending and receiving, and clear its inbox."""
         self.down.add(agent)
         self._newest[agent] = {}
 
     def restart(self, agent: str, protocol: Protocol) -> None:
-        """The agent is back, with a generator not yet started."""
+        """Restart an agent with an unstarted generator."""
         self.down.discard(agent)
         self._lives[agent] += 1
         self.protocols[agent] = protocol
         self.says[agent] = next(protocol)
 
     def remove(self, agent: str) -> None:
-        """The agent has gone for good, and its neighbours are told so."""
+        """Remove an agent permanently and notify its neighbours."""
         self.crash(agent)
         del self.protocols[agent], self.says[agent]
         for i in self.hears:

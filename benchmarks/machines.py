@@ -1,8 +1,7 @@
-"""Machines for a test or a measurement: network namespaces with addresses of their own, and a wire.
+"""Simulated machines for tests and benchmarks: network namespaces with their own addresses.
 
-The wire is a thread of whoever makes them: it takes each packet from one machine and hands it to the other,
-as late as it is told, or never. Nothing else is connected to them, and no machine has a route to anything but
-the others. What runs there ends after ten minutes at the latest. Needs root, Linux and iproute2.
+A thread of the calling process forwards packets between them, and can delay or drop packets. The machines can
+reach only each other. Their programs are killed after ten minutes. Needs root, Linux and iproute2.
 """
 
 from __future__ import annotations
@@ -23,13 +22,13 @@ from typing import Any, Self
 
 NETWORK = "10.77.0"
 _TUN, _SET, _PACKETS = "/dev/net/tun", 0x400454CA, 0x0001 | 0x1000  # TUNSETIFF; IFF_TUN, IFF_NO_PI
-_MTU = 60_000  # few packets: each passes through Python
+_MTU = 60_000  # large packets, because Python forwards each one
 _AT_MOST = "600"  # seconds that a program may run
 BIN = Path(sys.executable).parent
 
 
 def missing() -> str:
-    """Why no machines can be made here; "" if they can."""
+    """Return why machines cannot be simulated on this system, or "" if they can."""
     if not sys.platform.startswith("linux") or os.geteuid() != 0:
         return "network namespaces need Linux and root"
     if shutil.which("ip") is None:
@@ -42,12 +41,12 @@ def missing() -> str:
 
 
 class Machines:
-    """So many machines, for a ``with``; with it end their processes, whatever happens.
+    """A context manager for simulated machines. It kills all their processes on exit.
 
     Attributes:
-        delay: seconds that a packet takes.
-        away: numbers of machines that are cut off.
-        crossed: bytes that have passed between machines.
+        delay: the delay of each packet in seconds.
+        away: the indices of disconnected machines.
+        crossed: the number of bytes forwarded between machines.
     """
 
     def __init__(self, count: int, delay: float = 0.0) -> None:
@@ -94,7 +93,7 @@ class Machines:
         return self._started[-1]
 
     def running(self, k: int, word: str = "") -> list[int]:
-        """Process ids of a machine, of those with this word in their command."""
+        """Return the ids of the processes on machine k whose command line contains ``word``."""
         listed = subprocess.run(["ip", "netns", "pids", self._names[k]], capture_output=True, text=True)
         found = []
         for pid in map(int, listed.stdout.split()):
@@ -104,15 +103,15 @@ class Machines:
         return found
 
     def kill(self, k: int, word: str = "") -> None:
-        """Kill what runs on a machine, or some of it."""
+        """Kill the processes on machine k whose command line contains ``word`` (by default all)."""
         while pids := self.running(k, word):
             for pid in pids:
                 with contextlib.suppress(ProcessLookupError):
                     os.kill(pid, signal.SIGKILL)
-            time.sleep(0.01)  # a guard may start to clean up
+            time.sleep(0.01)  # a guard process may start new processes to clean up
 
     def _carry(self) -> None:
-        """Be the wire."""
+        """Forward packets between the machines until shutdown."""
         waiting: list[tuple[float, int, int, bytes]] = []
         number = 0
         with selectors.DefaultSelector() as selector:
@@ -129,12 +128,12 @@ class Machines:
                             heapq.heappush(waiting, (time.monotonic() + self.delay, number, to, packet))
                 while waiting and waiting[0][0] <= time.monotonic():
                     _, _, to, packet = heapq.heappop(waiting)
-                    with contextlib.suppress(OSError):  # its queue is full: lost, as on any wire
+                    with contextlib.suppress(OSError):  # drop the packet if the receiver's queue is full
                         os.write(self._ends[to], packet)
                         self.crossed += len(packet)
 
     def _destination(self, source: int, packet: bytes) -> int | None:
-        """The machine that a packet is for; None: it is lost."""
+        """Return the index of a packet's destination, or None if the packet is dropped."""
         if packet[0] >> 4 != 4 or packet[16:19] != bytes(map(int, NETWORK.split("."))):
             return None
         to = packet[19] - 1
@@ -142,13 +141,13 @@ class Machines:
 
 
 class Pool:
-    """A Dask scheduler on the first machine, and a worker on each other one.
+    """A Dask scheduler on the first machine and a worker on each of the others.
 
     Args:
-        machines: where.
-        count: how many of them.
-        folder: for logs and stores.
-        threads: of each worker.
+        machines: the simulated machines.
+        count: the number of machines to use.
+        folder: the directory for logs and stores.
+        threads: the number of threads per worker.
     """
 
     def __init__(self, machines: Machines, count: int, folder: Path, threads: int = 1) -> None:
@@ -176,7 +175,7 @@ class Pool:
 
 
 def address(k: int) -> str:
-    """Of a machine."""
+    """Return the IP address of machine k."""
     return f"{NETWORK}.{k + 1}"
 
 

@@ -1,9 +1,9 @@
-"""Flooded tables against convergecast of sums on one link: rounds, words and numbers carried.
+"""Compare the rounds and traffic of flooded tables with those of a convergecast, on a single link.
 
-python -m benchmarks.network_exchange [--mechanism unicast|linear] [--whole] [AGENTS ...]
+    python -m benchmarks.network_exchange [--mechanism unicast|linear] [--whole] [AGENTS ...]
 
-With linear constraints every tenth agent shares a public good with the one after it. ``--whole``: whole runs
-around a hub instead, in virtual time, to a proof at 1e-4, two price moves a step.
+With linear constraints, every tenth agent shares a public good with the next agent. ``--whole`` measures
+complete runs on a star in virtual time, to a proved accuracy of 1e-4 with two price moves per step.
 """
 
 from __future__ import annotations
@@ -24,7 +24,8 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import Say
 
 STEPS = 5
-# Of whole runs. A narrow range: with linear constraints the optimum has to be above every floor, (A2).
+# Valuations for complete runs. The range is narrow, because the linear mechanism assumes (A2) that the
+# optimum is above every floor.
 VALUATIONS = "[environment.valuations]\nw = { uniform = [3.0, 5.0] }\n"
 
 
@@ -37,7 +38,7 @@ def scenario(
     stopping: str = f"max_rounds = {STEPS}",
     valuations: str = "",
 ) -> str:
-    """The scenario's text."""
+    """Return the scenario as TOML text."""
     names = [f"a{k:04d}" for k in range(agents)]
     ids = ", ".join(f'"{name}"' for name in names)
     pairs = [names[k : k + 2] for k in range(0, agents - 1, 10)] if mechanism == "linear" else []
@@ -54,7 +55,7 @@ def scenario(
 def measure(
     mechanism: str, agents: int, pattern: str, exchange: str
 ) -> tuple[int, int, int, dict[str, float]]:
-    """(rounds of an exchange, words, numbers carried in all, allocations)."""
+    """Return the rounds per exchange, the total messages and numbers sent, and the allocations."""
     words = numbers = 0
 
     def observe(round_: int, says: Mapping[str, Say]) -> None:
@@ -75,7 +76,7 @@ def measure(
 
 
 def whole(mechanism: str, agents: int, exchange: str) -> tuple[int, int, int]:
-    """Rounds, messages and bytes of a run to its end."""
+    """Return the rounds, messages and bytes of a complete run."""
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder) / "link.toml"
         path.write_text(scenario(mechanism, agents, "hub", exchange, 2, "tolerance = 1e-4", VALUATIONS))

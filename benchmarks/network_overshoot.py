@@ -1,12 +1,11 @@
-"""Whether any capacity is exceeded at any instant, over many rounds under loss, delays and crashes.
+"""Test whether any capacity is ever exceeded under loss, delays and crashes.
 
     python -m benchmarks.network_overshoot [--rounds 10000] [--first-seed 0]
 
-Bundled network scenarios, cut short so that prices still move, and random ones on random graphs, in turn,
-over the virtual network. Messages are lost, doubled, late and overtaken all the time; agents die and come
-back, one of them without its memory, stand still and are cut off. At every change of what anybody has in use
-all that is in use is added up on every link (``vicinal.mechanisms.network.judging.capacity_in_use``). Runs
-must end with the bits of lockstep.
+Bundled scenarios, cut short while prices still move, alternate with random ones on the virtual network.
+Messages are lost, duplicated, delayed and reordered. Agents are killed (one with state loss), paused and
+disconnected. Whenever an agent's usage changes, ``CapacityInUse`` adds up the load of every link. Results
+must be bit-identical to lockstep.
 """
 
 from __future__ import annotations
@@ -34,7 +33,7 @@ BUNDLED = (
     *("network-corn-5", "network-abilene-18", "network-nsfnet-24"),
     *("network-multicast-9", "network-wireless-8", "network-microgrid-7"),
 )
-# An accuracy that is never proved: all steps are played, and most of them far from rest.
+# An unreachable tolerance, so that all steps are run, most of them far from convergence.
 CUT = ("stopping.max_rounds=12", "stopping.tolerance=1e-14", "record.every=0")
 RANDOM = tuple(
     f"{mechanism}, {graph}"
@@ -47,14 +46,14 @@ STORM = {"between": [0.0, 15.0], "lasts": [0.1, 2.0], "crash": 6, "pause": 4, "c
 
 @dataclass(slots=True)
 class Row:
-    """A line of the table.
+    """One row of the result table.
 
     Attributes:
-        runs, rounds: how many were played, those of epochs that were given up not counted.
-        faults: events that struck agents or links.
-        instants: changes of what anybody had in use.
-        fullest: the largest part of a capacity in use.
-        over: instants at which it was more than all.
+        runs, rounds: the totals, excluding the rounds of abandoned epochs.
+        faults: the number of faults injected into agents or links.
+        instants: the number of changes in any agent's usage.
+        fullest: the largest fraction of a capacity in use.
+        over: the number of instants at which a capacity was exceeded.
     """
 
     runs: int = 0
@@ -65,14 +64,14 @@ class Row:
     over: int = 0
 
     def add(self, rounds: int, faults: int, ledger: CapacityInUse) -> None:
-        """Take in a run."""
+        """Add one run to the totals."""
         self.runs, self.rounds, self.faults = self.runs + 1, self.rounds + rounds, self.faults + faults
         self.instants, self.over = self.instants + ledger.changes, self.over + ledger.over
         self.fullest = max(self.fullest, ledger.fullest)
 
 
 def parts_of(name: str, seed: int) -> dict[str, AgentConfig]:
-    """Everybody's part: of a bundled scenario, or drawn by the seed."""
+    """Return the agents' configurations for a bundled scenario or a seeded random one."""
     if name in BUNDLED:
         return load_scenario(name, CUT).parts("overshoot")
     mechanism, _, topology = name.partition(", ")
@@ -93,23 +92,23 @@ def parts_of(name: str, seed: int) -> dict[str, AgentConfig]:
 
 
 def play(parts: Mapping[str, AgentConfig], seed: int, row: Row) -> None:
-    """One run under a storm.
+    """Run once under random faults and add the measurements to ``row``.
 
     Raises:
-        AssertionError: if it does not end with the bits of lockstep.
-        vicinal.broker.virtual.Stalled: if it does not end.
+        AssertionError: if the results differ from lockstep.
+        vicinal.broker.virtual.Stalled: if the run does not end.
     """
     rules = next(iter(parts.values())).contract
     contracts = {i: contract_of(i, rules, part.utility) for i, part in parts.items()}
     worlds: list[Network] = []
     ledger = CapacityInUse(contracts, lambda: worlds[0].agents if worlds else {})
-    # Early, when nobody can have left: without those who have, nobody could start again.
+    # Inject the state loss early. Once some agents have finished, the others cannot start a new epoch.
     forgets = random.Random(seed).choice(sorted(parts))
     amnesia = {"kind": "amnesia", "at": 1.0, "agents": [forgets], "down": 0.5}
     faults = {**MESSAGES, "seed": seed, "storm": STORM, "event": [amnesia]}
     worlds.append(Network(parts, ledger.protocol, seed=seed, faults=faults))
     results = worlds[0].run()
-    # Not by ``assert_equals_lockstep``: that would play the ledger's protocol again.
+    # ``assert_equals_lockstep`` would run the instrumented protocol again and distort the measurements.
     hears = {i: part.hears for i, part in parts.items()}
     expected = lockstep.run({i: network(part) for i, part in parts.items()}, hears)
     assert results == expected.results, f"seed {seed}: other results than in lockstep"
@@ -117,7 +116,7 @@ def play(parts: Mapping[str, AgentConfig], seed: int, row: Row) -> None:
 
 
 def main() -> int:
-    """Print the table; 1 if anything was exceeded."""
+    """Print the table, and return 1 if any capacity was exceeded."""
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )

@@ -22,7 +22,7 @@ NODES, DEGREE, SEED = 100, 4, 7
 
 
 def scenario(flows: int, rule: str) -> str:
-    """The scenario's text."""
+    """Return the scenario as TOML text."""
     rng = random.Random(SEED)
     graph = nx.random_regular_graph(DEGREE, NODES, seed=SEED)
     edges = ", ".join(f'["n{a:02d}", "n{b:02d}"]' for a, b in sorted(graph.edges))
@@ -48,7 +48,7 @@ def scenario(flows: int, rule: str) -> str:
 
 
 def main() -> None:
-    """Print one line a size."""
+    """Run each number of flows and print one line for it."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("flows", nargs="*", type=int, default=[50, 100, 200, 500])
     parser.add_argument("--rule", choices=("observed", "proof"), default="observed")

@@ -1,4 +1,4 @@
-"""Lost memory, a network in two parts, and a neighbour that does not come back."""
+"""Fault experiments with state loss, a network partition and agents that stay down."""
 
 from __future__ import annotations
 
@@ -30,16 +30,16 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
 RATIO = "consensus-ratio-tree-31"
-# One half of the tree, cut off at its top.
+# The subtree under a01, which is half of the tree.
 HALF = [f"a{k:02}" for k in (1, 3, 4, 7, 8, 9, 10, 15, 16, 17, 18, 19, 20, 21, 22)]
-# A run that would take hours, for whoever waits for something else than its end.
+# Settings that make the run take hours, for experiments that cancel it.
 ENDLESS = ("mechanism.parameters=proof", "environment.eta=1000.0", "stopping.tolerance=1e-9")
-# Whom neighbours are to name, and for how long they stay away.
+# The two agents that should be reported as down, and the length of their outage in seconds.
 KILLED, FROZEN, DOWN = "a05", "a09", 30.0
 
 
 async def amnesia(k: int) -> dict[str, Any]:
-    """Five of 31 agents lose all memory at random times in a run of ratio consensus."""
+    """Crash five of 31 agents with state loss at random times during ratio consensus."""
 
     async def attempt(observer: Observer, until: float) -> dict[str, Any]:
         rng, (first, _) = random.Random(k), await calm(scenario=RATIO)
@@ -61,12 +61,12 @@ async def amnesia(k: int) -> dict[str, Any]:
 
 @contextlib.contextmanager
 def _clocks() -> Iterator[dict[str, float]]:
-    """When a run is ``launched`` and when the clock of its faults ``began``, in monotonic seconds."""
+    """Capture the monotonic times at which a run is ``launched`` and its fault schedule ``began``."""
     clocks: dict[str, float] = {}
     real_init, real_begin = faults.Chaos.__init__, faults.Chaos.begin
 
     def init(self: Any, *how: Any) -> None:
-        clocks["launched"] = time.monotonic()  # its first act, but for a few folders
+        clocks["launched"] = time.monotonic()  # only directory creation comes earlier in a launch
         real_init(self, *how)
 
     def begin(self: Any, *how: Any) -> None:
@@ -81,13 +81,13 @@ def _clocks() -> Iterator[dict[str, float]]:
 
 
 async def partition(lasts: float, k: int) -> dict[str, Any]:
-    """The main job in a network that is in two halves for a minute, in virtual time and over processes."""
+    """Split ``binary-tree-31`` in half for ``lasts`` seconds, in virtual time and over processes."""
     expected, rng = await reference(), random.Random(k)
 
     def cut(at: float) -> str:
         return events({"kind": "partition", "at": round(at, 3), "lasts": lasts, "groups": [HALF]})
 
-    # Undisturbed it takes some 6.4 virtual seconds.
+    # Without faults, the run takes about 6.4 virtual seconds.
     at = rng.uniform(1.0, 5.0)
     virtual = await play(ignore, ignore, cut(at), scenario="binary-tree-31", virtual=True)
     first, seconds = await calm()
@@ -105,8 +105,7 @@ async def partition(lasts: float, k: int) -> dict[str, Any]:
 
 
 async def down(k: int) -> dict[str, Any]:
-    """SIGKILL to an agent that nobody starts again meanwhile, SIGSTOP to another one: how long until the
-    progress display names each."""
+    """Kill one agent and pause another, and time how soon the progress display names each."""
     first, _ = await calm()
     at = round(first + random.Random(k).uniform(0.5, 1.5), 3)
     screen = Progress(Console(file=io.StringIO()), AGENTS, quiet=True)

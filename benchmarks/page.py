@@ -1,13 +1,12 @@
-"""What the page costs a run, how often it is updated, and how fast it opens: ``python -m benchmarks.page``.
+"""Measure the web page's overhead, update rate and loading time: ``python -m benchmarks.page``.
 
-Cost: one run of 31 agents, a process each, that does not end by itself. In turn there is no page, a page with
-a reader of its events, and (with --browser) one with a headless Chromium that draws them on the same cores;
-each for some seconds, again and again. Rounds per second are counted afterwards, from the run's own record;
-medians count. What the page's process and its browser took of the cores is read from /proc, which a busy
-machine disturbs less.
+Overhead is measured during one long run with 31 agent processes. Phases of a few seconds alternate between no
+page, a client that only reads events, and (with --browser) a headless Chromium on the same cores. Median
+rounds per second come from the run's record. The CPU time of server and browser comes from /proc, which is
+less sensitive to other load.
 
-Opening: a record of 10,000 rounds of 31 agents, in a headless Chromium, from the navigation until everything
-is drawn; and, before, from the command until the page is served.
+Loading is measured on a record of 10,000 rounds and 31 agents: from the command until the page is served, and
+from navigation in a headless Chromium until everything is drawn.
 """
 
 from __future__ import annotations
@@ -37,10 +36,10 @@ from vicinal.runner.record import parquet as record
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-# The main job with constants so cautious that it would take hours.
+# Parameters so conservative that binary-tree-31 would take hours.
 ENDLESS = ("mechanism.parameters=proof", "environment.eta=1000.0", "stopping.tolerance=1e-9")
 OFF, READER, BROWSER = "no page", "page, its events read", "page, drawn by Chromium"
-# After a page has come or gone: not counted.
+# Seconds to wait before measuring, after the page has started or stopped.
 SETTLE = 1.5
 TICKS = os.sysconf("SC_CLK_TCK")
 FLAGS = ["--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-sync"]
@@ -49,13 +48,13 @@ FLAGS += ["--disable-background-networking", "--disable-component-update"]
 
 @dataclass
 class Phase:
-    """Some seconds under one condition.
+    """One measured interval under a fixed condition.
 
     Attributes:
-        kind: which.
-        begin, end: Unix seconds.
-        updates: that arrived.
-        cpu: seconds of a core that page process and browser took.
+        kind: the condition: OFF, READER or BROWSER.
+        begin, end: Unix times in seconds.
+        updates: the number of updates received.
+        cpu: the CPU seconds of the page server and of the browser.
     """
 
     kind: str
@@ -66,13 +65,13 @@ class Phase:
 
 
 def command(*arguments: str) -> list[str]:
-    """A vicinal command of this checkout."""
+    """Return the command line that runs vicinal from this checkout."""
     return [sys.executable, "-P", "-m", "vicinal.runner.commands.cli", *arguments]
 
 
 @contextlib.contextmanager
 def page(run_dir: Path) -> Iterator[tuple[str, int]]:
-    """A page of a run: its address and its process."""
+    """Serve the page of a run, and yield its URL and process id."""
     environment = {**os.environ, "PYTHONPATH": str(Path.cwd())}
     process = subprocess.Popen(
         command("page", str(run_dir), "--port", "0"), stdout=subprocess.PIPE, text=True, env=environment
@@ -91,7 +90,7 @@ def page(run_dir: Path) -> Iterator[tuple[str, int]]:
 
 @contextlib.contextmanager
 def browser() -> Iterator[Any]:
-    """A page in a headless Chromium."""
+    """Yield a tab of a headless Chromium."""
     from playwright.sync_api import sync_playwright
 
     with sync_playwright() as playwright, tempfile.TemporaryDirectory() as profile:
@@ -107,7 +106,7 @@ def browser() -> Iterator[Any]:
 
 
 def cpu(pids: list[int]) -> float:
-    """Seconds of a core that these processes have taken so far; of those that have ended, nothing."""
+    """Return the total CPU seconds of these processes, ignoring those that have exited."""
     total = 0.0
     for pid in pids:
         with contextlib.suppress(OSError):
@@ -117,7 +116,7 @@ def cpu(pids: list[int]) -> float:
 
 
 def chromium() -> list[int]:
-    """The processes of the browser that this process has started."""
+    """Return the ids of the Chromium processes that descend from this process."""
     parents: dict[int, tuple[int, str]] = {}
     for entry in Path("/proc").iterdir():
         if entry.name.isdigit():
@@ -136,7 +135,7 @@ def chromium() -> list[int]:
 
 
 def read_events(url: str, stop: threading.Event, phase: Phase) -> None:
-    """Be a browser that draws nothing."""
+    """Read and count the page's events without rendering them."""
     host = url.split("/")[2]
     connection = http.client.HTTPConnection(host, timeout=30)
     connection.request("GET", "/events")
@@ -147,7 +146,7 @@ def read_events(url: str, stop: threading.Event, phase: Phase) -> None:
 
 
 def alternate(run_dir: Path, seconds: float, times: int, kinds: list[str]) -> list[Phase]:
-    """Let each condition hold for some seconds, in turn."""
+    """Measure each condition in turn for the given time, ``times`` times over."""
     phases = []
     for _ in range(times):
         for kind in kinds:
@@ -187,7 +186,7 @@ def _measure(phase: Phase, seconds: float, server: list[int], drawing: list[int]
 
 
 def cost(seconds: float, times: int, kinds: list[str]) -> None:
-    """Rounds per second with and without a page, in one run."""
+    """Print the rounds per second of one run with and without a page."""
     with tempfile.TemporaryDirectory() as folder:
         run_dir = Path(folder) / "run"
         settings = [word for setting in ENDLESS for word in ("--set", setting)]
@@ -222,7 +221,7 @@ def cost(seconds: float, times: int, kinds: list[str]) -> None:
             part: statistics.median(phase.cpu[part] / (phase.end - phase.begin) for phase in own)
             for part in ("server", "browser")
         }
-        # Neighbours in time: whatever else the machine did weighs on both.
+        # Compare adjacent phases, which see similar background load.
         ratios = [b / a for a, b in zip(rates[OFF], rates[kind], strict=True)]
         line = f"  {kind:26} {median:7.1f} rounds/s ({100 * (median / base - 1):+.1f} %, "
         line += f"median of pairs {100 * (statistics.median(ratios) - 1):+.1f} %)"
@@ -235,7 +234,7 @@ def cost(seconds: float, times: int, kinds: list[str]) -> None:
 
 
 def opening(rounds: int, times: int) -> None:
-    """How long it takes to see a long record."""
+    """Print the time needed to serve and display a long record."""
     with tempfile.TemporaryDirectory() as folder:
         run_dir = Path(folder) / "run"
         run(
@@ -264,7 +263,7 @@ def opening(rounds: int, times: int) -> None:
 
 
 def main() -> None:
-    """Measure what was asked for."""
+    """Run the measurements selected on the command line."""
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )

@@ -22,13 +22,13 @@ from vicinal.topologies import load_scenario
 
 SCENARIOS = {"tree": "binary-tree-31", "er": "erdos-renyi-31"}
 WARM_UP = 100  # rounds before the first sample
-WORD = 600  # bytes that an agent says in a round, with some to spare
+WORD = 600  # an upper bound on the bytes that an agent sends per round
 _TICK = os.sysconf("SC_CLK_TCK")
 
 
 @dataclass
 class Meter:
-    """Samples (time, slowest round, CPU seconds of agents, of the broker) as progress comes in."""
+    """A sampler of (time, slowest round, agents' CPU seconds, broker's CPU seconds) during a run."""
 
     agents: int
     rounds: dict[str, int] = field(default_factory=dict)
@@ -37,7 +37,7 @@ class Meter:
     processes: tuple[list[int], list[int]] | None = None
 
     def watch(self, agent: str, info: dict[str, Any]) -> None:
-        """Take in an agent's progress."""
+        """Record an agent's progress report, and take a sample if one is due."""
         self.rounds[agent] = info["round"]
         if len(self.rounds) < self.agents or info["state"] != "playing":
             return
@@ -49,7 +49,7 @@ class Meter:
 
 
 def _processes() -> tuple[list[int], list[int]]:
-    """Process ids of the hosts and of the broker among our descendants."""
+    """Return the process ids of the hosts and of the broker among this process's descendants."""
     parents: dict[int, list[int]] = {}
     names: dict[int, str] = {}
     for entry in Path("/proc").iterdir():
@@ -57,7 +57,7 @@ def _processes() -> tuple[list[int], list[int]]:
             try:
                 stat = (entry / "stat").read_text()
             except OSError:
-                continue  # ended meanwhile
+                continue  # the process has exited
             name, rest = stat[stat.index("(") + 1 : stat.rindex(")")], stat[stat.rindex(")") + 2 :].split()
             names[int(entry.name)] = name
             parents.setdefault(int(rest[1]), []).append(int(entry.name))
@@ -87,7 +87,7 @@ def _resident(pid: int) -> float:
 def measure(
     graph: str, hosts: int | None, connections: str, rounds: int, sets: list[str], *, arrays: bool = False
 ) -> dict[str, float]:
-    """One run; the medians of several are what counts."""
+    """Run the exchange once and return its measurements. Use the median of several runs."""
     loaded = load_scenario(SCENARIOS[graph], [f"broker.connections={connections}", "record.every=0", *sets])
     parts = {
         agent: replace(part, contract={"rounds": rounds}) for agent, part in loaded.parts("bench").items()

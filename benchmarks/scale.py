@@ -1,13 +1,12 @@
-"""Time, memory and messages of the summary mechanism as the network grows, and where the time goes.
+"""Measure the time, memory and messages of the summary mechanism as the network grows.
 
     python -m benchmarks.scale [--broker N,N,...] [--lockstep N,N,...] [--tree binary|random]
     python -m benchmarks.scale --profile N
 
-Every run is a process of its own, from start-up to the judged result: over the embedded broker with two hosts
-that share a connection each, and in lockstep. Memory is the peak of resident memory (VmHWM) of each process;
-"KiB an agent" is that of the hosts beyond what their fork server holds, or of the lockstep process beyond
-that of the first line. "growth" is by how much more time a line took than the one before, over the ratio of
-N log N: at most 1 if cost grows no faster. Reads /proc: Linux only.
+Each run is a separate process, timed from start-up to the verdict. It uses either lockstep or the embedded
+broker with two hosts and one connection per host. Memory is each process's peak resident size (VmHWM). "KiB
+per agent" excludes the fork server's memory, or in lockstep that of the first row. "growth" is the ratio of
+time to the previous row, divided by the ratio of N log N. Linux only, because it reads /proc.
 """
 
 from __future__ import annotations
@@ -29,7 +28,7 @@ from typing import Any
 SCENARIO = "summary-tree-1023"
 TREES = {
     "binary": '{{generator="binary-tree", agents={n}}}',
-    # Every agent links to one earlier one, popular ones more likely: a random tree of small diameter.
+    # Preferential attachment with one link per agent gives a random tree of small diameter.
     "random": '{{generator="scale-free", agents={n}, links=1}}',
 }
 SAMPLE_EVERY = 0.25  # seconds
@@ -37,13 +36,13 @@ SAMPLE_EVERY = 0.25  # seconds
 
 @dataclass
 class Usage:
-    """What a process and its descendants have used at most, sampled while they live.
+    """The resource usage of a process and its descendants, sampled while they run.
 
     Attributes:
-        peak: process id -> peak resident memory, KiB.
+        peak: process id -> peak resident memory in KiB.
         cpu: process id -> CPU seconds.
-        name: process id -> its command's name.
-        parent: process id -> its parent's.
+        name: process id -> command name.
+        parent: process id -> parent's process id.
     """
 
     peak: dict[int, int] = field(default_factory=dict)
@@ -52,14 +51,14 @@ class Usage:
     parent: dict[int, int] = field(default_factory=dict)
 
     def sample(self, root: int) -> None:
-        """Look at a process and all its descendants."""
+        """Sample the usage of a process and all its descendants."""
         for entry in Path("/proc").iterdir():
             if not entry.name.isdigit():
                 continue
             try:
                 stat, status = (entry / "stat").read_text(), (entry / "status").read_text()
             except OSError:
-                continue  # ended meanwhile
+                continue  # the process has exited
             pid, rest = int(entry.name), stat[stat.rindex(")") + 2 :].split()
             self.parent[pid], self.name[pid] = int(rest[1]), stat[stat.index("(") + 1 : stat.rindex(")")]
             if pid == root or self._descends(pid, root):
@@ -78,7 +77,7 @@ class Usage:
 
 
 def measured(n: int, tree: str, options: list[str]) -> tuple[dict[str, Any], float, Usage, int]:
-    """One run: its result, its wall time from start-up to the last line, what it used, its process id."""
+    """Run once, and return the result, the total wall time, the resource usage and the process id."""
     with tempfile.TemporaryDirectory() as directory:
         command = [
             *(sys.executable, "-m", "vicinal.runner.commands.cli", "run", SCENARIO, "--json", "--quiet"),
@@ -108,7 +107,7 @@ def measured(n: int, tree: str, options: list[str]) -> tuple[dict[str, Any], flo
 
 
 def over_broker(sizes: list[int], tree: str) -> None:
-    """Two hosts over the embedded broker."""
+    """Measure each size with two hosts over the embedded broker."""
     print("\nover the embedded broker, 2 hosts, a connection each")
     _head("hosts MiB", "KiB an agent", "broker MiB", "hosts CPU s", "broker CPU s", "copies")
     before = None
@@ -130,7 +129,7 @@ def over_broker(sizes: list[int], tree: str) -> None:
             result,
             cost / (before or cost),
             f"{host_kib / 1024:.0f}",
-            # Pages that a fork shares count in both: of few agents this says nothing.
+            # Pages shared by a fork are counted twice, so this figure is meaningless for few agents.
             f"{(host_kib - len(hosts) * fork_server) / n:.1f}" if n >= 1000 else "-",
             f"{sum(usage.peak[p] for p in servers) / 1024:.0f}",
             f"{sum(usage.cpu[p] for p in hosts):.1f}",
@@ -141,7 +140,7 @@ def over_broker(sizes: list[int], tree: str) -> None:
 
 
 def in_lockstep(sizes: list[int], tree: str) -> None:
-    """One process, no network."""
+    """Measure each size in lockstep, in one process without a network."""
     print("\nin lockstep")
     _head("MiB", "KiB an agent", "CPU s", "us/agent-round")
     before = base = None
@@ -182,7 +181,7 @@ def _row(n: int, seconds: float, result: dict[str, Any], growth: float, *columns
 
 
 def profile(n: int, tree: str) -> None:
-    """Where the time of a lockstep run goes."""
+    """Profile a lockstep run and print the most expensive functions."""
     from vicinal.runner.virtual.lockstep import run_stepped
     from vicinal.topologies import load_scenario
 
@@ -195,7 +194,7 @@ def profile(n: int, tree: str) -> None:
 
 
 def main() -> None:
-    """Measure and print."""
+    """Run the measurements selected on the command line."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("--broker", default="100,1000,10000", metavar="N,N,...")
     parser.add_argument("--lockstep", default="100,1000,10000,100000", metavar="N,N,...")

@@ -1,11 +1,11 @@
-"""Rounds of bids until everybody's amount is within an accuracy of the optimum, by network, rho and response.
+"""Count the trading post's bidding rounds until all amounts are near the optimum.
 
     python -m benchmarks.trading                          # small networks, a minute or two
     python -m benchmarks.trading rand30x20 --rho 0        # one network
     python -m benchmarks.trading rand30x20 --rho 0 --only momentum,curvature
     python -m benchmarks.trading --scale 250 500 1000     # processor time by size instead
 
-Played in lockstep, from first bids drawn with seed 7. A dash: not within --rounds.
+Runs use lockstep and random opening bids with seed 7. A dash means that --rounds was not enough.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ HOW = {
 
 
 def loaded(network: str, rho: float, how: Mapping[str, Any], rounds: int) -> LoadedScenario:
-    """The scenario; it stops only far beyond the accuracy that is measured."""
+    """Load the scenario with a stopping tolerance far below the measured accuracy."""
     environment = {"kind": "bandwidth", "opening": 7, **NETWORKS[network]}
     mechanism = {"name": "trading-post", "rho": rho, **how}
     return load_scenario(
@@ -76,18 +76,18 @@ def loaded(network: str, rho: float, how: Mapping[str, Any], rounds: int) -> Loa
 
 
 def _toml(value: Any) -> str:
-    """A value as an override has it: TOML's inline tables are JSON with other signs."""
+    """Format a value as inline TOML for an override."""
     if isinstance(value, dict):
         return "{" + ", ".join(f"{key} = {_toml(inner)}" for key, inner in value.items()) + "}"
     return json.dumps(value)
 
 
 class Near(Exception):
-    """Everybody is near enough."""
+    """Raised to end a run once all amounts are within the accuracy."""
 
 
 def rounds_to(scenario: LoadedScenario, accuracy: float) -> int | None:
-    """The first round of bids with which all are within ``accuracy``; those of the opening are round 0."""
+    """Return the first bidding round with all amounts within ``accuracy``. Opening bids are round 0."""
     best = scenario.environment.optimum(scenario.game())
     assert best is not None
     count = -1
@@ -110,7 +110,7 @@ def rounds_to(scenario: LoadedScenario, accuracy: float) -> int | None:
 
 
 def scale(agents: int) -> str:
-    """A row: a network with 0.3 links an agent, played to 1e-4, and what it took."""
+    """Run a network with 0.3 links per agent to 1e-4, and return a table row of its cost."""
     drawn = [f"environment.draw.agents={agents}", f"environment.draw.links={3 * agents // 10}"]
     scenario = load_scenario("trading-links-1000", drawn)
     parts = scenario.parts("benchmark")
@@ -127,7 +127,7 @@ def scale(agents: int) -> str:
 
 
 def main() -> None:
-    """Measure and print."""
+    """Print the table of rounds, or with ``--scale`` the table of CPU times."""
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )

@@ -1,11 +1,10 @@
-"""Rounds of three consensus primitives by NumPy, many draws of losses at once: a check, and fast.
+"""Independent NumPy versions of three consensus primitives, which count rounds for many loss patterns.
 
-Written from the formulas (sections 2.1, 3.1, 3.3), not from the generators in ``vicinal.node.consensus``;
-where both are fed the same losses they must agree: ``tests/consensus/test_rounds.py`` says so. A grid of
-1,024 takes seconds here and minutes there.
+They follow the formulas and share no code with ``vicinal.node.consensus``. ``tests/consensus/test_rounds.py``
+checks that both agree under the same losses. A grid of 1,024 agents takes seconds here instead of minutes.
 
-Arrays have the axes (draw, agent, slot): slot k of agent i is its link to its k-th neighbour, ascending. Sums
-over slots are taken one by one in that order, as the generators take theirs.
+Arrays have the axes (loss pattern, agent, slot). Slot k is an agent's link to its k-th neighbour in order of
+id. Sums over slots use the same order as the protocols.
 """
 
 from __future__ import annotations
@@ -18,22 +17,22 @@ import numpy as np
 from numpy.typing import NDArray
 
 Array = NDArray[Any]
-# How many uniform numbers on [0, 1) to draw, in every draw of losses; returns them, shape (draws, count).
+# Takes a count and returns that many uniform numbers in [0, 1) per loss pattern, shape (draws, count).
 Draw = Callable[[int], Array]
 
 
 class Wiring:
-    """A graph as arrays.
+    """An undirected graph as arrays.
 
     Args:
-        hears: agent -> whom it hears; undirected.
+        hears: each agent's neighbours.
 
     Attributes:
-        agents: ascending.
-        degree: (n,).
-        other: (n, slots) index of the neighbour; 0 where ``there`` is False.
-        there: (n, slots) whether the slot is a link.
-        back: (n, slots) which slot of the neighbour is the same link.
+        agents: the sorted ids.
+        degree: each agent's degree, shape (n,).
+        other: the neighbour's index, or 0 for an unused slot; shape (n, slots).
+        there: whether the slot is used; shape (n, slots).
+        back: the neighbour's slot for the same link; shape (n, slots).
     """
 
     def __init__(self, hears: Mapping[str, Sequence[str]]) -> None:
@@ -48,7 +47,7 @@ class Wiring:
         self.back = np.array(back)
 
     def arriving(self, draws: int, loss: float, draw: Draw) -> Array:
-        """Which messages arrive: every reader in turn draws a number for each of its neighbours in turn."""
+        """Sample which messages arrive, in order of receiver and then sender."""
         arrive = np.broadcast_to(self.there, (draws, *self.there.shape)).copy()
         if loss:
             arrive[:, self.there] = draw(int(self.degree.sum())) >= loss
@@ -56,7 +55,7 @@ class Wiring:
 
 
 def _sum(start: Array, terms: Array) -> Array:
-    """Over slots, one by one."""
+    """Add the terms to ``start`` in slot order."""
     total = start
     for slot in range(terms.shape[2]):
         total = total + terms[:, :, slot]
@@ -64,19 +63,19 @@ def _sum(start: Array, terms: Array) -> Array:
 
 
 class _Rounds:
-    """When each draw was done for the first time."""
+    """The first round in which each loss pattern converged."""
 
     def __init__(self, draws: int) -> None:
         self.found = np.zeros(draws, int)
 
     def note(self, round_: int, done: Array) -> bool:
-        """Whether all are."""
+        """Record the patterns that have converged in this round, and return whether all have."""
         self.found[(self.found == 0) & done] = round_
         return bool(self.found.all())
 
 
 def minimum(wiring: Wiring, x: Array, loss: float, draws: int, draw: Draw, limit: int = 60_000) -> Array:
-    """Rounds until everybody holds the minimum; shape (draws,)."""
+    """Return the rounds until all agents hold the minimum; shape (draws,)."""
     held, rounds = np.tile(x, (draws, 1)), _Rounds(draws)
     for round_ in range(1, limit):
         heard = np.where(wiring.arriving(draws, loss, draw), held[:, wiring.other], np.inf)
@@ -96,11 +95,12 @@ def ratio(
     tolerance: float = 1e-9,
     limit: int = 60_000,
 ) -> Array:
-    """Rounds of running-sum ratio consensus until every y / z is within the tolerance of the mean."""
+    """Return the rounds of ratio consensus until every y / z is within the tolerance of the mean."""
     rounds, shape = _Rounds(draws), (draws, *wiring.there.shape)
     y, z = np.tile(x, (draws, 1)), np.ones((draws, len(x)))
-    offered, weights = np.zeros_like(y), np.zeros_like(z)  # S, T: the same on all links of an agent
-    had, had_weights = np.zeros(shape), np.zeros(shape)  # RS, RT
+    # The sent running sums S and T, which are equal on all links of an agent.
+    offered, weights = np.zeros_like(y), np.zeros_like(z)
+    had, had_weights = np.zeros(shape), np.zeros(shape)  # the received running sums RS and RT
     for round_ in range(1, limit):
         a, b = y / (1 + wiring.degree), z / (1 + wiring.degree)
         offered, weights = offered + a, weights + b
@@ -124,7 +124,7 @@ def flow(
     tolerance: float = 1e-9,
     limit: int = 60_000,
 ) -> Array:
-    """Rounds of flow updating until every own estimate, x less all flows, is within the tolerance."""
+    """Return the rounds of flow updating until every input minus its flows is within the tolerance."""
     rounds, shape = _Rounds(draws), (draws, *wiring.there.shape)
     flows, estimates = np.zeros(shape), np.zeros(shape)
     known, own = np.zeros(shape, bool), np.tile(x, (draws, 1))

@@ -1,12 +1,11 @@
-"""A run over three machines with a server of the broker on each, beside the same run on one.
+"""Measure a run over three machines, each with a broker server, or the same run on one machine.
 
     python -m benchmarks.workers [--agents N] [--connections host|agent] [--delay S] [--lose [M]] [--alone]
 
-The machines are network namespaces of this one (``benchmarks/machines.py``), so they share its processors,
-and what they say to one another passes through Python. ``--lose`` kills everything on one of them, server and
-agents, once all agents play. ``--alone`` plays on one machine only. Scheduler and workers are there before.
-CPU is that of all processes, Dask's and the recorder's too. The outcome is held against lockstep, bit for
-bit.
+The machines are network namespaces (``benchmarks/machines.py``), so they share processors and their traffic
+passes through Python. ``--lose`` kills the server and agents of one machine once all agents are running.
+``--alone`` uses a single machine. The scheduler and workers start before timing begins. CPU time covers all
+processes, including Dask and the recorder. The outcome is compared bit for bit with lockstep.
 """
 
 from __future__ import annotations
@@ -28,7 +27,7 @@ SCENARIO, MACHINES = "summary-tree-1023", 3
 
 
 def main() -> int:
-    """Measure, print a line for each run."""
+    """Run the benchmark and print its measurements."""
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
@@ -40,7 +39,8 @@ def main() -> int:
     options = parser.parse_args()
     if why := missing():
         sys.exit(why)
-    signal.signal(signal.SIGTERM, lambda number, frame: sys.exit(1))  # the machines go, too
+    # Exit normally on SIGTERM, so that the simulated machines are removed.
+    signal.signal(signal.SIGTERM, lambda number, frame: sys.exit(1))
     settings = [
         f"topology.agents={options.agents}",
         f"environment.capacities=[{options.agents}.0]",
@@ -111,7 +111,7 @@ def _show(
 
 
 def _cpu() -> float:
-    """CPU seconds of all processes that have ended."""
+    """Return the CPU seconds of all child processes that have exited."""
     used = resource.getrusage(resource.RUSAGE_CHILDREN)
     return used.ru_utime + used.ru_stime
 

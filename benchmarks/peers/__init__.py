@@ -1,1 +1,1 @@
-"""The exchange of ``benchmarks.rounds`` in other frameworks; ``benchmarks.peers.table`` compares."""
+"""The neighbour exchange benchmark in other frameworks. ``benchmarks.peers.table`` compares them."""

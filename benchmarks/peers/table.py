@@ -1,7 +1,7 @@
-"""vicinal beside other frameworks, at the same work: ``python -m benchmarks --peers``.
+"""Compare vicinal with other frameworks on the same workload: ``python -m benchmarks --peers``.
 
-The peers live in an environment of their own, made the first time, below this one. All play in turn, and
-ratios are taken pair by pair within a turn, so that a machine whose speed changes treats them alike.
+On first use, the frameworks are installed into a separate virtual environment inside the current one. Runs
+are interleaved and ratios are taken within each repetition, to cancel drift in machine speed.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ Figures = dict[str, float]
 
 
 def environment() -> Path:
-    """The interpreter that has the peers."""
+    """Return the Python interpreter that has the other frameworks, installing them if needed."""
     python, wanted = PLACE / "bin" / "python", HERE / "requirements.txt"
     there = PLACE / "requirements.txt"
     if not there.exists() or there.read_text() != wanted.read_text():
@@ -47,7 +47,7 @@ def environment() -> Path:
 
 
 def peer(name: str, *arguments: object) -> Figures:
-    """Run one of the modules here; what it measured."""
+    """Run the benchmark of one framework and return its measurements."""
     command = [environment(), "-m", f"benchmarks.peers.with_{name}", str(ROUNDS), *map(str, arguments)]
     done = subprocess.run(
         command,
@@ -56,20 +56,20 @@ def peer(name: str, *arguments: object) -> Figures:
         stdout=subprocess.PIPE,
         check=True,
     )
-    # osBrain's name server has its say, too.
+    # Skip the lines that osBrain's name server prints.
     found: Figures = json.loads(next(line for line in done.stdout.splitlines() if line.startswith(b"{")))
     return found
 
 
 def mango() -> Figures:
-    """Two processes."""
+    """Measure mango with two processes."""
     with socket.create_server(("127.0.0.1", 0)) as one, socket.create_server(("127.0.0.1", 0)) as other:
         ports = [one.getsockname()[1], other.getsockname()[1]]
     return peer("mango", *ports)
 
 
 def aiomqtt() -> Figures:
-    """Over the broker that vicinal uses."""
+    """Measure bare aiomqtt clients over vicinal's embedded broker."""
 
     async def play() -> Figures:
         user = Grant("peer", new_password(), ("peers/#",), ("peers/#",))
@@ -90,7 +90,7 @@ PLAYERS: dict[str, Callable[[], Figures]] = {
     "mango, 2 processes": mango,
     "vicinal, 2 processes, arrays": lambda: measure("tree", 2, "host", 12000, [], arrays=True),
 }
-# Who is held against whom.
+# The vicinal configurations with which each framework is compared.
 PAIRS = {
     "osBrain, 31 processes": ["vicinal, 31 processes"],
     "aiomqtt alone, 31 processes": ["vicinal, 31 processes"],
@@ -99,12 +99,12 @@ PAIRS = {
 
 
 def ratio(above: list[Figures], below: list[Figures], column: str) -> str:
-    """The median over the turns."""
+    """Format the median ratio of a measurement over all repetitions."""
     return f"{statistics.median(a[column] / b[column] for a, b in zip(above, below, strict=True)):.2f}"
 
 
 def compare(repeats: int) -> None:
-    """Play in turn and print the table."""
+    """Measure all frameworks alternately and print the table."""
     runs: dict[str, list[Figures]] = {name: [] for name in PLAYERS}
     environment()
     for turn in range(repeats):

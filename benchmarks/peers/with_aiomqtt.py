@@ -1,6 +1,7 @@
-"""A bare aiomqtt client an agent: ``ROUNDS HOST PORT USER PASSWORD PID``, of the broker.
+"""The benchmark with one bare aiomqtt client per agent.
 
-One publish a round and agent, binary, on a topic that its neighbours subscribe to.
+Arguments: ``ROUNDS``, then the broker's ``HOST PORT USER PASSWORD PID``. In each round, an agent publishes
+one binary message on a topic to which its neighbours subscribe.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from benchmarks.peers.work import AGENTS, Node, cpu_of, figures, launch, ready
 
 
 async def play(me: int, rounds: int, host: str, port: int, user: str, password: str) -> None:
-    """One agent."""
+    """Run one agent and print its result."""
     node = Node(me, rounds)
     async with aiomqtt.Client(
         host, port, username=user, password=password, identifier=f"peer-{me}"
@@ -36,7 +37,8 @@ async def play(me: int, rounds: int, host: str, port: int, user: str, password: 
         await asyncio.sleep(TIMELESS)
 
 
-# Neighbours may still need the connection; whoever launched this ends it.
+# Seconds to stay connected after finishing, since neighbours may still need that. The launcher kills the
+# process earlier.
 TIMELESS = 600.0
 
 if __name__ == "__main__":

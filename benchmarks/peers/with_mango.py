@@ -1,6 +1,7 @@
-"""mango-agents, a TCP container a process: ``ROUNDS PORT PORT...``, free ones, of as many processes.
+"""The benchmark in mango-agents, with one TCP container per process.
 
-Agents are dealt out in turn; those of one process hand messages over without the network.
+Arguments: ``ROUNDS``, then one free port per process. Agents are assigned round-robin, and messages within a
+process bypass the network.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from benchmarks.peers.work import AGENTS, Node, figures, launch, ready
 
 
 class Averaging(Agent):
-    """One agent."""
+    """A mango agent that averages with its neighbours."""
 
     def __init__(self, node: Node, ports: list[int]) -> None:
         super().__init__()
@@ -24,11 +25,11 @@ class Averaging(Agent):
         self._inbox: asyncio.Queue[Any] = asyncio.Queue()
 
     def handle_message(self, content: Any, meta: dict[str, Any]) -> None:
-        """Called by mango."""
+        """Queue a message delivered by mango."""
         self._inbox.put_nowait(content)
 
     async def play(self) -> None:
-        """All rounds."""
+        """Exchange messages until all rounds are complete."""
         node, words = self.node, self.node.start()
         while True:
             for round_, x in words:
@@ -41,7 +42,7 @@ class Averaging(Agent):
 
 
 async def play(process: int, rounds: int, ports: list[int]) -> None:
-    """All agents of one process."""
+    """Run all agents of one process and print their results."""
     container = create_tcp_container(addr=("127.0.0.1", ports[process]))
     agents = [
         container.register(Averaging(Node(i, rounds), ports), suggested_aid=f"n{i}")
@@ -51,7 +52,7 @@ async def play(process: int, rounds: int, ports: list[int]) -> None:
         await asyncio.to_thread(ready)
         await asyncio.gather(*(agent.play() for agent in agents))
         print(*(json.dumps(agent.node.result()) for agent in agents), sep="\n", end="\n\n", flush=True)
-        await asyncio.Event().wait()  # others may still need it; whoever launched this ends it
+        await asyncio.Event().wait()  # keep the container up for other processes until the launcher kills it
 
 
 if __name__ == "__main__":

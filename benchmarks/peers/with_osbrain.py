@@ -1,4 +1,4 @@
-"""osBrain, a process an agent, PUB and SUB over ZeroMQ: ``ROUNDS``."""
+"""The benchmark in osBrain, with one process per agent and ZeroMQ PUB/SUB. Argument: ``ROUNDS``."""
 
 from __future__ import annotations
 
@@ -12,32 +12,32 @@ from benchmarks.peers.work import AGENTS, Node, Words, figures
 
 
 class Averaging(Agent):
-    """One agent; its methods are called from afar."""
+    """An osBrain agent that averages with its neighbours. Its methods are called remotely."""
 
     def prepare(self, me: int, rounds: int) -> Any:
-        """The address that its neighbours are to connect to."""
+        """Initialise the agent and return the address to which its neighbours connect."""
         self.work = Node(me, rounds)
         return self.bind("PUB", alias="out")
 
     def tell(self, words: Words) -> None:
-        """Say them to all neighbours."""
+        """Publish these messages to all neighbours."""
         for round_, x in words:
             self.send("out", (self.work.me, round_, x))
 
     def heard(self, message: Any) -> None:
-        """Called by osBrain."""
+        """Process a message delivered by osBrain."""
         self.tell(self.work.hear(*message))
 
     def begin(self) -> None:
-        """Say the first word."""
+        """Send the first message."""
         self.tell(self.work.start())
 
     def finished(self) -> bool:
-        """Whether it has its result."""
+        """Return whether all rounds are complete."""
         return self.work.done
 
     def outcome(self) -> Any:
-        """See ``BeliefNode.result``."""
+        """Return the agent's timings and final vector; see ``Node.result``."""
         return self.work.result()
 
 
@@ -50,9 +50,7 @@ if __name__ == "__main__":
         for i, agent in enumerate(agents):
             for j in Node(i, rounds).neighbours:
                 agent.connect(addresses[j], handler="heard")
-        time.sleep(
-            1.0
-        )  # nothing tells when a subscription of ZeroMQ is there, and what is said before is lost
+        time.sleep(1.0)  # ZeroMQ does not confirm subscriptions, and messages sent before them are lost
         for agent in agents:
             agent.begin()
         while not all(agent.finished() for agent in agents):

@@ -1,10 +1,10 @@
-"""What every framework has to do, how it is timed, and how its result is checked.
+"""The workload, timing and result check shared by all compared frameworks.
 
-31 agents on a full binary tree average 33 float64 with their neighbours, by the weights of Metropolis. In a
-round an agent sends its vector to each neighbour and waits for that of each; there is no common barrier.
-After ``WARM`` rounds time and CPU are taken. What comes out is held against a power of the matrix.
+31 agents on a full binary tree average 33 float64 with Metropolis weights. In each round, an agent sends its
+vector to its neighbours and waits for theirs, without a global barrier. Timing starts after ``WARM`` rounds.
+The result is compared with a power of the weight matrix.
 
-Needs NumPy only: it runs in the environment of the peers.
+This module imports only NumPy, because it runs in the other frameworks' environment.
 """
 
 from __future__ import annotations
@@ -27,11 +27,11 @@ EDGES = [((i - 1) // 2, i) for i in range(1, AGENTS)]
 TIMEOUT = 240
 _TICK = os.sysconf("SC_CLK_TCK")
 
-Words = list[tuple[int, Any]]  # (round, vector) that are to be said
+Words = list[tuple[int, Any]]  # (round, vector) for each message to send
 
 
 def weights() -> np.ndarray:
-    """Of Metropolis: symmetric, rows add up to 1."""
+    """Return the Metropolis weight matrix, which is symmetric with rows that add up to 1."""
     degree = np.bincount(np.ravel(EDGES))
     matrix = np.zeros((AGENTS, AGENTS))
     for i, j in EDGES:
@@ -40,12 +40,12 @@ def weights() -> np.ndarray:
 
 
 def initial() -> np.ndarray:
-    """What everybody begins with."""
+    """Return the initial vectors of all agents."""
     return np.random.default_rng(7).normal(size=(AGENTS, NUMBERS))
 
 
 class Node:
-    """One agent without any I/O."""
+    """The averaging logic of one agent, without I/O."""
 
     def __init__(self, me: int, rounds: int) -> None:
         row = weights()[me]
@@ -57,7 +57,7 @@ class Node:
         self._started = False
 
     def start(self) -> Words:
-        """The first words, and more if the neighbours have spoken before."""
+        """Return the first message, and later ones if the neighbours' messages have already arrived."""
         self._started = True
         return [(0, self._x), *self._advance()]
 
@@ -67,7 +67,7 @@ class Node:
         return self.round >= self.last
 
     def hear(self, src: int, round_: int, vector: Any) -> Words:
-        """Take in a neighbour's words; what is to be said now."""
+        """Process a neighbour's message and return the messages to send now."""
         self._heard.setdefault(round_, {})[src] = np.asarray(vector, dtype=float)
         return self._advance() if self._started else []
 
@@ -87,7 +87,7 @@ class Node:
         return words
 
     def result(self) -> dict[str, Any]:
-        """What ``figures`` needs of it, as plain data."""
+        """Return the agent's timings and final vector as plain data for ``figures``."""
         return {
             "agent": self.me,
             "pid": os.getpid(),
@@ -98,10 +98,10 @@ class Node:
 
 
 def figures(rounds: int, results: Sequence[dict[str, Any]], broker_cpu: float = 0.0) -> None:
-    """Print rounds a second and CPU a message as a line of JSON.
+    """Print rounds per second and CPU time per message as a line of JSON.
 
     Raises:
-        AssertionError: if the work was not done.
+        AssertionError: if the final vectors are wrong.
     """
     found = np.array([result["x"] for result in sorted(results, key=lambda result: result["agent"])])
     assert np.allclose(found, np.linalg.matrix_power(weights(), rounds + WARM) @ initial(), atol=1e-9)
@@ -115,13 +115,13 @@ def figures(rounds: int, results: Sequence[dict[str, Any]], broker_cpu: float = 
 
 
 def cpu_of(pid: int) -> float:
-    """CPU seconds that a process has used."""
+    """Return the CPU seconds that a process has used."""
     fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     return (int(fields[11]) + int(fields[12])) / _TICK
 
 
 def ready() -> None:
-    """In a process of ``launch``: say that it listens, and wait until all do."""
+    """Signal to ``launch`` that this process is listening, and wait until all processes are."""
     print("ready", flush=True)
     sys.stdin.readline()
 
@@ -129,9 +129,9 @@ def ready() -> None:
 def launch(
     play: Callable[[int], None], processes: Iterable[int], all_ready: Callable[[], None] = lambda: None
 ) -> list[dict[str, Any]]:
-    """Fork a process for each number, in which ``play`` calls ``ready`` and prints results as JSON.
+    """Fork one process per number. In each, ``play`` must call ``ready`` and print its results as JSON.
 
-    They share what was imported; whoever has printed an empty line is ended when all have.
+    The processes share the imported modules. They are killed once each has printed an empty line.
     """
     started = []
     sys.stdout.flush()
