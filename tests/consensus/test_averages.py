@@ -1,4 +1,4 @@
-"""Ratio consensus, Metropolis and flow updating: rounds, invariants, amnesia (spec 10, 3 and 9)."""
+"""Tests of ratio consensus, Metropolis averaging and flow updating: invariants, faults and restarts."""
 
 from __future__ import annotations
 
@@ -27,10 +27,10 @@ def worst(net, x):
 
 
 def check_mass(net, x):
-    """y + sum S - sum RS = x and the same for z, of every agent, in the state before it deals its shares."""
+    """Assert y + sum S - sum RS = x, and likewise for z, in every agent's snapshot."""
     for i, say in net.says.items():
         y, z, *_, links = say.snapshot
-        # Each tick rounds every link's four sums once.
+        # Each tick adds one rounding error to each of a link's four sums.
         largest = 1.0 + max((abs(v) for _, *sums in links for v in sums), default=0.0)
         rounding = 2.0**-52 * largest * (1 + net.ticks)
         assert y + math.fsum(s - rs for _, s, _, rs, _ in links) == pytest.approx(x[i], abs=rounding)
@@ -103,7 +103,7 @@ def test_two_neighbours_that_crash_together_twice_leave_the_mean_as_it_was():
 
 
 def test_plain_reset_of_the_readers_sums_would_be_noticed():
-    """So that the tests above can fail: a restart that keeps y and zeroes S is the known error."""
+    """Negative control: a restart that keeps y but resets the sent sums must give a wrong mean."""
     hears = network("er")
     x = inputs(hears, 3)
     net = Lossy({i: ratio(x[i], hears[i]) for i in hears}, hears)
@@ -145,7 +145,7 @@ def test_a_link_made_later_starts_from_zero_and_speaks_privately():
     net._newest["d"], net._gone["d"], net._lives["d"] = {}, [], 0
     net.protocols["d"] = ratio(x["d"], ["a"])
     net.says["d"] = next(net.protocols["d"])
-    # It speaks one tick before "a" knows that the link is there: what "a" says then is not meant for it.
+    # "d" sends one tick before "a" knows of the link, so it must not receive that tick's message from "a".
     net.hears["d"] = []
     net.step()
     net.hears["d"] = ["a"]
@@ -171,9 +171,9 @@ def test_ratio_gives_the_sum_where_one_agent_has_all_the_weight():
 def test_an_estimate_whose_weight_is_not_positive_is_vetoed():
     g = ratio(1.0, ["b"])
     next(g)
-    say = g.send(Heard({"b": (-3.0, -2.0)}))  # a neighbour that takes back what an earlier life handed out
+    say = g.send(Heard({"b": (-3.0, -2.0)}))  # a restarted neighbour takes back its earlier shares
     assert say.report == VETO
-    assert say.record["estimate"] == 1.0  # the previous one
+    assert say.record["estimate"] == 1.0  # the previous estimate is kept
 
 
 @pytest.mark.parametrize("told", ["x", (1.0,), (1, 2), 3.0, ("a", 1.0)])
@@ -191,7 +191,7 @@ def test_a_private_part_that_cannot_be_read_is_as_good_as_lost(told):
 
 
 def test_flows_are_antisymmetric_whenever_no_message_is_in_flight():
-    """One agent moves at a time and hears all that was said before: none is in flight then."""
+    """Agents step one at a time and receive all earlier messages, so none is in flight."""
     hears = network("er")
     x = inputs(hears, 7)
     protocols = {i: flow_updating(x[i], hears[i]) for i in hears}
@@ -204,7 +204,7 @@ def test_flows_are_antisymmetric_whenever_no_message_is_in_flight():
         says[i] = protocols[i].send(Heard(said, told))
         for j, flow, *_ in says[i].snapshot[3]:
             if j in told and last.get((i, j)) == told[j]:
-                assert flow != -told[j]  # heard before: what was done since stands
+                assert flow != -told[j]  # a repeated message does not undo later updates
             elif j in told:
                 assert flow == -told[j]
             last[i, j] = told.get(j)
@@ -218,7 +218,7 @@ def test_a_restarted_agent_lets_its_neighbours_memory_of_the_flow_stand():
     assert not next(g).to
     say = g.send(Heard({"b": (40, 0.5)}, {"b": 0.25}))
     assert set(say.to) == {"b"}
-    assert say.report == VETO  # c has not been heard
+    assert say.report == VETO  # no message from c has arrived yet
     assert say.snapshot[3][0][:2] == ("b", -0.25)
 
 

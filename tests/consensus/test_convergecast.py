@@ -1,4 +1,4 @@
-"""Everything that one wave gathers, and stopping on the tree that it leaves (spec 10, 2.3, 4.1)."""
+"""Tests of the convergecast's aggregates, and of stopping by counters on its tree."""
 
 from __future__ import annotations
 
@@ -48,7 +48,8 @@ def test_sums_maxima_and_largest_are_exact_and_the_same_everywhere(data, graph, 
             assert part.agents == len(theirs)
             assert part.total == tuple(math.fsum(own[r][k] for r in theirs) for k in range(2))
             values = sorted((own[r][4] for r in theirs), reverse=True)
-            # Those of the largest of all that are theirs, and perhaps others.
+            # The list includes this subtree's share of the overall top values, and may include more of its
+            # values.
             assert set(part.largest[0]) <= set(values)
             assert all(v in part.largest[0] for v in values if v > got.largest[0][-1])
     assert len(set(log.left.values())) == 1
@@ -102,7 +103,7 @@ def test_accounts_of_another_form_are_not_accepted():
 
 
 def stopping(graph, scripts, slack=0):
-    """Everybody's scripted reports beside counters on the breadth-first tree; the round of the verdict."""
+    """Run scripted reports with tree counters, and return the stop round and the depth used."""
     trees = lockstep.run({i: tree_sum(i, ()) for i in graph}, hears(graph)).results
 
     def agent(i):
@@ -126,7 +127,7 @@ def test_all_stop_in_one_round_never_early_and_two_depths_after_rest(data, graph
     def fine(t):
         return all(at(script, t) for script in scripts.values())
 
-    # The stop was announced when it was known that all were satisfied, depth rounds before that.
+    # Detecting convergence takes depth rounds, and announcing the stop takes depth more.
     assert fine(k - 2 * depth)
     quiet = max((t for t in range(14) if not fine(t)), default=-1) + 1
     assert k <= quiet + 2 * depth
@@ -145,7 +146,7 @@ def test_on_a_balanced_tree_it_takes_half_of_what_counters_take():
 
 
 def test_a_depth_that_is_too_small_breaks_the_guarantee():
-    """So that the test above can fail."""
+    """Negative control: with too small a depth, the root stops before all agents have converged."""
     graph = named(nx.path_graph(6))
     scripts = {i: [True] for i in graph} | {"n05": [False] * 9 + [True]}
     trees = lockstep.run({i: tree_sum(i, ()) for i in graph}, hears(graph)).results

@@ -1,4 +1,4 @@
-"""Tree convergecast and set flooding: exact, the same bits, leaving together (spec 10, 2.2, 2.3)."""
+"""Tests that convergecast and set flooding are exact, bit-identical and finish in the same round."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ doubles = st.floats(-1e250, 1e250)
 
 
 def lossy(rng, src, dst, topic, now):
-    """30 % lost, some twice, any order; statuses are retained and get through."""
+    """Lose 30 % of messages, and duplicate and reorder others. Retained status messages always arrive."""
     if topic.endswith("/status"):
         return (rng.uniform(0.0, 0.02),)
     copies = 0 if rng.random() < 0.3 else 1 + (rng.random() < 0.2)
@@ -122,7 +122,7 @@ def test_set_flooding_is_complete_after_d_rounds_and_says_each_value_at_most_twi
     for says in log.said.values():
         for i in graph:
             assert sum(entry[0] == i for say in says for entry in say.body[1]) <= 2
-        assert says[-1].body[1] == ()  # silent once everybody has everything
+        assert says[-1].body[1] == ()  # no entries are sent once all agents hold all values
     if d > 1:
         short = {i: set_flooding(i, x[i], hears(graph)[i], d - 1) for i in graph}
         assert any(len(got) < len(x) for got in lockstep.run(short, hears(graph)).results.values())

@@ -1,4 +1,4 @@
-"""What holds for every consensus protocol: snapshots, the wire, bodies; and runs of a scenario."""
+"""Tests shared by all consensus protocols: snapshots, encoding, validation and complete runs."""
 
 from __future__ import annotations
 
@@ -278,7 +278,7 @@ def test_the_yardstick_is_exact_and_refuses_nonsense():
 
 
 def test_lost_rounds_are_not_counted_by_max_rounds_alone():
-    """A run that leaves at ``max_rounds`` says that nobody agreed."""
+    """A run that ends at ``max_rounds`` reports that it did not converge."""
     rules = {"primitive": "ratio", "stopping": {"tolerance": 1e-9, "max_rounds": 4}}
     ended = lockstep.run({i: consensus(part(i, rules)) for i in GRAPH}, HEARS)
     assert not any(r.satisfied for r in ended.results.values())

@@ -1,4 +1,4 @@
-"""A diameter given by hand: one that is too small is found out, by the runner and by the agents."""
+"""Tests that both the runner and the agents detect a given diameter that is too small."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ PATH = "consensus-tree-path-31"
 
 def graph_of(n, seed, directed):
     graph = nx.DiGraph(nx.random_labeled_tree(n, seed=seed)) if n > 1 else nx.DiGraph()
-    if directed:  # a cycle through all, and some chords of the tree one way
+    if directed:  # a directed cycle through all agents, plus some tree edges as chords
         graph = nx.DiGraph([*nx.cycle_graph(n, create_using=nx.DiGraph).edges, *list(graph.edges)[: n // 2]])
     return nx.relabel_nodes(graph, {k: f"n{k:02}" for k in graph})
 

@@ -1,4 +1,4 @@
-"""Rounds until everybody is right are the specified ones, by the generators and by a second account."""
+"""Compare rounds to convergence with reference values, for the protocols and their NumPy versions."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ BY_NUMPY = ("minimum", "ratio", "flow")
 
 
 def cells(*, lossless: bool, primitives: tuple[str, ...], within: float):
-    """The cells that take so many rounds at most, weighed by the size of the graph; ids to read."""
+    """Return the test cases whose rounds, weighted by graph size, are at most ``within``."""
     sizes = {"ring": 3, "grid": 33}
     return [
         pytest.param(*cell, id="-".join(map(str, cell[:3])))
@@ -46,7 +46,7 @@ def test_without_loss_the_median_is_the_specified_one_to_the_round(primitive, gr
         rounds_by_numpy(primitive, network(graph), inputs(network(graph), seed), 0.0, 1, None)[0]
         for seed in range(SEEDS[graph])
     ]
-    # The specified figures are whole: the mean of the two in the middle, rounded either way.
+    # The reference medians were rounded to whole numbers, in either direction.
     assert abs(statistics.median(found) - expected) <= 0.5, found
 
 
@@ -70,10 +70,10 @@ def test_metropolis_takes_the_specified_rounds_to_the_round(primitive, graph, pe
 def test_where_messages_are_lost_the_median_over_draws_is_within_five_per_cent(
     primitive, graph, percent, expected
 ):
-    # A minimum's rounds vary most and cost least.
+    # Use most samples for the minimum, whose rounds vary most and are cheapest to count.
     draws = 400 if primitive == "minimum" else 50 if expected < 200 else 10
     mean, low, high = interval(primitive, graph, percent / 100, draws)
-    # A small number of rounds cannot come nearer than one, and chance must be able to give it.
+    # For small counts, 5 % is less than one round, so also accept a reference within the 95 % interval.
     assert abs(mean / expected - 1) <= 0.05 or low <= expected <= high, (mean, low, high)
 
 
@@ -90,5 +90,5 @@ def test_both_accounts_agree_where_the_same_messages_are_lost(primitive, graph, 
         primitive, listens, x, loss, 1, lambda count: np.array([[rng.random() for _ in range(count)]])
     )
     by_generators = rounds_of(primitive, listens, x, loss, 7)
-    # Flows are added up exactly there and one by one here, which may tip the last round.
+    # The protocol sums flows exactly and NumPy sequentially, which may change the count by one round.
     assert abs(by_numpy[0] - by_generators) <= (primitive == "flow")

@@ -1,4 +1,4 @@
-"""The bundled consensus scenarios: what they find, and that their rounds are the specified ones."""
+"""Tests of the results and round counts of the bundled consensus scenarios."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from vicinal.node.protocol import Say, lockstep
 from vicinal.runner import run
 from vicinal.topologies import bundled, load_scenario
 
-# scenario -> diameter, all rounds, rounds of the primitive, and of these until everybody was within 1e-9
+# scenario -> (diameter, total rounds, rounds of the primitive, its rounds until all were within 1e-9)
 PINNED = {
     "consensus-chebyshev-ring-100": (50, 602, 499, 408),
     "consensus-chebyshev-tree-31": (8, 178, 159, 146),
@@ -30,8 +30,10 @@ PINNED = {
 
 
 def play(name: str, *overrides: str) -> tuple[Any, lockstep.LockstepResult, int | None, int | None]:
-    """A scenario in lockstep: how it ended, and rounds of its primitive until every estimate that was said,
-    and every agent's own one, was within the tolerance of the mean for the first time."""
+    """Run a scenario in lockstep, and return it with its result and two counts of rounds.
+
+    The counts run until the sent estimates, and the local estimates of flow updating, are first within 1e-9.
+    """
     loaded = load_scenario(name, overrides)
     parts = loaded.parts("r")
     mean = ConsensusProblem({i: p.utility["value"] for i, p in parts.items()}).mean[0]
@@ -71,7 +73,7 @@ def test_bundled_scenarios_find_what_is_right_in_the_same_rounds_ever(name):
         assert error == 0.0 if result.exact else error <= 1e-9
         assert result.satisfied
     if first.primitive == "trimmed":
-        converged = None  # to some value between the inputs, not to the mean
+        converged = None  # trimmed averaging does not converge to the mean
     assert (first.diameter, ended.rounds, first.rounds, converged) == PINNED[name]
 
 
@@ -89,7 +91,7 @@ def test_medians_over_the_seeds_of_the_values_are_the_specified_rounds(name, pri
     for seed in range(SEEDS[graph]):
         _, _, said, own = play(name, f"environment.seed={seed}")
         found.append(own if primitive == "flow" else said)
-    # A median of ten may end in a half.
+    # The median of ten counts may be a half-integer.
     assert abs(statistics.median(found) - SPEC[primitive][graph][0]) <= 0.5, found
 
 

@@ -1,4 +1,4 @@
-"""Sealed messages: all learn the same values, and whoever is not bound by its commitment is named."""
+"""Tests of commit and reveal: all agents learn the same values and identify the same cheaters."""
 
 from __future__ import annotations
 
@@ -34,13 +34,13 @@ def agent(me, value):
 
 
 def alone(graph, values, **more):
-    """Protocols without a survey before them, in halves of N - 1 rounds: two stories of one agent meet."""
+    """Build the protocols without discovery. Phases of N - 1 rounds let conflicting records meet."""
     ids, far = tuple(sorted(graph)), len(graph) - 1
     return {i: sealed(i, values[i], ids, far, drawn_secret(1, i), "run/0", **more) for i in ids}
 
 
 def tampered(graph, protocols, change):
-    """Step them while ``change(src, dst, kind, round, said)`` says what arrives."""
+    """Step the protocols, replacing each message with ``change(src, dst, kind, round, said)``."""
     says, round_ = {i: next(p) for i, p in protocols.items()}, 0
     while True:
         said = {i: say.body for i, say in says.items()}
@@ -105,7 +105,7 @@ def test_a_commitment_tells_nothing_without_its_secret():
 
 
 def test_whoever_has_seen_an_exchange_can_open_none_of_those_that_follow():
-    """An agent that comes back without its memory makes all begin again, with the same values."""
+    """State loss restarts the exchange with the same values, but the commitments must differ."""
     said = {}
 
     def life(part, resume=None):
@@ -122,7 +122,7 @@ def test_whoever_has_seen_an_exchange_can_open_none_of_those_that_follow():
                 return stop.value
 
     net = Network(parts_of(list(RING.edges), directed=True), life, durable=False)
-    net.run_until(lambda: net.agents["a"].round == 12)  # some are open
+    net.run_until(lambda: net.agents["a"].round == 12)  # some values have been revealed by now
     net.kill("a", down=1.0)
     net.run(limit=100.0)
     assert {repr(agent.result.values) for agent in net.agents.values()} == {
@@ -151,7 +151,7 @@ def two_openings(src, dst, kind, round_, said):
 
 
 def second_thoughts(src, dst, kind, round_, said):
-    """Commits again when everybody else's records are known."""
+    """Make agent a send a second commitment after it has seen all the others."""
     late = ("a", bytes(32)) if (src, kind, round_) == ("a", "sealing", 2) else ()
     return (*said[src], *late)
 
@@ -179,7 +179,7 @@ def test_second_thoughts_come_too_late():
 
 
 def test_a_copied_commitment_opens_nothing():
-    """Who repeats the words of a neighbour in its own name wants its value without knowing it."""
+    """Agent b copies a neighbour's messages under its own id, to match a value that it does not know."""
 
     def copycat(src, dst, kind, round_, said):
         return ("b", *said["a"][1:]) if src == "b" and round_ in (0, 4) else said[src]

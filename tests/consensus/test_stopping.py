@@ -1,4 +1,4 @@
-"""Max-min windows and rounds inside free mode: together, never early (spec 10, 4.2, 4.4, 5.1)."""
+"""Tests that windows and ``in_rounds`` stop all agents together and never too early."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def diameter(graph):
 
 
 def scripted(reports):
-    """Reports as the script says, and its last one for ever; returns the round of the verdict, from 0."""
+    """Report the scripted values, repeating the last, and return the stop round counted from 0."""
     k = 0
     while True:
         heard = yield Say(k, kind="scripted", report=reports[min(k, len(reports) - 1)], snapshot=k)
@@ -68,7 +68,7 @@ def test_windows_stop_all_in_one_round_at_a_boundary_and_never_early(data, graph
 
 
 def test_a_window_shorter_than_the_diameter_breaks_the_guarantee():
-    """So that the test above can fail."""
+    """Negative control: with a window that is too short, only some agents stop."""
     graph = nx.relabel_nodes(nx.path_graph(7).to_directed(), {k: f"n{k}" for k in range(7)})
     scripts = {i: [0.0 if i == "n0" else 1.0] for i in graph}
     net = Lossy(
@@ -99,7 +99,7 @@ def test_averages_stop_within_the_tolerance_in_rounds_mode(graph, primitive, fac
 
 
 def stopped(primitive, rule, x, neighbours, d, local):
-    """An average in free mode beside a stopping rule that keeps rounds."""
+    """Combine an asynchronous average with a stopping rule that runs in rounds."""
 
     def side(r):
         return windows(d, 1e-7, r) if rule == "windows" else counters(d, r)
@@ -134,7 +134,7 @@ def test_free_runs_stop_in_the_same_pulse_with_every_estimate_within_the_toleran
                 pulses[i] = say.body[1][0]
             net.step()
             assert net.ticks < 4000
-        assert len(set(pulses.values())) == 1  # all left while saying the same pulse
+        assert len(set(pulses.values())) == 1  # all stopped in the same round of the stopping rule
         assert all(r.agreed and abs(r.estimate - mean) <= 1e-6 for r in net.results.values())
         assert net.rejected == 0
 
@@ -196,7 +196,7 @@ def test_in_rounds_reads_only_what_is_well_formed():
         ("0", (0, 0), None),
     ):
         assert not say.accepts(body, "b")
-    # What lay one round ahead when it came is checked again when its own round is read.
+    # A message that arrived one round early is validated again when its round begins.
     g = in_rounds(lambda r: counters(1, r), ["b"])
     next(g)
     assert g.send(Heard({"b": (1, "nonsense", (0, 5))}, report=True)).body[0] == 1

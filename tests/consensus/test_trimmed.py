@@ -1,4 +1,4 @@
-"""Trimmed averaging: the honest range holds, and graphs that cannot bear it are refused (spec 10, 8)."""
+"""Tests that trimmed averaging stays in the honest range, and that non-robust graphs are refused."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from vicinal.node.protocol import Heard, lockstep
 
 
 def with_liars(graph, x, f, liars, rounds, seed):
-    """Honest agents' values after every round; liars tell every neighbour something else."""
+    """Return the honest values after each round. Byzantine agents send each neighbour a random value."""
     rng = random.Random(seed)
     honest = {i: trimmed(x[i], f) for i in graph if i not in liars}
     says = {i: next(g) for i, g in honest.items()}
@@ -51,7 +51,7 @@ def test_f_liars_never_move_anybody_out_of_the_honest_range_and_the_honest_agree
 
 
 def test_more_liars_than_declared_break_the_range():
-    """So that the test above can fail."""
+    """Negative control: two Byzantine agents with f = 1 push estimates out of the honest range."""
     graph = named(nx.complete_graph(7))
     x = dict.fromkeys(graph, 0.5)
     history = with_liars(graph, x, 1, {"n00", "n01"}, 20, 0)
@@ -66,7 +66,7 @@ def test_trim_drops_at_most_f_on_either_side_of_the_own_value():
 
 
 def brute(listens, r):
-    """All pairs of disjoint sets, by definition."""
+    """Test for a cut directly from the definition, by trying all pairs of disjoint sets."""
     agents = sorted(listens)
     sets = [set(c) for k in range(1, len(agents)) for c in itertools.combinations(agents, k)]
     closed = [s for s in sets if all(len(set(listens[i]) - s) < r for i in s)]
@@ -119,8 +119,10 @@ def test_a_large_graph_of_high_degree_is_proven_robust():
 
 
 def two_communities(n, r, seed):
-    """A graph with a cut: within two sets of agents most hear each other, nobody hears r of the other set; a
-    sixth of the agents belong to neither and hear whom they like."""
+    """Build two dense communities in which no agent has r neighbours outside its own.
+
+    A sixth of the agents belong to neither community and have no such limit.
+    """
     rng = random.Random(seed)
     ids = rng.sample(range(n), n)
     apart = n - n // 6
