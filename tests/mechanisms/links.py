@@ -1,4 +1,4 @@
-"""Networks of links whose rounds to the optimum are on record, and how they are loaded and stepped."""
+"""Bandwidth instances with known round counts, and helpers to load and run them."""
 
 import json
 
@@ -30,7 +30,7 @@ DRAWN = {"rand10x8": (10, 8, 1), "rand30x20": (30, 20, 2)}
 
 
 def scenario(folder, name, rho=0.0, mechanism="trading-post", environment=None, **more):
-    """One of them as a loaded scenario; further keys are those of [mechanism]."""
+    """Load a named instance as a scenario. Further keywords go into [mechanism]."""
     if name in DRAWN:
         agents, links, seed = DRAWN[name]
         given = {"draw": {"agents": agents, "links": links}, "seed": seed}
@@ -50,7 +50,7 @@ def scenario(folder, name, rho=0.0, mechanism="trading-post", environment=None, 
 
 
 def play(loaded):
-    """Step it; results, and what agents got of their bids, round by round."""
+    """Run a scenario in lockstep, and return the result and the amounts of every round."""
     rounds = []
 
     def observe(round_, says):
@@ -65,7 +65,7 @@ def play(loaded):
 
 
 def first_within(rounds, optimum, accuracy):
-    """The first round of bids in which everybody is as near to its optimal amount; the opening bids are 0."""
+    """Return the first bidding round with all amounts within ``accuracy``. Opening bids are round 0."""
     for k, row in enumerate(rounds):
         if max(abs(row[i] / u - 1.0) for i, u in optimum.items()) < accuracy:
             return k

@@ -1,4 +1,4 @@
-"""Markets for tests, played in lockstep, and convex programs to hold them against."""
+"""Helpers that run test markets in lockstep and solve them independently as convex programs."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from vicinal.topologies import load_scenario
 
 
 def play(source, changes=(), seed=None):
-    """The result of a run in lockstep, without a file."""
+    """Run a scenario in lockstep and return its result, without writing a run directory."""
     loaded = load_scenario(source, changes, seed)
     require(loaded, print)
     parts = loaded.parts("test")
@@ -30,7 +30,7 @@ def play(source, changes=(), seed=None):
 
 
 def tight(suppliers: int, consumers: int):
-    """The instance that comes nearest to the worst ratio (spec: s and p of the proof's program)."""
+    """Build a near-worst-case market, using the supply s and price p from the proof of the bound."""
     s = {2: 0.566811745424, 3: 0.638593901443}[suppliers]
     p = {2: 0.641305409, 3: 0.618484740}[suppliers]
     slope, first = p / (s * (1 + s / (suppliers - 1))), suppliers * (1 - p)
@@ -43,7 +43,7 @@ def tight(suppliers: int, consumers: int):
 
 
 def scenario(tmp_path, players, **more):
-    """A file with these players."""
+    """Write a scenario file with these players and return its path."""
     data = {
         "topology": {"links": "hub"},
         "environment": {"kind": "two-sided-market", "players": players},
@@ -55,7 +55,7 @@ def scenario(tmp_path, players, **more):
 
 
 def program(loaded, *, strategic):
-    """Amounts by cvxpy: of the optimum, or of the equilibrium, which maximises another sum."""
+    """Solve for the optimum with cvxpy, or for the equilibrium, which maximises a modified objective."""
     import cvxpy as cp
 
     own = {i: u for i, u in loaded.utilities.items() if u["role"] != "resource"}

@@ -1,4 +1,4 @@
-"""Runs of trading posts and maxmin by the commands that everybody uses."""
+"""Tests of the trading post and maxmin through the command line."""
 
 import json
 
@@ -36,7 +36,7 @@ def test_a_mistake_in_an_inner_table_is_told_by_what_that_table_expects(source, 
 
 
 def deviate(tmp_path, *more):
-    """What a4 gains by saying that it needs "core", too: others held, others learning."""
+    """Return a4's gain from also claiming "core", with the others fixed and with the others adapting."""
     out = tmp_path / "out"
     args = [
         "deviate",

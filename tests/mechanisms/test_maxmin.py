@@ -1,4 +1,4 @@
-"""The largest least amount: both mechanisms on small networks by trying every report, and in play."""
+"""Tests of both maxmin mechanisms, by enumerating all reports and by running the protocol."""
 
 import itertools
 
@@ -10,7 +10,7 @@ from vicinal.topologies import ScenarioError
 
 
 def reports_on(links):
-    """Every set of links."""
+    """Return all subsets of the links."""
     return [frozenset(c) for k in range(len(links) + 1) for c in itertools.combinations(sorted(links), k)]
 
 
@@ -34,7 +34,7 @@ def test_agents_that_report_nothing_bind_nobody():
 def test_every_equilibrium_of_the_second_mechanism_has_the_largest_least_amount():
     supplies = {"l1": 1.0, "l2": 3.0}
     every = reports_on(supplies)
-    tables = list(itertools.product(every, repeat=2))  # what an agent says of both
+    tables = list(itertools.product(every, repeat=2))  # every possible report on both agents
     for truth in itertools.product(every[1:], repeat=2):
         best = share(supplies, truth)
 

@@ -1,5 +1,4 @@
-"""Buyers and sellers who meet in a price: against convex programs, by every player's own numbers, and under
-hostile words."""
+"""Tests of two-sided markets against convex programs, best responses and malformed messages."""
 
 from __future__ import annotations
 
@@ -24,7 +23,7 @@ from vicinal.runner.virtual.virtual_time import run_virtual
 from vicinal.topologies import ScenarioError, load_scenario
 
 LOG = "two-sided-log-15"
-# What a program gives that is solved to 1e-9 or so.
+# The accuracy of amounts from a convex program whose objective is solved to about 1e-9.
 SOLVED = 1e-6
 
 
@@ -79,7 +78,7 @@ def test_in_equilibrium_no_bid_of_anybody_pays_more(consumers, suppliers, power)
         others = total - bid
         assert regret(side, bid, others) <= 1e-9 * nash.price
         honest = payoff(side, bid, others)
-        for other in np.linspace(0.0, 3.0 * total, 61):  # no formula of a best answer enters here
+        for other in np.linspace(0.0, 3.0 * total, 61):  # independent of the best-response formula
             assert payoff(side, float(other), others) <= honest + 1e-9 * nash.price
 
 

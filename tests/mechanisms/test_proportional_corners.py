@@ -1,4 +1,4 @@
-"""Two-sided markets at corners, in other units and with capacities; stalls; verdicts that must fail."""
+"""Tests of two-sided markets with corner solutions, extreme units, capacities, stalls and wrong results."""
 
 from __future__ import annotations
 

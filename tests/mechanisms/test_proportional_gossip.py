@@ -1,4 +1,4 @@
-"""A market without anybody who stands for it: players add up their bids themselves."""
+"""Tests of the market without a resource agent, in which players sum their bids themselves."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Two-sided markets on networks: one price an edge, consumers who buy ways."""
+"""Tests of two-sided markets on networks, where each edge has a price and consumers buy routes."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ DIAMOND = "two-sided-network-15"
 
 
 def path(tmp_path, **more):
-    """One consumer, two edges one after the other, two suppliers with s^2/2 each."""
+    """Build one consumer and two edges in series, each with two suppliers of cost s^2/2."""
     players = {
         f"{e}-{k}": {"edge": e, "cost": {"form": "quadratic", "slope": 1.0}} for e in "ab" for k in "12"
     }
@@ -81,7 +81,7 @@ def test_the_planner_agrees_with_a_convex_program():
     problem = cp.Problem(cp.Maximize(sum(worth)), rules)
     problem.solve(solver="CLARABEL", tol_gap_abs=1e-11, tol_gap_rel=1e-11, tol_feas=1e-11)
     best = plan(game)
-    assert max(abs(best[i] - s.value) for i, s in x.items()) < 1e-5  # where the welfare is flat
+    assert max(abs(best[i] - s.value) for i, s in x.items()) < 1e-5  # welfare is flat near the optimum
     assert play(DIAMOND).optimal_welfare == pytest.approx(problem.value, abs=1e-9)
 
 
@@ -105,7 +105,7 @@ def test_flows_are_as_large_as_they_can_be_and_answers_the_best(capacities, othe
     rest = dict(zip(ARCS, others, strict=True))
     best = sender.best(rest)
     honest = sender.payoff(best, rest)
-    for e in ARCS:  # no formula of a best answer enters here
+    for e in ARCS:  # independent of the best-response formula
         for factor in (0.0, 0.5, 0.9, 1.1, 2.0):
             assert sender.payoff({**best, e: factor * best[e]}, rest) <= honest + 1e-9
     assert sender.payoff(dict.fromkeys(ARCS, 0.2), rest) <= honest + 1e-9
@@ -152,7 +152,7 @@ def test_storms_change_nothing_and_no_lie_pays():
         (
             "ab-1",
             {"ab-2", "bd-1", "bd-2", "ben"},
-        ),  # one supplier makes no market
+        ),  # an edge with a single supplier cannot trade
         ("ac", {"ac-1", "ac-2"}),
         ("anna", {"ac-1", "ac-2", "bd-1", "bd-2"}),
     ],

@@ -1,4 +1,4 @@
-"""What bidders and links take from one another, and what becomes of a run in which somebody goes."""
+"""Tests of the trading post's message validation, and of runs with departures, crashes and loss."""
 
 from dataclasses import asdict, replace
 
@@ -27,7 +27,7 @@ CONTRACT = {"rho": 0.0, "response": "price", "stopping": {"tolerance": 1e-6}}
         ((-0.1, 1.0, 0.5, 0.3), False),
         ((0.5, 1.0, 0.5, 2.1), False),  # a claim beyond the supply
         ((0.5, 0.0, 0.5, 0.3), False),
-        ((0.5, 1e-200, 0.5, 0.3), False),  # what it would do to a price
+        ((0.5, 1e-200, 0.5, 0.3), False),  # this amount would overflow the price
         ((0.5, 1.0, 1e-300, 0.3), False),
         ((0.5, 1.0, 1.5, 0.3), False),
         (("beta", 1.0, 0.5, 0.3), False),
@@ -43,13 +43,13 @@ def test_a_link_takes_bids_within_budget_and_supply(bid, good):
     ("src", "grants", "good"),
     [
         ("l1", (("l1", 1.0, 1.0, 0.5, 2.0, True),), True),
-        ("l9", (("l9", 1.0, 1.0, 0.5, 2.0, True),), True),  # a neighbour's, of no concern
-        ("a2", (("l1", 1.0, 1.0, 0.5, 2.0, True),), False),  # from somebody who does not hold it
+        ("l9", (("l9", 1.0, 1.0, 0.5, 2.0, True),), True),  # an unneeded link is allowed
+        ("a2", (("l1", 1.0, 1.0, 0.5, 2.0, True),), False),  # the sender does not hold this link
         ("l1", (("l1", -1.0, 1.0, 0.5, 2.0, True),), False),
         ("l1", (("l1", 1.0, 1.0, 0.5, 0.0, True),), False),
         ("l1", (("l1", 1.0, 1.0, 0.5, 2.0),), False),
         ("l1", "l1", False),
-        ("l1", (), False),  # says nothing of what it holds
+        ("l1", (), False),  # the needed link is missing from the reply
     ],
 )
 def test_an_agent_takes_prices_from_who_holds_the_link(tmp_path, src, grants, good):
@@ -104,7 +104,7 @@ def test_without_rounds_prices_come_to_the_same(tmp_path):
 
 
 def lossy(loaded):
-    """Its agents running freely, and what makes one of them."""
+    """Return a lossy network of the scenario's asynchronous agents, and their configurations."""
     given = {i: replace(part, tick=0.05) for i, part in loaded.parts("test").items()}
     lives = {i: trading_freely(part) for i, part in given.items()}
     hears = {i: part.hears for i, part in given.items()}

@@ -1,4 +1,4 @@
-"""The trading post: the mechanism, its optimum against a convex program, and what agents come to."""
+"""Tests of the trading post's allocation rule, its optimum and the agents' convergence."""
 
 import math
 import re
@@ -19,7 +19,7 @@ RHOS = (-10.0, -1.0, -0.5, 0.0, 0.5, 0.9)
 
 
 def by_program(links, needs, rho):
-    """The amounts as a general solver of convex programs finds them."""
+    """Compute the optimal amounts with a general-purpose solver."""
     uses = np.array([[float(j in own) for own in needs.values()] for j in links])
     supplies = np.array([*links.values()], float)
     found = minimize(
@@ -41,7 +41,7 @@ def test_the_optimum_is_that_of_a_convex_program(name, rho):
     ours, prices = optimum.solve(needs, links, rho)
     theirs = by_program(links, needs, rho)
     assert ours == pytest.approx(theirs, rel=1e-6)
-    # The multipliers are those of the normalisation in which everybody's budget is 1.
+    # The multipliers are normalised so that every agent's budget is 1.
     for i, own in needs.items():
         assert math.fsum(prices[j] for j in own) * ours[i] ** (1.0 - rho) == pytest.approx(1.0, abs=1e-9)
 
@@ -109,7 +109,7 @@ def test_a_best_response_spends_the_budget_and_nothing_gets_more(every, power):
     assert math.fsum(costs) == pytest.approx(1.0, abs=1e-9)
     contested = {j: offer for j, offer in links.items() if offer.others}
     for j, offer in contested.items():
-        ratio = (offer.others / best.costs[j]) ** (1.0 / power)  # of the others' bids to its own
+        ratio = (offer.others / best.costs[j]) ** (1.0 / power)  # the others' bids divided by this agent's
         assert offer.supply / (1.0 + ratio) >= best.amount * (1.0 - 1e-9)
     more = best.amount * (1.0 + 1e-6)
     if all(more < offer.supply for offer in every):
@@ -120,9 +120,9 @@ def test_most_is_the_supply_where_nobody_else_bids():
     assert most([Offer(3.0, 0.0), Offer(2.0, 0.0)], 1.0) == 2.0
 
 
-# -- in play ---------------------------------------------------------------------------------------------
+# -- protocol runs ---------------------------------------------------------------------------------------
 
-# Rounds until all amounts are within 1e-6 of the optimum, of first bids drawn with seed 7.
+# Rounds until all amounts are within 1e-6 of the optimum, from random opening bids with seed 7.
 TABLE = [
     ("line3", -10.0, {}, 16),
     ("slack3", 0.5, {}, 22),

@@ -1,4 +1,4 @@
-"""The paper's claims, from runs that are recorded here."""
+"""Test that ``vicinal reproduce trading-post`` evaluates the paper's claims from recorded runs."""
 
 import json
 
@@ -13,7 +13,7 @@ def test_claims_are_judged_from_recorded_runs(tmp_path, capsys):
         "every equilibrium is optimal"
     ]
     assert all((out / name).is_file() for name in ("lies.png", "price-curves.png"))
-    # Read again without playing; a run whose numbers are others makes the claim differ.
+    # Evaluate the stored runs again after altering one result. The claim must now fail.
     path = out / "rho-0-truth" / "result.json"
     changed = json.loads(path.read_text("utf-8"))
     changed["allocation"]["a4"] = [0.5]
