@@ -35,7 +35,7 @@ def exchange(repeats: int) -> None:
     for _ in range(repeats):
         for name, cell in CELLS.items():
             runs[name].append(measure(*cell))
-    print("\nneighbour exchange, 33 float64 a message")
+    print("\nneighbour exchange, 33 float64 per message")
     print(f"{'':40}{'rounds/s':>10}{'agents us':>11}{'broker us':>11}{'MiB':>7}   all rounds/s")
     for name, results in runs.items():
         medians = [statistics.median(result[column] for result in results) for column in COLUMNS]
@@ -92,7 +92,7 @@ def main() -> None:
     """Run the benchmarks and print the results."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--repeats", type=int, default=5)
-    parser.add_argument("--peers", action="store_true", help="the table beside other frameworks alone")
+    parser.add_argument("--peers", action="store_true", help="only compare with other frameworks")
     chosen = parser.parse_args()
     repeats = chosen.repeats
     if chosen.peers:

@@ -233,12 +233,12 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--graphs", nargs="+", default=list(SEEDS), choices=list(SEEDS))
     parser.add_argument("--primitives", nargs="+", default=list(SPEC), choices=list(SPEC))
-    parser.add_argument("--draws", type=int, default=200, help="of losses, for the intervals")
-    parser.add_argument("--quick", action="store_true", help="generators only below 1e6 agent rounds a seed")
+    parser.add_argument("--draws", type=int, default=200, help="loss patterns sampled for the intervals")
+    parser.add_argument("--quick", action="store_true", help="skip protocol runs above 1e6 agent rounds")
     chosen = parser.parse_args()
     sizes = {"tree": 31, "er": 31, "path": 31, "ring": 100, "grid": 1024}
     print(
-        f"{'primitive':17}{'graph':6}{'loss':>5}{'spec':>8}{'ours':>9}{'off':>8}   "
+        f"{'primitive':17}{'graph':6}{'loss':>5}{'ref.':>8}{'ours':>9}{'off':>8}   "
         f"{'mean':>8}{'off':>7}  95 % of medians, by NumPy"
     )
     for primitive in chosen.primitives:

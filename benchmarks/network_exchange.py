@@ -98,14 +98,14 @@ def main() -> None:
     chosen = parser.parse_args()
     if chosen.whole:
         print(
-            "| agents | exchange | rounds | messages | bytes | bytes a message |\n|---|---|---|---|---|---|"
+            "| agents | exchange | rounds | messages | bytes | bytes per message |\n|---|---|---|---|---|---|"
         )
         for agents in chosen.agents:
             for way in ("flood", "convergecast"):
                 rounds, messages, size = whole(chosen.mechanism, agents, way)
                 print(f"| {agents} | {way} | {rounds} | {messages:,} | {size:,} | {size / messages:.0f} |")
         return
-    print("| agents | graph | exchange | rounds | words a step | numbers a step |\n|---|---|---|---|---|---|")
+    print("| agents | graph | exchange | rounds | messages/step | numbers/step |\n|---|---|---|---|---|---|")
     for agents in chosen.agents:
         for pattern in ("hub", "ring", "complete"):
             found = {

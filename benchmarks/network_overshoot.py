@@ -120,7 +120,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("--rounds", type=int, default=10_000, help="at least so many rounds in all")
+    parser.add_argument("--rounds", type=int, default=10_000, help="the minimum total number of rounds")
     parser.add_argument("--first-seed", type=int, default=0)
     chosen = parser.parse_args()
     table = {name: Row() for name in (*BUNDLED, *RANDOM)}

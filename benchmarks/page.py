@@ -267,11 +267,11 @@ def main() -> None:
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("--seconds", type=float, default=4.0, help="of one phase")
+    parser.add_argument("--seconds", type=float, default=4.0, help="the length of one phase")
     parser.add_argument("--times", type=int, default=7, help="phases of each kind")
     parser.add_argument("--browser", action="store_true", help="with a Chromium on the same cores, too")
     parser.add_argument("--opening", action="store_true", help="only measure how fast a record opens")
-    parser.add_argument("--rounds", type=int, default=10_000, help="of the record that is opened")
+    parser.add_argument("--rounds", type=int, default=10_000, help="rounds in the record that is opened")
     arguments = parser.parse_args()
     if not arguments.opening:
         kinds = [OFF, READER, *([BROWSER] if arguments.browser else [])]

@@ -109,7 +109,7 @@ def measured(n: int, tree: str, options: list[str]) -> tuple[dict[str, Any], flo
 def over_broker(sizes: list[int], tree: str) -> None:
     """Measure each size with two hosts over the embedded broker."""
     print("\nover the embedded broker, 2 hosts, a connection each")
-    _head("hosts MiB", "KiB an agent", "broker MiB", "hosts CPU s", "broker CPU s", "copies")
+    _head("hosts MiB", "KiB per agent", "broker MiB", "hosts CPU s", "broker CPU s", "retransmitted")
     before = None
     for n in sizes:
         result, seconds, usage, pid = measured(n, tree, ["--hosts", "2", "--set", "broker.connections=host"])
@@ -142,7 +142,7 @@ def over_broker(sizes: list[int], tree: str) -> None:
 def in_lockstep(sizes: list[int], tree: str) -> None:
     """Measure each size in lockstep, in one process without a network."""
     print("\nin lockstep")
-    _head("MiB", "KiB an agent", "CPU s", "us/agent-round")
+    _head("MiB", "KiB per agent", "CPU s", "us/agent-round")
     before = base = None
     for n in sizes:
         result, seconds, usage, pid = measured(n, tree, ["--lockstep"])
@@ -199,7 +199,7 @@ def main() -> None:
     parser.add_argument("--broker", default="100,1000,10000", metavar="N,N,...")
     parser.add_argument("--lockstep", default="100,1000,10000,100000", metavar="N,N,...")
     parser.add_argument("--tree", choices=TREES, default="binary")
-    parser.add_argument("--profile", type=int, default=0, metavar="N", help="profile so many agents instead")
+    parser.add_argument("--profile", type=int, default=0, metavar="N", help="profile N agents instead")
     chosen = parser.parse_args()
     if chosen.profile:
         return profile(chosen.profile, chosen.tree)

@@ -139,7 +139,7 @@ def main() -> None:
     parser.add_argument("--scale", type=int, nargs="*", help="numbers of agents")
     wish = parser.parse_args()
     if wish.scale:
-        print("| agents | pairs | rounds | of bids | CPU s | us a pair and round | MB |")
+        print("| agents | pairs | rounds | of bids | CPU s | us per pair and round | MB |")
         print("|---|---|---|---|---|---|---|")
         for agents in wish.scale:
             print(scale(agents), flush=True)

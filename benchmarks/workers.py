@@ -52,7 +52,7 @@ def main() -> int:
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         expected = json.loads(subprocess.check_output([*command, "--lockstep", "--quiet"], cwd=folder))
-        print(f"{options.agents:,} agents, a connection each {options.connections}")
+        print(f"{options.agents:,} agents, one connection per {options.connections}")
         if options.alone:
             before, began = _cpu(), time.monotonic()
             found = json.loads(
@@ -106,7 +106,7 @@ def _show(
     print(
         f"{where}: {seconds:.0f} s from the command to its result, {found['rounds']} rounds, "
         f"{cpu:.0f} s of CPU, {found['bytes'] / 1e6:.1f} MB of messages{between}; "
-        f"{'the same as in lockstep, bit for bit' if same else 'ANOTHER RESULT'}"
+        f"{'the same as in lockstep, bit for bit' if same else 'DIFFERENT RESULT'}"
     )
 
 

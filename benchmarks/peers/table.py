@@ -111,8 +111,8 @@ def compare(repeats: int) -> None:
         for name, play in PLAYERS.items():
             print(f"turn {turn + 1} of {repeats}: {name}", file=sys.stderr)
             runs[name].append(play())
-    print("\nneighbour exchange on a tree of 31, 33 float64 a message")
-    print("| | rounds/s | CPU, us a message | vicinal is faster by | with less CPU by | each, rounds/s |")
+    print("\nneighbour exchange on a tree of 31, 33 float64 per message")
+    print("| | rounds/s | CPU, us/message | vicinal is faster by | with less CPU by | each, rounds/s |")
     print("|---|---|---|---|---|---|")
     for name, found in runs.items():
         speed, cpu = ([run[column] for run in found] for column in ("rounds_per_second", "us_per_message"))
