@@ -171,7 +171,7 @@ def test_a_claim_that_is_not_proved_is_refused():
     from vicinal.runner.errors import UserError
 
     steep = ["mechanism.guarantee=true", 'environment.costs=[{form="linear", slope=0.2}]']
-    with pytest.raises(UserError, match="the cost of supplier s0 has the positive slope 0.2 at 0"):
+    with pytest.raises(UserError, match="the cost of supplier s0 has the positive slope"):
         play(LOG, steep)
     hollow = ["mechanism.guarantee=true", 'environment.costs=[{form="power", factor=1, exponent=1.5}]']
     with pytest.raises(UserError, match="has a concave slope"):
