@@ -159,7 +159,7 @@ class CustomFamily(UtilityFamily):
     )
     parameters: dict[str, Argument] | None = Field(
         default=None,
-        description="a table of the class's arguments: { uniform = [lo, hi] }, numbers, strings, lists of them",
+        description="a table of the class's arguments: { uniform = [lo, hi] }, numbers, strings or lists",
     )
     agents: dict[AgentId, dict[str, Plain]] | None = Field(
         default=None, description=_agents("the class's arguments: numbers, strings, lists of them")

@@ -77,7 +77,7 @@ def _problem(item: dict[str, Any], data: Mapping[str, Any]) -> Problem:
         got = "missing" if context["value"] is None else f"got {shown(context['value'])}"
         expected = context["expected"]
     elif keys == ("broker", "url"):
-        got = "got a string that is not a broker URL"  # not repeated: it may hold a password
+        got = "got a string that is not a broker URL"  # omit the value, which may contain a password
     if isinstance(value, str) and "did you mean" not in expected:
         # A field's description quotes its allowed values; use them as spelling suggestions.
         expected += did_you_mean(value, _QUOTED.findall(expected))

@@ -72,7 +72,7 @@ class ApexMechanism(Mechanism):
         """Check that the graph is undirected and the bidding rule exists."""
         if directed:
             expected = "an undirected graph; sums travel both ways on a spanning tree"
-            raise Invalid(Problem("topology", "is directed", expected))
+            raise Invalid(Problem("topology", "has one-way edges", expected))
         try:
             bidder(spec.mechanism.rule)
         except ValueError as error:
@@ -109,7 +109,7 @@ class ApexMechanism(Mechanism):
             return None
         return Precheck(
             facts={"indifferent": listed(inert)},
-            remark=f"{listed(inert)}: all scores are equal, so these agents have no influence and pay nothing",
+            remark=f"{listed(inert)}: equal scores throughout, so they have no influence and pay nothing",
         )
 
     def judge(self, run: FinishedRun) -> dict[str, Any]:

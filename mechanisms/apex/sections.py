@@ -81,7 +81,8 @@ class ScoresSection(Section):
 
     scores: Scores = Field(
         default=Uniform(uniform=(0.0, 1.0)),
-        description="{ uniform = [lo, hi] }, or for every agent id a list of numbers, one per alternative or item",
+        description="{ uniform = [lo, hi] }, or for every agent id a list of numbers, "
+        "one per alternative or item",
     )
     file: str | None = Field(
         default=None,
@@ -139,8 +140,8 @@ class ItemsEnvironment(ScoresSection):
     )
     capacities: Annotated[int | list[int] | dict[str, int], PlainValidator(_capacities)] | None = Field(
         default=None,
-        description="how many agents an item takes: a whole number >= 1 for all items, a list with one for each, "
-        "or a table by name; by default 1",
+        description="how many agents an item takes: a whole number >= 1 for all items, "
+        "a list with one for each, or a table by name; by default 1",
     )
     common: float = Field(
         default=0.0,
@@ -242,8 +243,8 @@ class VotingMechanism(ApexSection):
         default=None,
         ge=1,
         le=10_000,
-        description="a whole number >= 1: the delay, in rounds, before a charge affects the bids; by default 1, "
-        "or 20 with more than 100 voters",
+        description="a whole number >= 1: the delay, in rounds, before a charge affects the bids; "
+        "by default 1, or 20 with more than 100 voters",
     )
 
 

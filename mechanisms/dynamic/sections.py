@@ -92,8 +92,8 @@ class Player(Section):
     )
     moves: Nested | None = Field(
         default=None,
-        description="nested lists of transition probabilities: by the actions of all players, the current type "
-        "and the next type; by default types are constant",
+        description="nested lists of transition probabilities: by the actions of all players, "
+        "the current type and the next type; by default types are constant",
     )
     type: AgentId | None = Field(
         default=None, description="one of the player's types; by default sampled from the prior"
@@ -139,8 +139,8 @@ class DynamicMechanism(Section):
         default=None,
         ge=0,
         le=20,
-        description="a whole number from 0 to 20: the limit on grid refinements at reachable beliefs; by default "
-        "10, or 0 for an endless game",
+        description="a whole number from 0 to 20: the limit on grid refinements at reachable beliefs; "
+        "by default 10, or 0 for an endless game",
     )
     unguaranteed: bool = Field(
         default=False,

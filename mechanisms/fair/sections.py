@@ -55,8 +55,8 @@ class TypesEnvironment(Section):
     )
     counts: Annotated[tuple[int, ...], Field(strict=False)] | None = Field(
         default=None,
-        description="the number of agents of each type, summing to the number of agents; by default types are "
-        "sampled from the prior",
+        description="the number of agents of each type, summing to the number of agents; "
+        "by default types are sampled from the prior",
     )
     values: dict[AgentId, Number] | None = Field(
         default=None, description="for every agent id one of environment.types; by default they are sampled"

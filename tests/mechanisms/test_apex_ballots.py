@@ -58,14 +58,14 @@ def test_places_have_a_worth_and_what_shares_them_its_mean():
 @pytest.mark.parametrize(
     ("suffix", "line", "said"),
     [
-        (".soc", "5: 3,1,4", 'line 11: got "5: 3,1,4"; expected all 4 alternatives in a file .soc'),
-        (".soi", "5: 3,{1,4}", "no shared places in a file .soi"),
+        (".soc", "5: 3,1,4", 'line 11: got "5: 3,1,4"; expected all 4 alternatives in a .soc file'),
+        (".soi", "5: 3,{1,4}", "no ties in a .soi file"),
         (".soi", "5: 3,5", "alternatives from 1 to 4"),
         (".soi", "5: 3,3", "every alternative at most once"),
-        (".soi", "3,1", "how many voters, a colon"),
-        (".soi", "5: 3;1", "numbers of alternatives, and those of one place in braces"),
+        (".soi", "3,1", "a number of voters, a colon"),
+        (".soi", "5: 3;1", "numbers of alternatives, with ties in braces"),
         (".soi", "4: 3,1", "4 voters, but NUMBER VOTERS: 5"),
-        (".cat", "5: 1,2,3", "2 categories, as the head says"),
+        (".cat", "5: 1,2,3", "2 categories, as declared in the header"),
         (".soi", "", "no voters"),
     ],
 )
@@ -122,7 +122,7 @@ def test_a_table_says_whose_its_rows_are_or_deals_them_out(tmp_path):
         ("few.csv", "", "few.csv: 2 voters for 3 agents; expected a voter for every agent"),
         ("bad.csv", "", 'bad.csv, line 3: got "x" in column "y"; expected a number'),
         ("strange.csv", "", "strange.csv: no agent b00 in the topology"),
-        ("lunch.soc", "ranks = [1, 2]", "environment.ranks: got 2 numbers; expected 4, one for each place"),
+        ("lunch.soc", "ranks = [1, 2]", "environment.ranks: got 2 numbers; expected 4, one for each rank"),
         ("lunch.soc", "alternatives = 3", "no such key beside environment.file"),
     ],
 )

@@ -48,7 +48,7 @@ def scenario(folder, kind="alternatives", environment="", mechanism="", more="")
             "alternatives",
             "scores = { a00 = [1, 2, 3] }",
             "",
-            "nothing for a01, a02, a03, a04; expected a list",
+            "no scores for a01, a02, a03, a04; expected a list",
         ),
         ("alternatives", "", "beta = 0", "mechanism.beta: got 0; expected a number > 0"),
         ("alternatives", "", "budget = -1", "mechanism.budget: got -1"),

@@ -104,7 +104,7 @@ def test_a_table_that_is_no_equilibrium_of_the_game_is_not_believed():
     other = rules(0.5, stages=2)
     other["game"] = {**other["game"], "costs": [1.2, 0.9]}
     told["a"] = replace(told["a"], contract=other)  # agent a is the solver
-    with pytest.raises(NoEquilibrium, match=r"values are still 0\.\d+ off what the prescriptions are worth"):
+    with pytest.raises(NoEquilibrium, match=r"values are still 0\.\d+ away from those of the prescriptions"):
         played({i: told[i] for i in ("w", "b", "a")})
 
 
@@ -194,8 +194,14 @@ def test_the_family_bears_what_all_rely_on():
 CONTRIBUTION = [
     ("environment.delta=1.0", r"environment\.delta: got 1\.0.*; expected a number in \[0, 1\)"),
     ("environment.delta=-0.1", r"environment\.delta: got -0\.1.*; expected a number in \[0, 1\)"),
-    ("environment.costs=[0.2, 1.2]", r"environment\.costs: got \[0\.2, 1\.2\].*; expected falling numbers"),
-    ("environment.costs=[0.2, 0.2]", r"environment\.costs: got \[0\.2, 0\.2\].*; expected falling numbers"),
+    (
+        "environment.costs=[0.2, 1.2]",
+        r"environment\.costs: got \[0\.2, 1\.2\].*; expected decreasing numbers",
+    ),
+    (
+        "environment.costs=[0.2, 0.2]",
+        r"environment\.costs: got \[0\.2, 0\.2\].*; expected decreasing numbers",
+    ),
     ("environment.costs=[inf, 0.2]", r"environment\.costs\[0\]: got inf"),
     ("environment.prior=[0.5, 0.6]", r"environment\.prior: got \[0\.5, 0\.6\].*; expected .* whose sum is 1"),
     ("environment.prior=[1.5, -0.5]", r"environment\.prior: got \[1\.5, -0\.5\].*; expected .*numbers >= 0"),
@@ -239,7 +245,9 @@ def test_what_is_no_game_is_refused_by_name(name, override, message):
 
 
 def test_too_many_players_are_refused_before_anybody_waits():
-    with pytest.raises(ScenarioError, match=r"environment: 12 players .* have 282,429,536,481 patterns"):
+    with pytest.raises(
+        ScenarioError, match=r"environment: 12 players .* have 282,429,536,481 support patterns"
+    ):
         load_scenario("ring-12", ["environment={kind='contribution'}", "mechanism={name='dynamic-game'}"])
 
 

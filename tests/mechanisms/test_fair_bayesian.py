@@ -204,14 +204,14 @@ def test_a_table_of_taxes_is_as_good_as_taxes_by_name():
     higher = [0.5 * t + 0.01 for t in table]
     assert "add up to" in tables.fault(setting, beliefs, 4, tuple(higher))
     assert "expected at most" in tables.fault(setting, beliefs, 4, tuple(100.0 * t for t in table))
-    assert "some lie pays" in tables.fault(setting, beliefs, 4, tuple(-t for t in table))
+    assert "a misreport pays" in tables.fault(setting, beliefs, 4, tuple(-t for t in table))
 
 
 def test_whoever_solves_wrongly_is_named_by_all(monkeypatch):
     parts = load_scenario("fair-weather-9").parts("r")
     monkeypatch.setattr(tables, "solve", lambda s, b, n: (0.0,) * len(tables.places(2, n)))
     protocols = {i: sharing(part) for i, part in parts.items()}
-    with pytest.raises(BadTaxes, match="agent a00 solved for taxes by which some lie pays"):
+    with pytest.raises(BadTaxes, match="agent a00 solved for taxes under which a misreport pays"):
         lockstep.run(protocols, {i: part.hears for i, part in parts.items()})
 
 
@@ -252,7 +252,7 @@ def test_a_lie_does_not_pay_on_average_over_all_that_the_others_may_be(tmp_path)
     [
         (
             ["mechanism.taxes=least"],
-            r'mechanism\.taxes: got "least".*; expected "balanced"; others are there',
+            r'mechanism\.taxes: got "least".*; expected "balanced"\. The other taxes need',
         ),
         (
             ["mechanism.margin=1.0"],
@@ -291,7 +291,7 @@ def test_truth_alone_costs_room(agents, types):
         left = alone.room(setting, beliefs, agents, table)
         if published is None:
             assert left < 0.0
-            assert "some lie pays" in alone.fault(setting, beliefs, agents, table)
+            assert "a misreport pays" in alone.fault(setting, beliefs, agents, table)
         else:
             assert left == pytest.approx(published, abs=6e-5 if len(f"{published:g}") > 5 else 6e-4)
             assert alone.fault(setting, beliefs, agents, table) is None

@@ -59,4 +59,4 @@ def points_file():
 @pytest.mark.parametrize("option", [("--seeds", "0-4"), ("--over", "broker")])
 def test_options_without_a_meaning_here_are_refused(tmp_path, capsys, option):
     assert cli.main(["reproduce", "chapter5", *option, "--out", str(tmp_path / "out")]) == 2
-    assert f"{' '.join(option)}: " in capsys.readouterr().err
+    assert f"{' '.join(option)} is not supported: " in capsys.readouterr().err

@@ -94,7 +94,7 @@ def test_no_lie_pays_with_the_nudge_that_suits_it():
 def test_a_nudge_beyond_its_bound_is_refused(tmp_path):
     with pytest.raises(UserError, match=r"mechanism\.nudge: got 0\.2; expected less than 0\.05"):
         run("fair-nudges-6", overrides=["mechanism.nudge=0.2"], lockstep=True, out=tmp_path / "run")
-    with pytest.raises(ScenarioError, match=r"mechanism\.nudge: .*no such key; nudges are there for"):
+    with pytest.raises(ScenarioError, match=r"mechanism\.nudge: .*no such key, because nudges need"):
         load_scenario("fair-nudges-6", ["environment.valuation=linear"])
     with pytest.raises(ScenarioError, match=r"mechanism\.nudge: .*no such key, because mechanism\.taxes"):
         load_scenario("fair-nudges-6", ["mechanism.taxes=least"])

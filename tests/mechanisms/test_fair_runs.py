@@ -60,7 +60,7 @@ def test_the_bundled_scenarios_keep_their_promise(tmp_path):
         (["environment.prior=[0.0, 1.0]"], r"environment\.prior: .*a probability > 0"),
         (["environment.prior=[1.0]"], r"environment\.prior: .*2 numbers, one for each of environment\.types"),
         (["environment.counts=[3, 3]"], r"environment\.counts: got \[3, 3\], 6 in all.*; expected 5 in all"),
-        (["environment.values={a00 = 0.5}"], r"environment\.values: nothing for a01.*a type for every agent"),
+        (["environment.values={a00 = 0.5}"], r"environment\.values: no type for a01.*a type for every agent"),
         (
             ["environment.values={a00 = 0.6}"],
             r"environment\.values\.a00: got 0\.6.*one of environment\.types",

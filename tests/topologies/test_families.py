@@ -315,7 +315,7 @@ def test_a_module_of_the_same_name_from_elsewhere_is_not_taken_in_silence(
     for file in other.glob("mine_*.py"):
         file.write_text(file.read_text() + "\nBETTER = True\n")
     with pytest.raises(
-        ScenarioError, match=r"that Python has is \S+, not \S+other\S+; expected a module name"
+        ScenarioError, match=r"Python imports \S+ from \S+, not \S+other\S+; expected a module name"
     ):
         load_scenario(other / "s.toml")
 
@@ -326,7 +326,7 @@ def test_an_installed_module_hides_one_beside_the_scenario_and_that_is_said(
     path = mine("")
     (path.parent / "json.py").write_text(CLASS)
     path.write_text(re.sub(r'class = ".*"', 'class = "json:loads"', path.read_text()))
-    with pytest.raises(ScenarioError, match="a module name that nothing else has"):
+    with pytest.raises(ScenarioError, match="a module name that is not already in use"):
         load_scenario(path)
     assert sys.modules["json"] is json
 

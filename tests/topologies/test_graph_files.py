@@ -237,13 +237,13 @@ REFUSED = {
         "Köln,b\nb,c\n".encode("cp1252"),
         r"line 1: byte 1, 0xf6, is not UTF-8\).*cp1252",
     ),
-    "10,000 brackets": ("g.gml", "graph [ " * 10_000, "more than 100 brackets in each other"),
-    "10,000 elements": ("g.graphml", "<graphml>" * 10_000, "more than 100 elements in each other"),
-    "10,000 lists": ("g.json", "[" * 10_000, "brackets in brackets"),
+    "10,000 brackets": ("g.gml", "graph [ " * 10_000, "more than 100 nested brackets"),
+    "10,000 elements": ("g.graphml", "<graphml>" * 10_000, "more than 100 nested elements"),
+    "10,000 lists": ("g.json", "[" * 10_000, "nested too deeply"),
     "an edge to nowhere": (
         "g.gml",
         GML.format(f"{NODES} edge [ source 0 target 7 ]"),
-        "ends at '7', which is no node",
+        "ends at '7', which is not a node",
     ),
     "a GML file cut short": ("g.gml", "graph [ node [ id 1", "in the middle of a table"),
     "Pajek without vertices": ("g.net", "*Edges\n1 2\n", r"no \*Vertices"),
@@ -256,7 +256,7 @@ REFUSED = {
     "fewer entries than said": (
         "g.mtx",
         "%%MatrixMarket matrix coordinate pattern general\n3 3 4\n1 2\n",
-        "the number of its entries is 4 here, and 1 are there",
+        "the file declares 4 entries but contains 1",
     ),
     "a matrix that is not square": (
         "g.mtx",
@@ -429,7 +429,7 @@ def test_demands_of_a_file_are_flows(tmp_path):
     scenario = network(tmp_path, "g.txt", content, more="demands = 3")
     assert scenario.agents == ("D3", "D4", "D5")
     assert [own["valuation"]["w"] for own in scenario.utilities.values()] == [0.75, 1.0, 1.25]
-    assert scenario.notes == ("g.txt: nothing is installed on 1 link, whose smallest module counts",)
+    assert scenario.notes == ("g.txt: no capacity is installed on 1 link; the smallest module is used",)
     (tmp_path / "resolved.json").write_text(json.dumps(scenario.resolved()))
     assert load_scenario(tmp_path / "resolved.json").hash == scenario.hash
     with pytest.raises(ScenarioError, match=r"environment\.backbone\.demands: got 5; expected 4 at most"):

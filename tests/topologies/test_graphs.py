@@ -87,7 +87,7 @@ def test_a_directed_file_can_be_read_as_undirected(tmp_path: Path) -> None:
         (
             "g.json",
             '{"directed": 0, "nodes": [{"id": "a"}], "edges": [{"source": "a", "target": "z"}]}',
-            "no node",
+            "not a node",
         ),
         ("g.json", '{"directed": 0, "nodes": [{"id": ["a"]}], "edges": []}', "neither text nor"),
         (

@@ -54,8 +54,8 @@ def test_what_was_resolved_is_read_back(tmp_path):
         ([events(leave("zz"))], 'got "zz"'),
         ([events(leave("a01"), join("a01", 2.0))], "a time after 2 s, when it joins"),
         ([events(join("a01"), join("a01", 2.0))], 'got "a01" a second time'),
-        ([events(*(leave(f"a{k:02d}") for k in range(12)))], "somebody to stay"),
-        ([events(*(join(f"a{k:02d}") for k in range(12)))], "somebody to be there from the start"),
+        ([events(*(leave(f"a{k:02d}") for k in range(12)))], "at least one agent to stay"),
+        ([events(*(join(f"a{k:02d}") for k in range(12)))], "one agent to be present from the start"),
     ],
 )
 def test_what_cannot_be_is_refused_by_name(overrides, said):
@@ -70,7 +70,7 @@ def test_nobody_may_be_left_behind_on_a_directed_graph():
 
 
 def test_under_a_network_mechanism_agents_may_leave_for_good_but_silence_leaves_nobody_behind():
-    with pytest.raises(ScenarioError, match=r"recovery\.on_down.*takes part; agents may leave for good"):
+    with pytest.raises(ScenarioError, match=r"recovery\.on_down.*taking part; agents may leave permanently"):
         load_scenario("network-corn-5", [GOES_ON])
     with pytest.raises(ScenarioError, match="the others would wait for ever"):
         load_scenario("network-corn-5", [events(crash("a1"))])

@@ -27,14 +27,14 @@ MISTAKES = {
     "not connected": (', ["c", "d"]]', "]", "topology.edges", "no path between a and {d}", "a connected graph"),
     "not strongly connected": (
         EDGES, f"{EDGES}\ndirected = true",
-        "topology.edges", "nothing that {a} says ever reaches b", "a strongly connected graph",
+        "topology.edges", "messages from {a} never reach b", "a strongly connected graph",
     ),
     "nobody hears an agent": (
         EDGES, '[["a", "b"], ["b", "a"], ["d", "b"], ["c", "b"], ["b", "c"]]\ndirected = true',
-        "topology.edges", "nothing that {d} says ever reaches a", "a strongly connected graph",
+        "topology.edges", "messages from {d} never reach a", "a strongly connected graph",
     ),
     "one agent": (NODES, 'nodes = ["a"]', "topology.nodes", "got 1 agent", "at least 2"),
-    "duplicate id": (NODES, 'nodes = ["a", "b", "b"]', "topology.nodes", '"b" is given 2 times', "ids that differ"),
+    "duplicate id": (NODES, 'nodes = ["a", "b", "b"]', "topology.nodes", '"b" is given 2 times', "distinct ids"),
     "malformed id": (NODES, 'nodes = ["a/x", "b"]', "topology.nodes[0]", 'got "a/x"', "1 to 64 of the characters"),
     "edge to nowhere": ('["c", "d"]]', '["c", "z"]]', "topology.edges[2]", '["c", "z"], but "z" is not', "known ids"),
     "edge with one end": ('["c", "d"]]', '["c"]]', "topology.edges[2]", 'got ["c"]', "pairs [i, j]"),
@@ -117,7 +117,7 @@ OVERRIDES = {
     'topology={generator="erdos-renyi", agents=31}': ("topology.p: missing", "a probability in (0, 1]"),
     'topology={generator="erdos-renyi", agents=31, p=0.001}': (
         "topology.p: got 0.001",
-        "more: this leaves 30 of 31",
+        "a larger value: this leaves 30 of 31",
     ),
     'topology={generator="erdos-renyi", agents=12, p=0.05}': (
         "none of the 200 graphs drawn with seeds 1 to 200 is connected",
@@ -367,7 +367,7 @@ SUMMARY: dict[tuple[str, ...], tuple[str, str]] = {
     ),
     ('environment={kind="public-goods", features=0}',): ("environment.features: got 0", ">= 1"),
     ('topology={generator="directed-ring", agents=31}',): (
-        "topology: has edges of one direction",
+        "topology: has one-way edges",
         "an undirected graph; the spanning tree",
     ),
     ('topology={nodes=["a", "b", "c", "d"], edges=[["a", "b"], ["c", "d"]]}',): (
@@ -429,7 +429,11 @@ def test_unknown_agents_and_nodes_of_networks_and_values_get_the_nearest() -> No
 @pytest.mark.parametrize(
     ("name", "rule", "expected"),
     [
-        ("consensus-minimum-ring-100", "windows", "no such key; minimum is exact after so many rounds"),
+        (
+            "consensus-minimum-ring-100",
+            "windows",
+            "no such key; minimum is exact and ends after a fixed number of rounds",
+        ),
         ("consensus-ratio-tree-31", "proof", '"counters" or "windows"'),
     ],
 )

@@ -355,7 +355,7 @@ MISTAKES = {
         SMALL,
         'links = "complete"',
         'link = "complete"',
-        "or, of a network, with `links`",
+        "or, for a network, with `links`",
     ),
     "links without a network": (
         '[topology]\nlinks = "hub"\n[environment]\ncapacities = [1.0]\n',
