@@ -9,13 +9,8 @@ from typing import TYPE_CHECKING, Any, Protocol
 import numpy as np
 
 from vicinal.interface.checks import (
-    CONTRACTION,
     DEVIATION,
-    EFFICIENCY,
     FEASIBILITY,
-    NASH,
-    RATIONALITY,
-    TAXES,
     Check,
     inapplicable,
     measured,
@@ -323,12 +318,7 @@ def told(alarm: Sequence[Any]) -> str:
 
 def checked(laws: Iterator[Check]) -> Iterator[Check]:
     """Yield the given checks, followed by the standard checks that do not apply to APEX."""
+    from vicinal.mechanisms.apex.mechanism import ApexMechanism
+
     yield from laws
-    tokens = "tokens are worth nothing outside, and nobody receives what others spend"
-    yield inapplicable(
-        EFFICIENCY, "fairness costs welfare: the sum of utilities is shown, and nothing is promised of it"
-    )
-    yield inapplicable(NASH, "the outcome is a mean over a fixed number of rounds; see the certificate")
-    yield inapplicable(TAXES, tokens)
-    yield inapplicable(RATIONALITY, tokens)
-    yield inapplicable(CONTRACTION, "nothing is claimed of how fast bids settle")
+    yield from (inapplicable(name, why) for name, why in ApexMechanism.not_applicable.items())

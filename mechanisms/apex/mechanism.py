@@ -6,6 +6,7 @@ import math
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, ClassVar
 
+from vicinal.interface.checks import CONTRACTION, EFFICIENCY, NASH, RATIONALITY, TAXES
 from vicinal.interface.errors import Invalid, Problem, listed, shown
 from vicinal.interface.game import Precheck
 from vicinal.interface.legend import Quantity
@@ -58,6 +59,13 @@ class ApexMechanism(Mechanism):
     }
     agreed = ("play_rounds", "beta")
     says = "sums of bids, in tokens, on their way up or down a spanning tree"
+    not_applicable: ClassVar[Mapping[str, str]] = {
+        EFFICIENCY: "fairness costs welfare, so the sum of utilities is shown but not guaranteed",
+        NASH: "the outcome is a mean over a fixed number of rounds; see the certificate",
+        TAXES: "spent tokens are not paid to any agent",
+        RATIONALITY: "tokens have no value outside the mechanism",
+        CONTRACTION: "bids are not guaranteed to converge",
+    }
     measures: ClassVar[Mapping[str, str]] = {
         "regret": "largest gain per round from other bids on the true preferences",
         "bound": "largest certificate: the gain from any deviation, with the other bids fixed",
@@ -124,9 +132,9 @@ class ApexMechanism(Mechanism):
     def verify(self, evidence: RecordedRun) -> Iterable[Check]:
         """Yield the checks for ``vicinal check``, which also verifies the reported diameter."""
         from vicinal.mechanisms.apex._reports import wrong_diameter
-        from vicinal.mechanisms.apex.judge import REPORTS, checked
+        from vicinal.mechanisms.apex.judge import REPORTS
 
-        for law in checked(self.checks(evidence.judged())):
+        for law in self.checks(evidence.judged()):
             flaw = wrong_diameter(evidence) if law.name == REPORTS and law.verdict == "pass" else None
             yield law if flaw is None else replace(law, verdict="fail", flaw=flaw)
 

@@ -8,11 +8,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.interface.checks import (
-    CONTRACTION,
     DEVIATION,
-    EFFICIENCY,
-    RATIONALITY,
-    TAXES,
     Check,
     inapplicable,
     measured,
@@ -24,6 +20,7 @@ from vicinal.mechanisms.dynamic import draws, reach
 from vicinal.mechanisms.dynamic import payoffs as paying
 from vicinal.mechanisms.dynamic._replay import mismatches, replay
 from vicinal.mechanisms.dynamic.book import ON
+from vicinal.mechanisms.dynamic.mechanism import DynamicGame
 from vicinal.mechanisms.dynamic.recursion import split
 from vicinal.mechanisms.dynamic.solver import solver
 
@@ -177,10 +174,7 @@ def laws(found: Result) -> Iterator[Check]:
         "number of stages in which a player did not act as prescribed",
         "; ".join(found.numbers.get("misreported", ())[:3]) or None,
     )
-    yield inapplicable(EFFICIENCY, "an equilibrium with private types need not be efficient")
-    yield inapplicable(TAXES, "the game has no payments")
-    yield inapplicable(RATIONALITY, "players cannot opt out of the game")
-    yield inapplicable(CONTRACTION, "the value recursion is not a contraction")
+    yield from (inapplicable(name, why) for name, why in DynamicGame.not_applicable.items())
     yield shown("welfare", found.welfare, "sum of discounted rewards")
     if found.optimal_welfare is not None:
         yield shown("optimal welfare", found.optimal_welfare, "for a central planner that knows all types")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING, Any, ClassVar
 
+from vicinal.interface.checks import CONTRACTION, EFFICIENCY, RATIONALITY, TAXES
 from vicinal.interface.errors import Invalid, Problem, shown
 from vicinal.interface.game import Precheck
 from vicinal.interface.legend import Quantity
@@ -47,6 +48,12 @@ class DynamicGame(Mechanism):
     leaving = frozenset({"leave"})
     deviations = DynamicGameDeviations()
     says = "the players' actions, first committed and then revealed, relayed by all agents"
+    not_applicable: ClassVar[Mapping[str, str]] = {
+        EFFICIENCY: "an equilibrium with private types need not be efficient",
+        TAXES: "the game has no payments",
+        RATIONALITY: "players cannot opt out of the game",
+        CONTRACTION: "the value recursion is not a contraction",
+    }
     measures: ClassVar[Mapping[str, str]] = {
         "gain": "expected gain from the best unilateral deviation",
         "learned": "largest distance of a final belief from the true type",
