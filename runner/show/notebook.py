@@ -18,7 +18,7 @@ _SIGNS = {None: "", True: "✓", False: "✗"}
 
 def html_of(result: Result) -> str:
     """Render the verdict, the checks and a table of at most ``AGENT_LIMIT`` agents as escaped HTML."""
-    verdict = "All checks passed." if result.passed else f"Checks failed: {result.verdict}"
+    verdict = "Passed." if result.passed else f"Checks failed: {result.verdict}"
     parts = [f"<p><strong>{escape(result.scenario or result.mechanism)}</strong>: {escape(verdict)}</p>"]
     parts += [f"<p>Notice: {escape(notice)}</p>" for notice in result.notices]
     rows: list[Iterable[Any]] = []

@@ -83,10 +83,11 @@ def print_result(
     if agents:
         rows_of_agents = agent_rows(result)
         console.print()
-        console.print(
-            rows_of_agents
-            or f"{result.agents} agents: too many for a table; see result.json in the run's directory"
-        )
+        if rows_of_agents is not None and rows_of_agents.row_count:
+            console.print(rows_of_agents)
+        else:
+            why = "too many for a table" if rows_of_agents is None else "no numeric results"
+            console.print(f"{result.agents} agents: {why}; see result.json in the run's directory")
     if result.run_dir is not None:
         there = called if called is not None else Path(result.run_dir)
         drawn = (Path(result.run_dir) / PLOT).exists()
@@ -156,7 +157,7 @@ def _row(law: Check) -> Row:
 def _network(result: Result) -> list[Row]:
     first = result.first_round_seconds
     virtual = result.mode == "virtual"
-    of_these = f"{result.play_rounds} after setup"
+    of_these = f"{result.play_rounds} after setup" if result.play_rounds != result.rounds else ""
     free = result.synchrony == "free"
     unit = "tick" if free else "round"
     a_second = result.rounds / result.seconds if result.seconds > 0 else 0.0

@@ -86,7 +86,7 @@ def main(arguments: argparse.Namespace) -> int:
         figure.known(name, runs)
     graph.final_values(runs[0], arguments.nodes)
     if not what:
-        what = list(figure.overview(runs[0])) if len(runs) == 1 else ["convergence"]
+        what = figure._default_panels(runs)
     out = arguments.out
     if out is None:
         name = "convergence" if not arguments.what else "-".join(what)

@@ -196,7 +196,7 @@ def _curves(run: Run) -> Iterator[DistanceCurve]:
     rate = None
     if run.result.synchrony != "free" and first.relative and first.targets:
         rate = observed_rate(run.record, first.targets, first.name)
-    text = first.distance.removesuffix(" (relative)")
+    text = _what(run).removesuffix(" (relative)")
     yield DistanceCurve(
         distance(run), text + (f"\nobserved × {rate:.4f} per round" if rate is not None else ""), BLUE, 3.2
     )
@@ -252,7 +252,9 @@ def _promises(axes: Any, runs: Sequence[Run]) -> None:
 
 def _what(run: Run) -> str:
     """Return the axis label for the error that ``distance`` computes."""
-    return run.quantities[0].distance if run.quantities else "nothing"
+    if not run.quantities:
+        return "nothing"
+    return run.quantities[0].distance or f"largest {run.quantities[0].name} error"
 
 
 def _grid(axes: Any) -> None:

@@ -6,6 +6,8 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+import numpy as np
+
 from vicinal.interface.nearest import did_you_mean
 from vicinal.runner.errors import UserError
 from vicinal.runner.show.figures import convergence, graph, lines
@@ -35,6 +37,7 @@ MOST_RUNS = 28  # number of distinguishable line styles
 MOST_GRAPHS = 4
 MOST_PANELS = 40
 MOST_GOODS = 3  # the overview omits the per-good panels if there are more goods
+_OVERVIEW_PANELS = 8  # maximum number of line plots in an overview without a convergence panel
 _TALL, _FLAT = 4.1, 2.3  # panel heights in inches
 _SIDE, _BESIDE_BAR = 5.4, 0.86  # graph size in inches; fraction of the width left by the colour bar
 _HEAD = 0.5  # height of the title in inches
@@ -61,15 +64,43 @@ class Panel:
 
 
 def overview(run: Run) -> tuple[str, ...]:
-    """Return the names of the panels to draw by default for a single run."""
-    if not len(run.record) or not run.quantities:
-        return ("graph",)
+    """Return the names of the panels to draw by default for a single run.
+
+    A run that recorded no progress towards a target gets its recorded quantities and its final values.
+    """
+    if not _shows_convergence(run):
+        keys = _recorded_keys(run)
+        return (*keys, "graph") if not keys or graph.final_values(run, graph.USUAL)[1] else keys
     first = run.quantities[0]
-    if max((each.rounds.size for each in called(run, first.key)), default=2) < 2:
-        return ("graph",)  # the result was computed in one step
     several = max((len(x) for x in (*first.targets.values(), *first.values.values())), default=1) > MOST_GOODS
     links = [quantity.key for quantity in run.quantities if quantity.of == "link" and quantity.values]
     return ("convergence", *(() if several else (first.key,)), *links[:1])
+
+
+def _default_panels(runs: Sequence[Run]) -> list[str]:
+    """Return the names of the panels to draw when the user names none."""
+    if len(runs) == 1:
+        return list(overview(runs[0]))
+    if any(_shows_convergence(run) for run in runs):
+        return ["convergence"]
+    first, *others = map(_recorded_keys, runs)
+    return [key for key in first if all(key in keys for keys in others)] or ["graph"]
+
+
+def _shows_convergence(run: Run) -> bool:
+    """Return whether the run's error is known in at least two rounds."""
+    return len(run.record) > 0 and int(np.isfinite(convergence.distance(run).values).sum()) > 1
+
+
+def _recorded_keys(run: Run) -> tuple[str, ...]:
+    """Return the keys of the quantities recorded in several rounds, as many as fit into an overview."""
+    keys, room = [], _OVERVIEW_PANELS if len(run.record) else 0
+    for key in dict.fromkeys(quantity.key for quantity in run.quantities if quantity.key not in ALWAYS):
+        series = called(run, key) if room else []
+        if 0 < len(series) <= room and series[0].rounds.size > 1:
+            keys.append(key)
+            room -= len(series)
+    return tuple(keys)
 
 
 def draw(
@@ -279,7 +310,9 @@ def _headline(run: Run) -> str:
     said = f"{name}: {result.agents:,} agents, {result.mechanism}, "
     if not run.ended:
         return f"{said}no result; recorded until {run.unit} {result.rounds - 1}"
-    said += f"{result.play_rounds} {run.unit}s after setup"
+    said += f"{result.play_rounds} {run.unit}{'' if result.play_rounds == 1 else 's'}"
+    if result.play_rounds != result.rounds:
+        said += " after setup"
     if (off := result.numbers.get("allocation_error", result.numbers.get("error"))) is not None:
         said += f", final error {power(off)}"
     return said
@@ -317,7 +350,7 @@ def _phases(axes: Any, run: Run, end: int) -> None:
     if axes.get_title(loc="left"):
         axes.set_title(axes.get_title(loc="left"), pad=17)
     labels = [(end, stop, "right")]
-    if play <= 0.7 * end:  # otherwise the two labels would overlap
+    if 0 < play <= 0.7 * end:  # a later label would overlap the one at the end
         labels.append((play, f"setup ends in {run.unit} {play}", "left" if play <= 0.45 * end else "right"))
     for x, text, side in labels:
         axes.annotate(

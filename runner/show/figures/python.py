@@ -66,11 +66,11 @@ def plot(
                 raise UserError(f"plot(ax=..., {given[0]}=...): the axes already have a figure; omit one")
             if len(asked) > 1:
                 raise UserError(f"plot(ax=...): got {', '.join(asked)}; expected a single panel")
-            shown = asked[0] if asked else "convergence"
+            shown = (asked or figure._default_panels(opened))[0]
             figure.draw_on(ax, opened, shown, agents=agents, nodes=nodes)
             return ax
         look = look_of(width, font, font_size, headline=headline)
-        asked = asked or (list(figure.overview(opened[0])) if len(opened) == 1 else ["convergence"])
+        asked = asked or figure._default_panels(opened)
         drawn = figure.drawn(opened, asked, agents=agents, nodes=nodes, look=look)
         if out is not None:
             with matplotlib_or_say().rc_context(look.style):

@@ -146,9 +146,10 @@ class Frames:
         self._put(number, rounds, times, {name: (rounds, values[:, k]) for k, name in enumerate(columns)})
 
     def finish(self, round_: int, results: Mapping[str, Mapping[str, float]]) -> None:
-        """Put the agents' results into the last frame, for the agents and series that were recorded.
+        """Put the agents' results into the last frame, for the agents that were recorded.
 
         A record ends before the last round, and a result may be an average or an earlier iterate.
+        Results that were never recorded become series with this single value.
 
         Args:
             round_: the last round of the run.
@@ -165,6 +166,9 @@ class Frames:
                 continue
             self._put(number, rounds, times, {})
             columns = {name: (rounds, np.array([value])) for name, value in row.items()}
+            for name in row:
+                if f"{name}.0" not in self.values:
+                    self._known(name)
             for name, (_, values) in (self._error(number, columns) | columns).items():
                 for series in self.values.keys() & {name, f"{name}.0"}:  # a lone good may be stored as ".0"
                     self.values[series][frame, number] = values[0]

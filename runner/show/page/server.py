@@ -60,7 +60,7 @@ def listen(host: str, port: int) -> socket.socket:
     except OSError as error:
         made.close()
         raise UserError(
-            f"port {port} at {host}: {error.strerror or error}; choose another port, or --port 0 for any free one"
+            f"port {port} at {host}: {error.strerror or error}; choose a free port, or --port 0 for any"
         ) from None
     return made
 

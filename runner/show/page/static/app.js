@@ -163,7 +163,9 @@ class Page {
     this.sizes();
     options($("colour"), ["state", ...names.filter((name) => name !== "error")]);
     this.table.rebuild();
-    const first = sizes[0] ?? names[0];
+    // Open the chart on a series with a history, rather than on one that has only a final value.
+    const hasHistory = (name) => data.series.get(name).subarray(0, data.last * data.agents).some(Number.isFinite);
+    const first = [...sizes, ...names].find(hasHistory) ?? sizes[0] ?? names[0];
     if (first !== undefined) this.chooseSeries(names.includes(this.below.name) ? this.below.name : first);
   }
 

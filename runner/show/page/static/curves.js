@@ -10,6 +10,7 @@ const AXIS = new Intl.NumberFormat("en", { maximumSignificantDigits: 4 });
 
 export const axes = (log, label, unit) => [
   {
+    filter: (_, splits) => splits.map((round) => (Number.isInteger(round) ? round : null)),
     label: unit, labelSize: 15, labelFont: "11px system-ui", labelGap: 0,
     stroke: () => colour("dim"), grid: { stroke: () => colour("grid"), width: 1 }, ticks: { show: false }, size: 24, font: "11px system-ui",
   },

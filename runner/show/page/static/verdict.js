@@ -1,7 +1,7 @@
 // The result card at the top of the page: the verdict, the checks and a summary of the outcome.
 
 const LOOKS = {
-  kept: ["✓", "All checks passed"],
+  kept: ["✓", "Passed"],
   broken: ["✗", "Checks failed"],
   failed: ["✗", "The run failed"],
   cut: ["?", "The run did not finish"],
