@@ -81,8 +81,8 @@ def test_what_does_not_go_together_is_refused(
     assert "--what loads: expected one of convergence" in refused(capsys, private, "--what", "loads")
     unrecorded = runs["unrecorded"]
     assert "nothing was recorded; expected graph" in refused(capsys, unrecorded, "--what", "estimates")
-    assert "expected a run with record.every > 0" in refused(capsys, unrecorded, "--what", "convergence")
-    assert "expected runs of one kind" in refused(capsys, private, runs["consensus"])
+    assert "this plot needs record.every > 0" in refused(capsys, unrecorded, "--what", "convergence")
+    assert "cannot share an axis" in refused(capsys, private, runs["consensus"])
     assert "number of goods" in refused(capsys, private, runs["two-goods"], "--what", "prices")
     assert "did you mean svg?" in refused(capsys, private, "--format", "sv")
     assert "expected png, svg, pdf" in refused(capsys, private, "--out", "figure.eps")
@@ -90,7 +90,7 @@ def test_what_does_not_go_together_is_refused(
     assert "--width 0.5: expected inches" in refused(capsys, private, "--width", "0.5")
     assert "--font Sanserif: not installed" in refused(capsys, private, "--font", "Sanserif")
     assert "--font-size 0: expected points" in refused(capsys, private, "--font-size", "0")
-    assert "ends otherwise" in refused(capsys, private, "--out", "figure.png", "--format", "svg")
+    assert "has a different suffix" in refused(capsys, private, "--out", "figure.png", "--format", "svg")
     assert "did you mean taxes?" in refused(capsys, private, "--what", "graph", "--nodes", "taxs")
     assert "no such values; expected" in refused(capsys, private, "--nodes", "taxs")
     assert "cannot be written" in refused(capsys, private, "--out", tmp_path / "no" / "where.png")
@@ -103,14 +103,14 @@ def test_a_directory_that_is_no_finished_run_is_named(
 ):
     run = copied(runs, tmp_path)
     assert f"did you mean {run}?" in refused(capsys, tmp_path / "rum")
-    assert "is no directory" in refused(capsys, run / "meta.json")
+    assert "not a directory" in refused(capsys, run / "meta.json")
     (tmp_path / "empty").mkdir()
-    assert "it has no meta.json" in refused(capsys, tmp_path / "empty")
+    assert "no meta.json" in refused(capsys, tmp_path / "empty")
 
     result, measured = (run / "result.json").read_text(), (run / "telemetry.parquet").read_bytes()
     (run / "result.json").unlink()
     (run / "telemetry.parquet").unlink()
-    assert "the run goes on or was cut off, and nothing was recorded" in refused(capsys, run)
+    assert "is in progress or was interrupted), and nothing was recorded" in refused(capsys, run)
     (run / "failed.json").write_text('{"error": "a03: killed\\nby whom?"}')
     assert "the run failed (a03: killed), and nothing" in refused(capsys, run)
     (run / "telemetry.parquet").write_bytes(measured)
@@ -121,7 +121,7 @@ def test_a_directory_that_is_no_finished_run_is_named(
     assert "'diameter' is missing" in refused(capsys, run)
     (run / "result.json").write_text(result)
     (run / "telemetry.parquet").write_bytes(b"PAR1 no more")
-    assert "telemetry.parquet: not the Parquet" in refused(capsys, run)
+    assert "telemetry.parquet: not a valid Parquet record" in refused(capsys, run)
 
     meta = json.loads((run / "meta.json").read_text())
     meta["format"], meta["versions"]["vicinal"] = 7, "7.1.0"

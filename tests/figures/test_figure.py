@@ -148,7 +148,7 @@ def test_the_overview_draws_what_is_there(tmp_path: Path):
 
 def test_of_a_run_without_a_record_the_graph_is_drawn(tmp_path: Path):
     assert figure.overview(made_up(Record())) == ("graph",)
-    with pytest.raises(UserError, match="nothing recorded"):
+    with pytest.raises(UserError, match="no convergence data"):
         figure.draw([made_up(Record())], ["convergence"], tmp_path / "plot.png")
     assert not (tmp_path / "plot.png").exists()
 

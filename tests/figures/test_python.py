@@ -44,8 +44,8 @@ def test_a_new_figure_is_what_a_notebook_shows(runs: dict[str, Path], tmp_path: 
 def test_what_cannot_be_drawn_is_named(runs: dict[str, Path], axes):
     for arguments, said in [
         ({"what": "prises"}, "did you mean prices"),
-        ({"what": ["graph", "prices"], "ax": axes}, "expected one of them for the axes"),
-        ({"ax": axes, "out": "f.pdf"}, "out=.*the axes have a figure"),
+        ({"what": ["graph", "prices"], "ax": axes}, "expected a single panel"),
+        ({"ax": axes, "out": "f.pdf"}, "out=.*the axes already have a figure"),
         ({"width": "colum"}, "did you mean column"),
     ]:
         with pytest.raises(vicinal.UserError, match=said):

@@ -140,7 +140,7 @@ def test_in_a_consensus_that_fell_apart_each_agent_is_held_against_its_own_part(
         values = [run.loaded.utilities[agent]["value"][0] for agent in part]
         for agent in part:
             assert targets[agent] == pytest.approx(sum(values) / len(values), rel=1e-15)
-    assert each.target == "the mean of its part"
+    assert each.target == "the mean of its component"
     errors = distance(run)
     # Falls all along: held against one part's mean the other's error would stay where it is.
     assert errors.values[errors.values.size // 2] < 1e-2 * errors.values[0]

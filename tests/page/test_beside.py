@@ -47,7 +47,9 @@ def test_page_of_a_run_stays_until_ctrl_c_and_the_exit_code_is_that_of_the_run(t
         try:
             url = process.stderr.readline().split()[1]
             said = [
-                line for line in iter(process.stderr.readline, f"page: {url} stays until Ctrl-C\n") if line
+                line
+                for line in iter(process.stderr.readline, f"page: {url} is served until Ctrl-C\n")
+                if line
             ]
             assert "the promise was not kept" in "".join(said)
             with urllib.request.urlopen(f"{url}run", timeout=WAIT) as answer:

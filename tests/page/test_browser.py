@@ -47,7 +47,7 @@ def test_recorded_run_is_drawn_replayed_and_told_without_a_complaint(
     page.clock.install()
     eyes.open(url)
     result = json.loads((recorded / "result.json").read_text())
-    assert page.inner_text("#badge") == "promise kept"
+    assert page.inner_text("#badge") == "passed"
     last = eyes.number("frame")
     assert last == eyes.number("round") == result["rounds"] - 1  # rounds count from 0
     assert page.evaluate(PAINTED, "#graph canvas") > 0.005

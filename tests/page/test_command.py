@@ -69,7 +69,7 @@ def test_what_follows_live_belongs_to_the_run(recorded: Path) -> None:
     assert target("star-9", None) == ("star-9", [])
     assert target("star-9", "--hosts", "2") == ("star-9", ["--hosts", "2"])
     assert target(str(recorded), None) == (str(recorded), None)
-    with pytest.raises(UserError, match="is a run already"):
+    with pytest.raises(UserError, match="is an existing run"):
         target(str(recorded), "--hosts", "2")
 
 
@@ -99,7 +99,7 @@ def test_journal_keeps_what_happened_and_reads_what_is_whole(tmp_path: Path) -> 
         ("crash", "crash a, b for 2 s", 2.0),
         ("cut", "cut a to b for 0.5 s", 0.5),
         ("partition", "partition a | b, c for 3 s", 3.0),
-        ("crash", "crash c for ever", None),
+        ("crash", "crash c permanently", None),
         ("leave", "leave d", None),
         ("back", "a started again", None),
     ]

@@ -30,7 +30,7 @@ def test_saved_page_opens_from_the_file_system_and_asks_nobody(
     assert main(["page", str(recorded), "--save", str(file)]) == 0
     eyes.open(file.as_uri())
     page = eyes.page
-    assert page.inner_text("#verdict h2") == "The promise was kept"
+    assert page.inner_text("#verdict h2") == "Passed"
     assert page.is_disabled("#private")
 
     # By keyboard: to an agent, and what it said.
@@ -39,11 +39,11 @@ def test_saved_page_opens_from_the_file_system_and_asks_nobody(
     page.keyboard.press("Enter")
     eyes.until("document.querySelector('#details h2').innerText === 'a00'")
     said = page.inner_text("#details .said")
-    assert "said one message to each of a01, a02, a03, a04, a05, a06 and 2 more" in said
-    assert "Messages themselves are not recorded" in said
-    page.click("#details button[aria-label='what a00 and a03 said to each other']")
+    assert "sent one message to each of a01, a02, a03, a04, a05, a06 and 2 more" in said
+    assert "Messages are not recorded" in said
+    page.click("#details button[aria-label='messages between a00 and a03']")
     assert page.inner_text("#details h2") == "a00 – a03"
-    assert "a00 and a03 said one message to each other" in page.inner_text("#details .said")
+    assert "a00 and a03 sent one message to each other" in page.inner_text("#details .said")
     page.keyboard.press("Escape")
     assert page.is_hidden("#details")
     assert eyes.complaints == []
@@ -83,5 +83,5 @@ def test_a_run_that_goes_on_and_a_file_that_cannot_be_written_are_refused(
     (tmp_path / "run" / "result.json").unlink()
     directory.announce(tmp_path / "run", client="gmqtt")
     assert main(["page", str(tmp_path / "run"), "--save", str(tmp_path / "run.html")]) == 2
-    assert "the run goes on" in capsys.readouterr().err
+    assert "the run is still in progress" in capsys.readouterr().err
     assert not (tmp_path / "run.html").exists()

@@ -110,17 +110,17 @@ def _other_scenario(run_dir: Path) -> None:
 @pytest.mark.parametrize(
     ("spoil", "words"),
     [
-        (_remove("meta.json"), "it has no meta.json"),
+        (_remove("meta.json"), "no meta.json"),
         (_remove("resolved.json"), "resolved.json: No such file"),
-        (_remove("telemetry.parquet"), "no rounds are on file"),
+        (_remove("telemetry.parquet"), "no rounds were recorded"),
         (_write("meta.json", "{"), "meta.json: not JSON"),
         (_write("meta.json", "[]"), "meta.json: holds list; expected an object"),
         (_write("resolved.json", "{}"), "resolved.json"),
         (_write("telemetry.parquet", "PAR1"), "not a record of this version"),
         (_other_format, "meta.json: format 99, written by vicinal"),
         (_other_columns, "not a record of this version; expected Parquet with the columns run, agent"),
-        (_other_run, "the record is of run"),
-        (_other_scenario, "not of one run"),
+        (_other_run, "the record belongs to run"),
+        (_other_scenario, "belong to different runs"),
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )

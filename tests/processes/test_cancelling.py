@@ -29,7 +29,7 @@ async def test_timeout_is_a_cancellation_and_the_directory_says_so(spy, tmp_path
         async with asyncio.timeout(0.8):
             await run_async("star-9", overrides=ENDLESS, out=tmp_path / "run")
     assert not table.family()
-    assert "ended from outside" in json.loads((tmp_path / "run" / "failed.json").read_text())["error"]
+    assert "interrupted by" in json.loads((tmp_path / "run" / "failed.json").read_text())["error"]
 
 
 # What of a run may just have come into being when it is cancelled.

@@ -77,7 +77,7 @@ def test_ctrl_c_ends_everything_in_order(endless):
     # Its message is true: nothing has to be waited for.
     assert not table.family()
     assert_readable(out)
-    assert "ended from outside" in json.loads((out / "failed.json").read_text())["error"]
+    assert "interrupted by" in json.loads((out / "failed.json").read_text())["error"]
     assert not (out / "result.json").exists()
 
 

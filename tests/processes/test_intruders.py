@@ -366,7 +366,7 @@ async def test_a_storm_of_newer_epochs_is_survived_and_its_source_is_named(held,
     assert outcome(result) == expected
     assert result.dropped["far-epoch"] == 1
     assert result.dropped["epoch-storm"] > 100
-    assert any("at the word of a01" in text for text in run.warnings)  # who passed it on may be named, too
+    assert any("at the request of a01" in text for text in run.warnings)  # who passed it on may be named, too
 
 
 # -- neighbourhoods are the broker's business ----------------------------------------------------------

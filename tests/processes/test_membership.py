@@ -51,7 +51,7 @@ async def test_whoever_is_ended_by_sigterm_or_killed_does_not_end_the_run(monkey
     assert (list(result.left), list(result.died)) == (["c"], ["d"])
     assert [part.agents for part in result.components] == [("a", "b", "e", "f")]
     assert result.passed
-    assert "agent c has left for good; the others go on without it" in live.warnings
+    assert "agent c has left permanently; the others continue without it" in live.warnings
 
 
 def test_processes_with_other_agents_are_not_killed_for_good(tmp_path):

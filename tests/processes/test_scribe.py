@@ -96,9 +96,9 @@ async def test_recorder_that_never_gets_ready_is_said_to_be_late_and_then_to_hav
     mine = scribe(silent, tmp_path, warnings)
     async with asyncio.timeout(table.WAIT):
         await mine.start()
-        assert warnings == ["the recorder is not ready after 0.1 s; the run goes on without it so far"]
+        assert warnings == ["the recorder is not ready after 0.1 s; the run continues without it for now"]
         await mine.stop()
-    assert warnings[1:] == ["the recorder never got ready; the run is not recorded"]
+    assert warnings[1:] == ["the recorder never became ready; the run is not recorded"]
 
 
 async def test_recorder_that_is_late_has_agents_say_again_what_it_has_not_heard(tmp_path, monkeypatch):

@@ -129,7 +129,7 @@ async def test_broker_that_cannot_write_its_store_moves_and_the_run_goes_on(spy,
     (said,) = live.warnings
     assert said == (
         f"the broker cannot write its store in {memory}: {REASON}; "
-        f"it was started again with an empty one in {disk}"
+        f"it was restarted with an empty store in {disk}"
     )
     expected = await run_async("ring-12", overrides=PLAIN, lockstep=True, plot=False, out=tmp_path / "calm")
     assert outcome(result) == outcome(expected)
@@ -151,7 +151,7 @@ async def test_run_whose_broker_finds_no_place_for_its_store_ends_and_names_all(
 
     monkeypatch.setattr(place, "make", once)
     failed = (
-        f"the broker cannot write its store in {tmp_path}: {REASON}; it cannot be started again elsewhere: "
+        f"the broker cannot write its store in {tmp_path}: {REASON}; it cannot be restarted elsewhere: "
         f"cannot store the broker's files: {tmp_path}/absent: No such file .*; {tmp_path}: .* MB free"
     )
     with pytest.raises(RunFailed, match=failed):
@@ -161,7 +161,7 @@ async def test_run_whose_broker_finds_no_place_for_its_store_ends_and_names_all(
 @pytest.mark.broker
 async def test_store_that_fails_everywhere_ends_the_run(spy, tmp_path, monkeypatch):
     spoil(monkeypatch, tmp_path, servers=restart_broker.MOVES + 1)
-    with pytest.raises(RunFailed, match=f"{REASON}; that was the {restart_broker.MOVES + 1}th time"):
+    with pytest.raises(RunFailed, match=f"{REASON}; giving up after {restart_broker.MOVES + 1} failures"):
         await run_async("ring-12", overrides=PLAIN, plot=False, out=tmp_path / "run")
 
 

@@ -149,7 +149,7 @@ def test_a_notebook_shows_the_tables_and_obeys_no_name(tmp_path):
     assert "&lt;b&gt;ann&lt;/b&gt;" in page
     assert "<b>" not in page
     assert "<i>" not in page
-    assert "The promise was kept." in page
+    assert "Passed." in page
     assert "efficiency" in page
 
 

@@ -64,7 +64,7 @@ def test_parameters_that_void_the_guarantee_are_refused_with_bound_norm_and_way_
         "the contraction bound is 1.0294734",
         "in the maximum norm over all messages; expected below 1",
         "The spectral radius of the whole Jacobian is 0.940469",
-        "which is no norm bound",
+        "which is not a norm bound",
         "--unguaranteed",
     ):
         assert part in text
@@ -77,7 +77,7 @@ def test_with_unguaranteed_there_is_a_warning_instead():
     )["spectral_radius"]
     (text,) = warned
     assert f"{radius:.9g}" in text
-    assert "converges in the end" in text
+    assert "eventually converges" in text
 
 
 def test_of_play_that_diverges_the_warning_says_so():

@@ -49,7 +49,7 @@ def test_the_network_is_in_the_phase_of_its_last_agent():
             phases.append(shown.phase)
         shown.finished("b")
         phases.append(shown.phase)
-    assert phases == ["starting"] * 2 + ["survey"] * 2 + ["agreeing"] * 2 + ["playing"] * 3 + ["stopping"]
+    assert phases == ["starting"] * 2 + ["discovery"] * 2 + ["agreeing"] * 2 + ["running"] * 3 + ["stopping"]
 
 
 def test_the_facts_cover_all_agents():
@@ -69,11 +69,11 @@ def test_the_facts_cover_all_agents():
         shown.update("a", info(104, record={"residual": 3e-4, **FACTS}, rejected={"undecodable": 2}))
         shown.note("recorder", "failed")
         assert shown.facts() == {
-            "phase": "playing",
+            "phase": "running",
             "agents": "3 of 3 connected, 1 finished",
-            "round": "100 to 104 (at most 500), 25 a second",
+            "round": "100 to 104 (at most 500), 25 per second",
             "largest residual": "5.00e-03",
-            "contraction bound": "0.992717 a round, at xi 0.9927, delta 15.96",
+            "contraction bound": "0.992717 per round, at xi 0.9927, delta 15.96",
             "dropped": "3 undecodable",
             "recorder": "failed",
         }
@@ -90,8 +90,8 @@ def test_without_a_terminal_each_phase_is_one_line():
             shown.update("a", info(k, record=FACTS))
         shown.note("recorder", "disk full")
     assert file.getvalue().splitlines() == [
-        "survey: 1 agents, round 0, 0.0 s",
-        "playing: 1 agents, round 50, 0.0 s; contraction bound 0.992717 a round, at xi 0.9927, delta 15.96",
+        "discovery: 1 agents, round 0, 0.0 s",
+        "running: 1 agents, round 50, 0.0 s; contraction bound 0.992717 per round, at xi 0.9927, delta 15.96",
         "recorder: disk full",
     ]
 
@@ -106,12 +106,12 @@ def test_how_far_it_is_can_be_said_every_few_seconds():
             clock.now = float(k)
             for agent in ("a", "b"):
                 shown.update(agent, info(10 * k, record={"residual": 1 / k, **FACTS}))
-    bound = "contraction bound 0.992717 a round, at xi 0.9927, delta 15.96"
+    bound = "contraction bound 0.992717 per round, at xi 0.9927, delta 15.96"
     assert file.getvalue().splitlines() == [
         "starting: 1 of 2 agents, 3.0 s",
-        f"playing: 2 agents, round 40, 4.0 s, largest residual 2.50e-01; {bound}",
-        "playing: 2 agents, round 60, 7.0 s, largest residual 1.67e-01",
-        "playing: 2 agents, round 90, 10.0 s, largest residual 1.11e-01",
+        f"running: 2 agents, round 40, 4.0 s, largest residual 2.50e-01; {bound}",
+        "running: 2 agents, round 60, 7.0 s, largest residual 1.67e-01",
+        "running: 2 agents, round 90, 10.0 s, largest residual 1.11e-01",
     ]
 
 
@@ -133,7 +133,7 @@ def test_a_terminal_is_redrawn_at_most_ten_times_a_second():
             clock.now = 1.0 + k / 1000
             shown.update("a", info(k))
         assert 1 <= file.getvalue().count("phase") <= 11
-        assert "playing" in file.getvalue()
+        assert "running" in file.getvalue()
 
 
 def test_the_terminal_is_given_back_after_an_error():
@@ -150,10 +150,10 @@ def test_neighbours_that_seem_to_be_down_are_named_with_their_accusers():
     progress = Progress(Console(file=io.StringIO()), ["a", "b", "c"])
     progress.update("a", {"round": 3, "kind": "play", "suspects": {"c": "suspect"}})
     progress.update("b", {"round": 3, "kind": "play", "suspects": {"c": "down"}})
-    assert progress.facts()["seem to be down"] == "c (says a, b)"
+    assert progress.facts()["suspected down"] == "c (reported by a, b)"
     progress.update("a", {"round": 4, "kind": "play", "suspects": {}})
     progress.update("b", {"round": 4, "kind": "play"})
-    assert "seem to be down" not in progress.facts()
+    assert "suspected down" not in progress.facts()
 
 
 def test_without_a_terminal_who_seems_to_be_down_is_named_once_and_so_is_who_is_heard_again():
@@ -169,7 +169,7 @@ def test_without_a_terminal_who_seems_to_be_down_is_named_once_and_so_is_who_is_
         clock.now += 10
         shown.update("b", info(4))
     said = file.getvalue().splitlines()
-    assert said == ["seem to be down: c (says a)", "heard again: c"]
+    assert said == ["suspected down: c (reported by a)", "responding again: c"]
 
 
 def test_without_a_terminal_many_that_seem_to_be_down_are_a_line_a_second():
@@ -181,8 +181,10 @@ def test_without_a_terminal_many_that_seem_to_be_down_are_a_line_a_second():
             shown.update("a00", info(3, suspects=dict.fromkeys(agents[1 : k + 1], "down")))
             clock.now += 0.1
     first, second, third = file.getvalue().splitlines()
-    assert first == "seem to be down: a01 (says a00)"
-    assert re.fullmatch(r"seem to be down: (a\d\d \(says a00\); ){4}a\d\d \(says a00\) and \d+ more", second)
+    assert first == "suspected down: a01 (reported by a00)"
+    assert re.fullmatch(
+        r"suspected down: (a\d\d \(reported by a00\); ){4}a\d\d \(reported by a00\) and \d+ more", second
+    )
     assert "a02" in second
     assert "a02" not in third
 
@@ -192,11 +194,11 @@ def test_whom_an_agent_doubted_that_has_its_result_does_not_seem_to_be_down():
     clock = Clock()
     with Progress(screen, ["a", "b"], clock=clock) as shown:
         shown.update("a", info(3, suspects={"b": "down"}))
-        assert "seem to be down" in shown.facts()
+        assert "suspected down" in shown.facts()
         clock.now += 2
         shown.finished("a")
-        assert "seem to be down" not in shown.facts()
-    assert file.getvalue().splitlines() == ["seem to be down: b (says a)", "heard again: b"]
+        assert "suspected down" not in shown.facts()
+    assert file.getvalue().splitlines() == ["suspected down: b (reported by a)", "responding again: b"]
 
 
 def test_who_makes_others_start_again_is_named_with_who_says_so():
@@ -204,7 +206,10 @@ def test_who_makes_others_start_again_is_named_with_who_says_so():
         shown.update("a", info(1, restarted_by={"c": 30}))
         shown.update("a", info(1, restarted_by={"c": 32}))
         shown.update("b", info(1, restarted_by={"a": 2, "c": 31}))
-        assert shown.facts()["started again"] == "63 times by c (says a, b); 2 times by a (says b)"
+        assert (
+            shown.facts()["epoch restarts"]
+            == "63 times by c (reported by a, b); 2 times by a (reported by b)"
+        )
 
 
 def test_a_storm_of_restarts_is_warned_of_once_for_each_neighbour_that_is_named():
@@ -215,7 +220,7 @@ def test_a_storm_of_restarts_is_warned_of_once_for_each_neighbour_that_is_named(
     for agent, account in (("a", few), ("a", many), ("a", many), ("b", many)):
         storms.heard(agent, account)
     (text,) = warned
-    assert "agent a has started again 35 times at the word of c" in text
+    assert "agent a has restarted 35 times at the request of c" in text
     storms.heard("a", {**many, "restarted_by": {"d": 90, "c": 35}})
     assert len(warned) == 2
 

@@ -66,19 +66,19 @@ def test_seconds_are_written_for_humans(seconds: float, text: str):
 def test_the_facts_stand_in_their_rows():
     text = printed(width=120)
     assert line(text, "agents") == "agents 5 diameter 8"
-    assert line(text, "rounds") == "rounds 347 305 of play"
+    assert line(text, "rounds") == "rounds 347 305 after setup"
     assert line(text, "stopped") == "✓ stopped in round 346 all converged"
-    assert line(text, "messages") == "messages 20,820 60 a round"
-    assert line(text, "bytes") == "bytes 6.9 MB 330 B a message"
+    assert line(text, "messages") == "messages 20,820 60 per round"
+    assert line(text, "bytes") == "bytes 6.9 MB 330 B per message"
     assert line(text, "wall time") == "wall time 4.3 s first round complete after 2.1 s"
-    assert line(text, "efficiency") == "✓ efficiency 2.9e-09 off relative to the largest; promised 1.0e-06"
+    assert line(text, "efficiency") == "✓ efficiency 2.9e-09 off relative to the largest; tolerance 1.0e-06"
     assert line(text, "price") == "price 2.0e-09 off relative to the multiplier 4"
-    assert line(text, "taxes") == "✓ taxes 5.6e-07 sum of taxes; 2.5e-09 of what changes hands"
+    assert line(text, "taxes") == "✓ taxes 5.6e-07 sum of taxes; 2.5e-09 of total payments"
     assert line(text, "welfare") == "welfare 397.278398 2.5e-10 above the optimum, relative"
     assert line(text, "contraction") == (
-        "✓ contraction 0.992717 bound on the factor a round, maximum norm over all messages"
+        "contraction 0.992717 bound on the factor per round, maximum norm over all messages"
     )
-    assert line(text, "observed") == "observed rate 0.9358 a round"
+    assert line(text, "observed") == "observed rate 0.9358 per round"
     assert "dropped" not in text
     assert "record:" not in text
 
@@ -99,7 +99,10 @@ def test_what_was_missed_is_marked(row: str, wrong: dict[str, Any]):
 def test_the_prices_of_a_public_good_are_each_agent_s_own():
     prices = {f"n{i:02d}": [i - 2.0] for i in range(5)}
     text = printed(width=120, agents=True, multiplier=[], optimal_prices=prices, prices=prices)
-    assert line(text, "price") == "price 2.0e-09 off of an agent's own price; relative to the highest, 2"
+    assert (
+        line(text, "price")
+        == "price 2.0e-09 off largest error of a personal price, relative to the highest, 2"
+    )
     assert "n00 1 1 -2 -2" in " ".join(text.split())
 
 
@@ -109,13 +112,13 @@ def test_without_a_guarantee_nothing_is_promised_and_nothing_is_judged():
     )
     assert "✗" not in text
     assert line(text, "efficiency") == (
-        "efficiency 5.0e-01 off relative to the largest; nothing promised, asked for 1.0e-06"
+        "efficiency 5.0e-01 off relative to the largest; no guarantee, requested 1.0e-06"
     )
     assert line(text, "contraction") == (
         "contraction 1.25 not below 1, maximum norm over all messages: no guarantee"
     )
-    assert line(text, "spectral") == "spectral radius 0.97 of the Jacobian; no norm bound"
-    assert line(text, "observed") == "observed rate 0.9358 a round"
+    assert line(text, "spectral") == "spectral radius 0.97 of the Jacobian; not a norm bound"
+    assert line(text, "observed") == "observed rate 0.9358 per round"
 
 
 @pytest.mark.parametrize(
@@ -144,7 +147,7 @@ def test_dropped_messages_and_retransmissions_are_counted_by_kind():
     assert line(text, "forged-sender") == "forged-sender 1 dropped"
     assert line(text, "retransmissions") == "retransmissions 1,200"
     assert "restarts" not in text
-    assert line(printed(restarts=3), "restarts").startswith("restarts 3 of agents; counts are of all lives")
+    assert line(printed(restarts=3), "restarts").startswith("restarts 3 agent restarts; counts may miss")
 
 
 def test_the_last_line_says_where_record_and_plot_are(tmp_path: Path):
@@ -231,9 +234,9 @@ def printed_consensus(result, **how):
 
 def test_a_consensus_run_is_held_against_the_truth():
     text = printed_consensus(consensus_result(), agents=True)
-    assert "ratio against the truth" in text
-    assert "84 of play" in text
-    assert "promised 1.0e-09" in text
+    assert "ratio compared with the exact value" in text
+    assert "84 after setup" in text
+    assert "tolerance 1.0e-09" in text
     assert consensus_result().passed
 
 
@@ -279,5 +282,5 @@ def test_trimmed_averaging_is_held_against_the_range_of_the_inputs():
     )
     text = printed_consensus(result)
     assert "inputs from 0.125 to 0.875" in text
-    assert "exact is promised" not in text
+    assert "must be exact" not in text
     assert "0.6" not in text
