@@ -1,4 +1,4 @@
-"""Programs written before there was `vicinal` go on as they are; a name of the user's own comes first."""
+"""Tests that imports without the `vicinal.` prefix still work and never shadow a user's modules."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Two networks of free-running agents that must not differ: in one, agents go on from their snapshots."""
+"""A test helper that checks that asynchronous agents resume correctly from their snapshots."""
 
 from __future__ import annotations
 
@@ -6,14 +6,15 @@ from vicinal.broker import codec
 
 
 def assert_goes_on_from_snapshots(fresh, again, every):
-    """A network whose agents are replaced by ones from their snapshots ends as its untouched twin does.
+    """Assert that repeatedly restoring agents from snapshots does not change a network's results.
 
     Args:
-        fresh: makes the network, a ``benchmarks.lossy.Lossy``, the same each time.
-        again: (agent, snapshot) -> its protocol.
-        every: ticks from one replacement to the next.
+        fresh: creates the network, a ``benchmarks.lossy.Lossy``, identically on each call.
+        again: takes (agent, snapshot) and returns the resumed protocol.
+        every: ticks between restorations.
+
     Returns:
-        How many agents were replaced.
+        The number of agent restorations.
     """
     net, twin, cuts = fresh(), fresh(), 0
     while len(twin.results) < len(twin.says):

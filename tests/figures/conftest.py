@@ -1,4 +1,4 @@
-"""One finished run of every kind, played once in this process."""
+"""Finished runs of each kind, shared by the figure tests."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ KINDS = {
 
 @pytest.fixture(scope="session")
 def runs(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Path]:
-    """Kind -> its run directory, played when it is first asked for; nobody may change one."""
+    """A mapping from kind to run directory. Runs are executed on first access and must not be modified."""
     folder = tmp_path_factory.mktemp("figures")
 
     class Runs(dict):

@@ -1,4 +1,4 @@
-"""``vicinal plot`` as it is typed: where figures go, and one clear line for every mistake."""
+"""Tests of the ``vicinal plot`` command line: output paths and error messages."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 def refused(capsys: pytest.CaptureFixture[str], *arguments: object) -> str:
-    """The one line that a mistake gets."""
+    """Run a plot command that must exit with code 2, and return its one-line error."""
     assert main(["plot", *map(str, arguments)]) == 2
     said = capsys.readouterr()
     assert not said.out
@@ -136,7 +136,7 @@ def test_runs_are_called_so_that_they_differ(runs: dict[str, Path], tmp_path: Pa
     assert [run.label for run in open_runs([one, two])] == ["run", str(two)]
     own = tmp_path / json.loads((one / "meta.json").read_text())["run"]
     shutil.copytree(one, own)
-    assert [run.label for run in open_runs([own])] == ["star-9"]  # it got its name by itself
+    assert [run.label for run in open_runs([own])] == ["star-9"]  # the directory name was generated
     assert [run.label for run in open_runs([own, one])] == [own.name, "run"]
 
 
@@ -148,7 +148,7 @@ def test_of_a_run_that_was_cut_off_there_is_what_was_recorded(
     (run / "result.json").unlink()
     (cut,) = open_runs([run])
     assert cut.play == whole.play
-    ended = whole.quantities[0].values  # a step after what was recorded last
+    ended = whole.quantities[0].values  # the result is one step newer than the last recorded row
     assert {i: x for i, (x,) in cut.quantities[0].values.items()} == pytest.approx(
         {i: x for i, (x,) in ended.items()}, abs=whole.result.tolerance
     )
@@ -165,6 +165,6 @@ def test_a_figure_for_a_paper_has_its_width_and_its_letters(
     paper = ["--width", "column", "--font", "serif", "--font-size", "8", "--no-title", "--out", str(out)]
     assert main(["plot", str(runs["private"]), *paper]) == 0
     content = out.read_bytes()
-    assert b"/MediaBox [ 0 0 252 " in content  # 3.5 inches of 72 points
+    assert b"/MediaBox [ 0 0 252 " in content  # 3.5 inches at 72 points per inch
     assert b"DejaVuSerif" in content
     assert b"/Type3" not in content

@@ -1,4 +1,4 @@
-"""Figures are drawn, of every kind of run, complete or not at all, and the same each time."""
+"""Tests that figures are drawn for every kind of run, atomically and reproducibly."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def made_up(record: Record, **result: Any) -> Run:
     return Run("demo", result_of(**result), record, load_scenario("star-9"))
 
 
-# Every metric once, every kind of run once.
+# These cases cover each panel type and each kind of run at least once.
 DRAWN = {
     "private": ["convergence", "prices", "taxes", "messages"],
     "two-goods": ["allocations"],
@@ -51,7 +51,7 @@ def test_every_kind_of_run_is_drawn(runs: dict[str, Path], tmp_path: Path, kind:
     figure.draw(open_runs([runs[kind]]), what, path)
     text = path.read_text()
     assert text.startswith("<?xml")
-    # A panel each, or one for each good; beside a graph a scale of colours, unless all have the same.
+    # Expect one panel per name or per good, plus a colour bar for a graph whose values differ.
     scales = "graph" in what and kind != "exact"
     assert len(re.findall(r'id="axes_\d+"', text)) == len(what) + scales + (kind == "two-goods")
     assert not list(tmp_path.glob(".*"))
@@ -108,7 +108,7 @@ def test_names_at_the_ends_of_lines_do_not_cover_one_another(tmp_path: Path):
         axes.plot([0, 1], [0, 1])
         label_ends(axes, [Label(1, 0.5, f"agent {k}", "black") for k in range(6)], 2.0)
         drawn.canvas.draw()
-        # Of the words alone, without the line that leads to the curve.
+        # Measure only the text, without the leader line to the curve.
         boxes = [Text.get_window_extent(text) for text in axes.texts]
     for one, other in itertools.combinations(boxes, 2):
         assert one.y0 >= other.y1 - 1 or other.y0 >= one.y1 - 1

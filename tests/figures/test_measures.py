@@ -1,4 +1,4 @@
-"""Distances from the optimum, and the observed rate."""
+"""Tests of the distance from the optimum and of the observed convergence rate."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def test_the_errors_are_the_largest_deviation_over_the_largest_share(tmp_path: P
 def test_prices_are_held_against_each_agent_s_own(tmp_path: Path):
     own = {f"n{i:02d}": [4.0 - i] for i in range(4)}
     errors = deviations(recorded(tmp_path, n=4, rounds=3, rate=0.5), "price", own)
-    # The made-up prices are 4 + rate^k / 2 for all; the last agent's is the furthest off.
+    # All synthetic prices are 4 + rate^k / 2, so the last agent, with target 1, has the largest error.
     np.testing.assert_allclose(errors.values, [3.5 / 4, 3.25 / 4, 3.125 / 4], rtol=1e-12)
 
 
@@ -74,4 +74,4 @@ def test_the_budget_is_held_against_the_taxes_of_complete_rounds_only(tmp_path: 
     writer.flush()
     balance = tax_balance(read(tmp_path))
     assert balance.values[0] == 0.5  # |3 - 1| / (3 + 1)
-    assert np.isnan(balance.values[1])  # what n01 pays in it is not known
+    assert np.isnan(balance.values[1])  # n01 recorded no tax in this round

@@ -1,4 +1,4 @@
-"""Figures from a program: ``vicinal.plot`` and ``Result.plot``."""
+"""Tests of the Python plotting API: ``vicinal.plot`` and ``Result.plot``."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def test_names_of_runs_stay_text(runs: dict[str, Path], axes):
 
 def test_axes_that_are_handed_in_are_drawn_on_and_given_back(runs: dict[str, Path], axes):
     assert vicinal.plot(runs["private"], "allocations", ax=axes) is axes
-    curves = [line for line in axes.lines if len(line.get_xdata()) > 9]  # and not marks at their ends
+    curves = [line for line in axes.lines if len(line.get_xdata()) > 9]  # exclude the target markers
     assert len(curves) == 9
     assert axes.get_title(loc="left") == ""
 

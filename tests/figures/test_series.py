@@ -1,4 +1,4 @@
-"""What figures show is what was measured: series of real runs held against their results."""
+"""Tests that the plotted series of real runs agree with their results."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def test_allocations_end_at_the_result_and_have_the_optimum_as_target(runs: dict
     assert len(every) == len(next(iter(run.result.allocation.values())))
     for good, each in enumerate(every):
         for k, agent in enumerate(each.names):
-            # The last recorded round is the one before the last: close, and equal in a network only.
+            # The record ends one round before the result, so the match is exact only for network runs.
             within = 0.0 if kind == "network" else 1e-4
             assert each.values[-1, k] == pytest.approx(run.result.allocation[agent][good], abs=within)
             assert each.targets[k] == run.result.optimal_allocation[agent][good]
@@ -41,7 +41,7 @@ def test_allocations_end_at_the_result_and_have_the_optimum_as_target(runs: dict
 def test_the_error_of_a_network_run_ends_at_that_of_the_outcome(runs: dict[str, Path], kind: str):
     run = opened(runs, kind)
     assert distance(run).values[-1] == run.result.allocation_error
-    # The agents played on: what was measured after the outcome is on file all the same.
+    # The stored record also contains the step after the outcome, which the figure omits.
     assert read(runs[kind]).series("step")[1].max() == run.record.series("step")[1].max() + 1
 
 
@@ -113,7 +113,7 @@ def test_a_free_agent_that_has_stopped_keeps_what_it_had(tmp_path: Path):
     assert rounds.tolist() == [3, 4, 5]
     np.testing.assert_array_equal(values, [[1.0, np.nan], [2.0, 7.0], [3.0, 7.0]])
     in_rounds = Run("r", result_of(2), read(tmp_path), load_scenario("star-9")).record.series("allocation")[1]
-    assert np.isnan(in_rounds[2, 1])  # there a missing row is a missing row
+    assert np.isnan(in_rounds[2, 1])  # synchronous runs are not forward-filled
 
 
 @pytest.mark.parametrize("kind", ["private", "directed", "network", "consensus"])
@@ -142,7 +142,7 @@ def test_in_a_consensus_that_fell_apart_each_agent_is_held_against_its_own_part(
             assert targets[agent] == pytest.approx(sum(values) / len(values), rel=1e-15)
     assert each.target == "the mean of its component"
     errors = distance(run)
-    # Falls all along: held against one part's mean the other's error would stay where it is.
+    # The error keeps falling. If both components were compared with the same mean, it would level off.
     assert errors.values[errors.values.size // 2] < 1e-2 * errors.values[0]
     assert errors.values[-1] <= 1e-6
 
@@ -150,13 +150,13 @@ def test_in_a_consensus_that_fell_apart_each_agent_is_held_against_its_own_part(
 def test_exact_primitives_are_drawn_by_what_their_agents_know(runs: dict[str, Path]):
     run = opened(runs, "exact")
     (estimates,) = called(run, "estimates")
-    assert (np.diff(estimates.values, axis=0) <= 0).all()  # the smallest heard so far
+    assert (np.diff(estimates.values, axis=0) <= 0).all()  # each estimate is the minimum received so far
     np.testing.assert_array_equal(estimates.targets, run.result.expected[0])
     assert estimates.target == "the minimum"
     known = opened(runs, "counted")
     (counts,) = called(known, "counts")
     assert counts.values[0].tolist() == [1.0] * 7
-    # Who hears the total in the last round has no round left to record it in.
+    # Check only the first agent: those that learn the total in the last round cannot record it.
     assert counts.values[-1, 0] == 7.0
     assert counts.targets.tolist() == [7.0] * 7
     assert (np.diff(counts.values, axis=0) >= 0).all()

@@ -1,1 +1,1 @@
-"""The page that shows a run."""
+"""Tests of the web page that shows a run."""

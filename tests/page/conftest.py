@@ -1,4 +1,4 @@
-"""A recorded run, a page that is served, and a browser."""
+"""Fixtures for page tests: a recorded run, a page server and a headless browser."""
 
 from __future__ import annotations
 
@@ -20,13 +20,13 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
     from pathlib import Path
 
-# Seconds. Only what hangs takes so long, whatever else the machine has to do.
+# Timeout in seconds, long enough that only a hang reaches it, even on a loaded machine.
 WAIT = 120.0
 CHROMIUM = shutil.which("chromium") or shutil.which("chromium-browser")
 FLAGS = (
     "--no-sandbox",
     "--disable-gpu",
-    "--disable-dev-shm-usage",  # a container may have little of it
+    "--disable-dev-shm-usage",  # /dev/shm may be small in a container
     "--disable-quic",
     "--no-first-run",
     "--disable-background-networking",
@@ -45,7 +45,7 @@ def recorded(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture
 def served() -> Iterator[Callable[..., str]]:
-    """Call it with arguments of ``vicinal page``: it is served, as by a user, until the test is over."""
+    """Yield a function that starts ``vicinal page`` with the given arguments and returns its URL."""
     pytest.importorskip("uvicorn")
     processes: list[subprocess.Popen[str]] = []
 
@@ -60,7 +60,7 @@ def served() -> Iterator[Callable[..., str]]:
             "0",
             *map(str, arguments),
         ]
-        # -P: what is tested is what is installed; here that is told by the path that pytest has.
+        # -P removes the working directory from the import path, so pass pytest's path explicitly.
         environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
         process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=environment)
         processes.append(process)
@@ -82,7 +82,7 @@ def served() -> Iterator[Callable[..., str]]:
 
 
 class Eyes:
-    """A page in a real browser, and what it had to complain about."""
+    """A browser page that collects its console errors, warnings and requested URLs."""
 
     def __init__(self, page: Any) -> None:
         self.page = page
@@ -96,7 +96,7 @@ class Eyes:
         page.on("request", lambda request: self.asked.add(request.url))
 
     def _failed(self, request: Any) -> None:
-        if not request.url.endswith("/events"):  # the stream ends with the page
+        if not request.url.endswith("/events"):  # closing the page always aborts the event stream
             self.complaints.append(f"{request.url}: {request.failure}")
 
     def open(self, url: str) -> None:
@@ -105,12 +105,12 @@ class Eyes:
         self.page.wait_for_selector("body[data-ready]")
 
     def number(self, name: str) -> int:
-        """What the page says of itself: ``frame``, ``round``, ``updates``."""
+        """Return a counter that the page exposes as a data attribute: ``frame``, ``round`` or ``updates``."""
         return int(self.page.get_attribute("body", f"data-{name}") or 0)
 
     def until(self, condition: str) -> None:
-        """Wait until an expression in the page holds."""
-        # Not `wait_for_function`, which evaluates text inside the page; the page's own policy forbids that.
+        """Wait until a JavaScript expression is true in the page."""
+        # Poll by hand: `wait_for_function` uses eval, which the page's content security policy forbids.
         deadline = time.monotonic() + WAIT
         while not self.page.evaluate(condition):
             assert time.monotonic() < deadline, f"never came true: {condition}"
@@ -119,7 +119,7 @@ class Eyes:
 
 @pytest.fixture
 def eyes(tmp_path: Path) -> Iterator[Eyes]:
-    """A headless Chromium with a page of its own; skips where there is none."""
+    """Yield a page in a headless Chromium, or skip the test if Chromium is not installed."""
     if CHROMIUM is None:
         pytest.skip("no chromium on this machine (Debian: apt-get install chromium)")
     playwright = pytest.importorskip("playwright.sync_api")

@@ -1,4 +1,4 @@
-"""``vicinal run --page``: the page is there before the run, and stays after it."""
+"""Tests of ``vicinal run --page``, which serves the page before, during and after the run."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def test_page_of_a_run_stays_until_ctrl_c_and_the_exit_code_is_that_of_the_run(t
         stderr=subprocess.PIPE,
         text=True,
         env=environment,
-        # A shell that runs tests in the background has them ignore it.
+        # Restore SIGINT, which is ignored when the tests run as a background job of a shell.
         preexec_fn=lambda: signal.signal(signal.SIGINT, signal.default_int_handler) and None,
     ) as process:
         assert process.stderr is not None

@@ -1,4 +1,4 @@
-"""The page in a real Chromium, over a recorded run and over one that goes on."""
+"""Tests of the page in Chromium, with a recorded run and a live one."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ if TYPE_CHECKING:
 
 pytestmark = [pytest.mark.browser, pytest.mark.processes]
 
-# A run that would take hours.
+# Settings that make the run take hours.
 ENDLESS = (
     "--set=mechanism.parameters=proof",
     "--set=environment.eta=1000.0",
     "--set=stopping.tolerance=1e-9",
 )
-# How much of a canvas is painted in anything but its background.
+# JavaScript that returns the fraction of a canvas's pixels that are not transparent.
 PAINTED = """selector => {
   const canvas = document.querySelector(selector);
   const { data } = canvas.getContext("2d").getImageData(0, 0, canvas.width, canvas.height);
@@ -36,7 +36,7 @@ REWIND = """() => {
   slider.value = slider.min;
   slider.dispatchEvent(new Event("input"));
 }"""
-# A fingerprint of what a chart shows.
+# JavaScript that returns the convergence chart's pixels, to detect a redraw.
 DRAWN = """document.querySelector("#above canvas").toDataURL()"""
 
 
@@ -57,7 +57,7 @@ def test_recorded_run_is_drawn_replayed_and_told_without_a_complaint(
     allocation = float(rows.nth(0).locator("td").nth(3).inner_text())
     assert allocation == pytest.approx(result["allocation"]["a00"][0], rel=1e-4)
 
-    # The slider replays: another round, other numbers.
+    # Moving the slider shows the values of an earlier round.
     page.evaluate(REWIND)
     first = eyes.number("frame")
     assert first < last
@@ -65,7 +65,7 @@ def test_recorded_run_is_drawn_replayed_and_told_without_a_complaint(
     eyes.until(
         f"Number(document.querySelector('.table tbody tr td:nth-child(4)').textContent) !== {allocation}"
     )
-    # In a time that is the test's, so that a machine that is busy has not played to the end meanwhile.
+    # Control the browser's clock, so that the replay cannot run ahead on a busy machine.
     page.clock.pause_at(page.evaluate("Date.now() / 1000") + 60)
     page.select_option("#speed", "5")
     page.click("#play")
@@ -78,7 +78,7 @@ def test_recorded_run_is_drawn_replayed_and_told_without_a_complaint(
     assert eyes.number("frame") == held
     page.clock.resume()
 
-    # Choosing another series and an agent, and the other theme.
+    # Select another series and an agent, then switch the theme.
     page.click("#tabs button[data-name=tax]")
     rows.nth(3).click()
     assert page.locator(".table tr.chosen").count() == 1
@@ -122,7 +122,7 @@ def test_live_run_is_followed_and_its_end_is_seen(
     eyes.until(f"Number(document.body.dataset.round) > {before}")
     eyes.until(f"{DRAWN} !== window.picture")
 
-    # Looking at the past holds the picture while the run goes on; then it is followed again.
+    # Rewinding freezes the view while the run continues, until "follow live" is clicked.
     page.evaluate(REWIND)
     held, before = eyes.number("frame"), eyes.number("round")
     eyes.until(f"Number(document.body.dataset.round) > {before}")
@@ -130,7 +130,7 @@ def test_live_run_is_followed_and_its_end_is_seen(
     page.click("#now")
     eyes.until(f"Number(document.body.dataset.frame) > {held}")
 
-    # The runner is ended by somebody else: the page says so and keeps what there was.
+    # When the runner is terminated, the page shows the run as failed.
     pid = json.loads((out / "live.json").read_text())["pid"]
     os.kill(pid, signal.SIGTERM)
     eyes.until("document.querySelector('#badge').innerText.includes('failed')")

@@ -1,4 +1,4 @@
-"""The command line of the page, and the journal that it reads."""
+"""Tests of the ``vicinal page`` command line and of the event log."""
 
 from __future__ import annotations
 

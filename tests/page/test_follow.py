@@ -1,4 +1,4 @@
-"""Following a run that goes on: what is heard at a broker by a user that may say nothing."""
+"""Tests of following a live run as a read-only broker user."""
 
 from __future__ import annotations
 
@@ -135,7 +135,7 @@ def test_run_that_ends_while_it_is_looked_at_is_not_taken_for_one_that_was_cut_o
 async def test_what_befell_a_run_is_on_its_time_line(tmp_path: Path) -> None:
     out = tmp_path / "run"
     overrides = [
-        *ENDLESS,  # it must not be over before anything befalls it
+        *ENDLESS,  # the run must last until the fault is injected
         "recovery.restart=true",
         "recovery.durable=snapshot",
         'faults.event=[{kind="crash", at=0.0, agents=["a03"], down=0.2}]',

@@ -1,4 +1,4 @@
-"""Frames: what is kept of a run that is longer than a screen is wide."""
+"""Tests of downsampling a run's measurements into frames."""
 
 from __future__ import annotations
 
@@ -132,7 +132,7 @@ def test_record_of_a_run_gives_the_same_as_its_series(recorded: Path) -> None:
     assert (frames.values["allocation"][rounds] == values.astype(np.float32)).all()
     with pytest.raises(KeyError):
         frames.values["xi"]
-    # Parts that come one after the other come to the same.
+    # Loading the record in two halves gives the same frames.
     halves = Frames(found.agents)
     middle = int(np.median(found.round))
     for part in (found.round <= middle, found.round > middle):

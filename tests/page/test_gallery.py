@@ -1,4 +1,4 @@
-"""A folder of runs: what each came to, and each opened by its name."""
+"""Tests of listing the runs in a folder and opening them by name."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 @pytest.fixture
 def folder(recorded: Path, tmp_path: Path) -> Path:
-    """Runs of every kind."""
+    """A folder with passed, failed, interrupted, old and unreadable runs."""
     for name in ("kept", "broken", "failed", "cut", "old", "other"):
         shutil.copytree(recorded, tmp_path / "runs" / name)
     runs = tmp_path / "runs"

@@ -1,4 +1,4 @@
-"""Places of agents on the screen."""
+"""Tests of the graph layout."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ def test_agents_that_are_not_connected_among_themselves_are_placed_too() -> None
 
 def _cross(a: np.ndarray, b: np.ndarray, c: np.ndarray, d: np.ndarray) -> bool:
     if any(np.allclose(p, q) for p in (a, b) for q in (c, d)):
-        return False  # neighbours meet
+        return False  # edges that share an endpoint do not count as crossing
 
     def side(p: np.ndarray, q: np.ndarray, r: np.ndarray) -> float:
         return float((q[0] - p[0]) * (r[1] - p[1]) - (q[1] - p[1]) * (r[0] - p[0]))

@@ -1,4 +1,4 @@
-"""The page as one file: whole, closed to the network, and without private data."""
+"""Tests that a saved page is self-contained, makes no network requests and has no private data."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def test_saved_page_opens_from_the_file_system_and_asks_nobody(
     assert page.inner_text("#verdict h2") == "Passed"
     assert page.is_disabled("#private")
 
-    # By keyboard: to an agent, and what it said.
+    # Select an agent with the keyboard and read its details.
     page.focus("#graph")
     page.keyboard.press("ArrowRight")
     page.keyboard.press("Enter")

@@ -1,4 +1,4 @@
-"""A run's directory as the page reads it, and all that can be wrong with one."""
+"""Tests of loading valid and damaged run directories for the page."""
 
 from __future__ import annotations
 
@@ -151,7 +151,7 @@ def test_run_that_was_killed_is_shown_as_far_as_it_went(recorded: Path, tmp_path
     follower.open()
     assert follower.frames.used
     assert (follower.live, follower.outcome) == (False, None)
-    # Its runner died without a word: a process of that number is not there any more.
+    # A killed runner leaves live.json behind, with the id of a process that no longer exists.
     (run_dir / "live.json").write_text(json.dumps({"pid": _ended_process(), "host": os.uname().nodename}))
     assert scene.alive(run_dir) is None
 

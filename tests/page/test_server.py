@@ -1,4 +1,4 @@
-"""The server: who is answered, and what browsers are told that nobody else may do."""
+"""Tests of the page server: routes, host checks, security headers and event streams."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ pytest.importorskip("uvicorn", reason="the page's server is not installed: pip i
 
 @asynccontextmanager
 async def serving(run: Path | Gallery) -> AsyncIterator[tuple[Any, int]]:
-    """A run, or a folder of them, and the port where it is served."""
+    """Serve a run or a folder of runs, and yield the served object and the port."""
     follower: Follower | Gallery
     if isinstance(run, Gallery):
         follower = run
@@ -47,7 +47,7 @@ async def serving(run: Path | Gallery) -> AsyncIterator[tuple[Any, int]]:
 
 
 async def ask(port: int, path: str, host: str | None = None, *headers: str) -> tuple[int, str, bytes]:
-    """Status, head and body of one answer."""
+    """Send a GET request and return the status, headers and body of the response."""
     reader, writer = await asyncio.open_connection("127.0.0.1", port)
     lines = [f"GET {path} HTTP/1.1", f"Host: {host if host is not None else f'127.0.0.1:{port}'}", *headers]
     writer.write("\r\n".join([*lines, "Connection: close", "", ""]).encode())

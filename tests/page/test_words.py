@@ -1,4 +1,4 @@
-"""What the page says in words: the terminal's verdict, who got what, and names that do not change."""
+"""Tests of the page's text: the verdict, the outcome summary and the names of goods and links."""
 
 from __future__ import annotations
 

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 def raises(part: AgentConfig, resume: Any = None) -> Generator[Say, Heard, Any]:
-    """Agent a03 fails in round 7; the others would go on for ever."""
+    """Raise in round 7 at agent a03. The other agents never stop."""
     round_ = 0
     while True:
         yield Say(0.0, kind="doomed")
@@ -24,13 +24,13 @@ def raises(part: AgentConfig, resume: Any = None) -> Generator[Say, Heard, Any]:
 
 
 def raises_at_once(part: AgentConfig, resume: Any = None) -> Generator[Say, Heard, Any]:
-    """Every agent fails before it says anything."""
+    """Raise at every agent before the first message."""
     raise LookupError(f"{part.agent} lost its notes")
     yield Say()
 
 
 def little_room(part: AgentConfig, resume: Any = None) -> Generator[Say, Heard, Any]:
-    """What the rules say, with files of at most ``room`` bytes for two of the agents."""
+    """Run the normal protocol, but limit the files of two agents to ``room`` bytes."""
     from vicinal.interface.registry import protocol_of
 
     if part.agent in ("a01", "a04"):

@@ -1,4 +1,4 @@
-"""The command line, run as a user runs it: in a process group of its own, output in files."""
+"""Helpers that run ``vicinal`` in its own process group and capture its output in files."""
 
 from __future__ import annotations
 
@@ -18,8 +18,8 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 FEW_SECONDS = 6.0
-NO_PLOT = "--set=record.plot=false"  # a picture takes as long as a small run
-# A run that would take hours: the proof's parameters for curvatures between 1/1000 and 1000.
+NO_PLOT = "--set=record.plot=false"  # plotting takes as long as a small run
+# Settings that make a run take hours: the proof's parameters for curvatures between 1/1000 and 1000.
 ENDLESS = (
     "--set=mechanism.parameters=proof",
     "--set=environment.eta=1000.0",
@@ -29,20 +29,20 @@ ENDLESS = (
 
 @dataclass(frozen=True)
 class Finished:
-    """How a command ended: exit code (negative: by a signal), and what it printed where."""
+    """The exit code (negative for a signal), stdout and stderr of a finished command."""
 
     code: int
     out: str
     err: str
 
     def json(self) -> dict[str, Any]:
-        """The one JSON object that it printed."""
+        """Parse stdout as a JSON object."""
         found: dict[str, Any] = json.loads(self.out)
         return found
 
 
 class Command:
-    """A ``vicinal`` under way."""
+    """A running ``vicinal`` command."""
 
     def __init__(self, folder: Path, arguments: tuple[object, ...], options: dict[str, Any]) -> None:
         self._out, self._err = folder / "stdout", folder / "stderr"
@@ -53,7 +53,7 @@ class Command:
                 stdout=out,
                 stderr=err,
                 cwd=folder.parent,
-                # As a shell does for each of its jobs.
+                # Use a new process group, as a shell does for each job.
                 process_group=0,
                 **options,
             )
@@ -62,8 +62,10 @@ class Command:
 
     @property
     def few_seconds(self) -> float:
-        """What its end may take: an idle machine takes half a second, and one that is so loaded that it has
-        taken long until now takes longer."""
+        """The time allowed for shutdown, which takes 0.5 s on an idle machine.
+
+        It grows with the command's elapsed time, to allow for a loaded machine.
+        """
         return max(FEW_SECONDS, 2.0 * (time.monotonic() - self._began))
 
     @property
@@ -75,12 +77,12 @@ class Command:
         return self._err.read_text()
 
     def until(self, condition: Any, what: str, within: float = table.WAIT) -> None:
-        """Wait until the condition holds while the command goes on."""
+        """Wait until the condition holds, and fail if the command exits first."""
         table.until(lambda: self.ended or condition(), what, within)
         assert not self.ended, f"ended before: {what}\n{self._out.read_text()}\n{self.err}"
 
     def until_roles(self, **counts: int) -> dict[str, list[int]]:
-        """Wait until exactly so many processes of these roles run; ``_`` in a role's name is ``-``."""
+        """Wait until each role has exactly the given number of processes. Write ``_`` for ``-`` in roles."""
         wanted = {role.replace("_", "-"): count for role, count in counts.items()}
         self.until(
             lambda: all(len(table.by_role().get(role, ())) == count for role, count in wanted.items()),
@@ -89,23 +91,23 @@ class Command:
         return table.by_role()
 
     def press_ctrl_c(self) -> None:
-        """What a terminal does: SIGINT to every process of the foreground group."""
+        """Send SIGINT to the command's process group, as a terminal does on Ctrl-C."""
         os.killpg(self.pid, signal.SIGINT)
 
     def wait(self, within: float = table.WAIT) -> Finished:
-        """Wait for the end."""
+        """Wait for the command to exit, and return its exit code and output."""
         code = self._process.wait(within)
         return Finished(code, self._out.read_text(), self.err)
 
     def kill(self) -> None:
-        """End it, however it stands."""
+        """Kill the command if it is still running."""
         with contextlib.suppress(ProcessLookupError):
             self._process.kill()
         self._process.wait()
 
 
 class Commands:
-    """Starts commands and ends those that a failed test left running."""
+    """Context manager that starts commands and kills any that are still running on exit."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
@@ -126,5 +128,5 @@ class Commands:
         return self._started[-1]
 
     def __call__(self, *arguments: object, **options: Any) -> Finished:
-        """Run it to its end."""
+        """Run a command to completion."""
         return self.start(*arguments, **options).wait(100.0)

@@ -1,4 +1,4 @@
-"""Real processes, and the proof that none of them outlives its test."""
+"""Fixtures for tests with real processes, including a check that no process outlives its test."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def _adoption() -> Iterator[None]:
     os.environ[table.MARKER] = secrets.token_hex(8)
     table.adopt_orphans(True)
     if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
-        # A shell that starts its jobs in the background lets them ignore Ctrl-C, and all that they start.
+        # Background jobs of a shell ignore SIGINT, and their children would inherit that.
         signal.signal(signal.SIGINT, signal.default_int_handler)
     yield
     table.adopt_orphans(False)
@@ -67,20 +67,20 @@ def vicinal(tmp_path: Path) -> Iterator[Commands]:
 
 @pytest.fixture(scope="module")
 def vicinal_of_module(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Commands]:
-    """The same for runs that several tests look at."""
+    """A module-scoped ``vicinal`` fixture, for runs that several tests share."""
     with Commands(tmp_path_factory.mktemp("vicinal")) as commands:
         yield commands
 
 
 @pytest.fixture
 def spy(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Spy:
-    """Look into a run that this process starts."""
+    """A ``Spy`` that captures the internals of runs started in this process."""
     monkeypatch.chdir(tmp_path)
     return Spy(monkeypatch)
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Everything here is about processes and needs Linux's process table."""
+    """Mark the tests in this folder as needing processes and a broker, and skip them outside Linux."""
     for item in items:
         if "tests/processes" in item.path.as_posix():
             item.add_marker(pytest.mark.processes)

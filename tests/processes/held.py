@@ -1,4 +1,4 @@
-"""An agent that does not go beyond a round before a test lets it, so that a run lasts as long as its test."""
+"""A protocol wrapper that blocks an agent in a given round until the test releases it."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import Accepts, Heard, Say
     from vicinal.node.protocol.part import AgentConfig
 
-# Names the file that holds the number of that round.
+# Environment variable with the path of the file that contains the blocking round.
 GATE = "VICINAL_TESTS_GATE"
 
 
 def held(part: AgentConfig, resume: Any = None) -> Generator[Say, Heard, Any]:
-    """What the rules say. In its last round the agent cannot read what is said, and asks for it again."""
+    """Run the normal protocol, but reject all messages in the blocking round, so that the agent waits."""
     gate = Path(os.environ[GATE])
     play = protocol_of(part, resume)
     say, round_ = next(play), 0

@@ -1,4 +1,4 @@
-"""A run started by the test's own event loop, with all that the runner knows in the test's hands."""
+"""Helpers that start a run in the test's event loop and expose the runner's internals."""
 
 from __future__ import annotations
 
@@ -32,13 +32,13 @@ ENDLESS = ("mechanism.parameters=proof", "environment.eta=1000.0", "stopping.tol
 
 
 class Spy:
-    """What the runner makes for a run, noted as it makes it.
+    """Patches to the launcher that capture the objects it creates.
 
     Attributes:
-        hosts: the processes of the agents.
-        starts: host -> the start message it was sent.
-        grants: user -> all that it may do at the embedded broker.
-        brokers: the embedded brokers started.
+        hosts: the ``Hosts`` objects that manage the agents' processes.
+        starts: host -> its start message.
+        grants: user -> its permissions on the embedded broker.
+        brokers: the embedded brokers that were started.
     """
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -87,7 +87,7 @@ class Spy:
 
     @property
     def address(self) -> Address:
-        """Where the embedded broker listens; no user, no password."""
+        """The embedded broker's address, without credentials."""
         return self.brokers[-1].address
 
     @property
@@ -97,17 +97,18 @@ class Spy:
 
     @property
     def voice(self) -> str:
-        """How the agents' messages name the run."""
+        """The launch id in the headers of the agents' messages."""
         return AgentConfig.from_dict(self.starts[0]["agents"][0]["part"]).voice
 
     def hold(self, agent: str, round_: float, folder: Path) -> None:
-        """Have an agent of the run that is about to be started stay in this round, and so all others soon
-        after it, until it is held in a later one or let go. A new life of it counts its rounds anew.
+        """Block an agent of the next run in the given round, until ``hold_in`` or ``let_go`` is called.
+
+        The other agents block soon afterwards. A restarted agent counts its rounds from 0 again.
 
         Args:
-            agent: which one; alone in its process.
-            round_: from 0, of all protocols that it goes through.
-            folder: for the file that tells it.
+            agent: the agent, which must have its own process.
+            round_: the round, counted from 0 and including setup.
+            folder: directory for the file that stores the round.
         """
         self._held, self._gate = agent, folder / "gate"
         self._monkeypatch.setenv(GATE, str(self._gate))
@@ -115,34 +116,34 @@ class Spy:
         self.hold_in(round_)
 
     def hold_in(self, round_: float) -> None:
-        """Let the agent that is held go on to this round."""
+        """Let the blocked agent advance to this round."""
         written = self._gate.with_suffix(".new")
         written.write_text(str(round_))
         os.replace(written, self._gate)
 
     def let_go(self) -> None:
-        """Let the agent that was held go on to the end."""
+        """Release the blocked agent."""
         self.hold_in(math.inf)
 
     def start_of(self, agent: str) -> tuple[int, dict[str, Any]]:
-        """The host of an agent, and the start message that it was sent."""
+        """Return an agent's host and that host's start message."""
         for host, message in self.starts.items():
             if any(entry["part"]["agent"] == agent for entry in message["agents"]):
                 return host, message
         raise KeyError(agent)
 
     def pid_of(self, agent: str) -> int:
-        """The process that carries an agent."""
+        """Return the id of the process that hosts an agent."""
         return self.hosts[-1].pids[self.start_of(agent)[0]]
 
 
 class Live:
-    """A run under way; ends with the ``async with`` whatever happens.
+    """Async context manager that starts a run and cancels it on exit.
 
     Attributes:
-        progress: agent -> its newest progress.
-        warnings: what the runner warned of.
-        task: the run.
+        progress: agent -> its latest progress report.
+        warnings: the runner's warnings.
+        task: the task that executes the run.
     """
 
     def __init__(self, source: str | Path, *overrides: str, **options: Any) -> None:
@@ -168,7 +169,7 @@ class Live:
             await self.task
 
     async def until(self, condition: Callable[[], object], what: str, within: float = WAIT) -> None:
-        """Wait until the condition holds while the run goes on."""
+        """Wait until the condition holds, and fail if the run ends first."""
         deadline = time.monotonic() + within
         while not condition():
             if self.task.done():
@@ -178,7 +179,7 @@ class Live:
             await asyncio.sleep(0.01)
 
     async def until_playing(self, agents: int, beyond: int = 0) -> None:
-        """Wait until so many agents are in a round of play beyond this one."""
+        """Wait until ``agents`` agents have finished setup and are past round ``beyond``."""
         await self.until(
             lambda: (
                 len(self.progress) == agents
@@ -188,12 +189,12 @@ class Live:
         )
 
     async def result(self, within: float = 100.0) -> RunResult:
-        """How it ended."""
+        """Wait for the run to finish and return its result."""
         return await asyncio.wait_for(asyncio.shield(self.task), within)
 
 
 def outcome(result: Any) -> Mapping[str, Any]:
-    """What must be equal, to the last bit, in every run of a scenario."""
+    """Return the result fields that must be bit-identical in every run of a scenario."""
     facts = result if isinstance(result, dict) else result.as_dict()
     return {
         "allocation": {i: [x.hex() for x in row] for i, row in facts["allocation"].items()},

@@ -1,4 +1,4 @@
-"""Faults that strike in a round and not at a time: on any machine they strike while agents play."""
+"""Scheduling of faults by round instead of by time, so that they hit mid-run on any machine."""
 
 from __future__ import annotations
 
@@ -11,18 +11,17 @@ from vicinal.runner.launch.progress_heard import LaunchState
 if TYPE_CHECKING:
     import pytest
 
-# Every message takes so long, and goes through a proxy in the test's own process: so a round takes 10 ms at
-# least, and none passes unseen while that process stands still.
+# Delay each message in a proxy inside the test process. A round then takes at least 10 ms, and the run cannot
+# advance while the test process is stalled.
 SLOWLY = "faults.delay=[0.01,0.02]"
 LOOK_EVERY = 0.01  # seconds
 
 
 def strike_in_rounds(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Let ``at`` of every fault be the round that some agent must have come to, in whatever epoch, instead of
-    a time.
+    """Make each fault's ``at`` a round that some agent must reach, in any epoch, instead of a time.
 
-    The runner hears five times a second where agents are: up to twenty rounds of ``SLOWLY`` pass between the
-    round that is named and the fault, and the run must be longer than that.
+    Progress is reported five times per second, so with ``SLOWLY`` a fault may be up to twenty rounds late.
+    The run must be long enough for that.
     """
     furthest = 0
     take_in = LaunchState.heard
@@ -33,8 +32,8 @@ def strike_in_rounds(monkeypatch: pytest.MonkeyPatch) -> None:
         furthest = max([furthest, *(info["round"] for info in self.progress.values())])
 
     async def until(chaos: Chaos, at: float) -> None:
-        await asyncio.sleep(LOOK_EVERY)  # so that the fault before has begun
-        while at > furthest:  # noqa: ASYNC110  # a test looks, and nobody calls it
+        await asyncio.sleep(LOOK_EVERY)  # let the previous fault take effect
+        while at > furthest:  # noqa: ASYNC110  # there is no event to wait on
             await asyncio.sleep(LOOK_EVERY)
 
     monkeypatch.setattr(LaunchState, "heard", heard)

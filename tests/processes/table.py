@@ -1,4 +1,4 @@
-"""The process table as a test sees it: everything that this process started, orphans included."""
+"""Inspection of the processes that the tests started, including orphans."""
 
 from __future__ import annotations
 
@@ -13,17 +13,17 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
-# Inherited by every process of the tests, however many parents it has lost since.
+# Environment variable that all test processes inherit. It identifies them even after they are orphaned.
 MARKER = "VICINAL_TESTS"
 _PR_SET_CHILD_SUBREAPER = 36
 _PF_KTHREAD = 0x200000
-# After so long a condition of a test never comes true: ten times what it takes on a loaded machine.
+# Timeout in seconds for test conditions: ten times the duration on a loaded machine.
 WAIT = 60.0
 
 
 @dataclass(frozen=True)
 class Process:
-    """One line of the process table.
+    """An entry of the process table.
 
     Attributes:
         pid, parent: process ids.
@@ -36,7 +36,7 @@ class Process:
 
     @property
     def role(self) -> str:
-        """Its part in a run: runner, node (fork server or host), recorder, guard, broker."""
+        """The process's role: runner, node (fork server or host), recorder, guard, broker or other."""
         program = os.path.basename(self.command[0]) if self.command else ""
         if program in ("nats-server", "mosquitto"):
             return "broker"
@@ -51,7 +51,7 @@ class Process:
 
 
 def adopt_orphans(yes: bool) -> None:
-    """Whether processes whose parent dies become children of this one instead of pid 1's."""
+    """Set whether orphaned descendants are reparented to this process instead of PID 1."""
     ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, int(yes), 0, 0, 0)
 
 
@@ -61,19 +61,19 @@ def _read(pid: int, name: str) -> bytes:
 
 
 def family() -> dict[int, Process]:
-    """Every living process that descends from this one or carries the tests' marker, itself excepted."""
+    """Return all other live processes that descend from this one or have the tests' marker."""
     table: dict[int, Process] = {}
     marked: set[int] = set()
     marker = f"{MARKER}={os.environ[MARKER]}".encode()
     for pid in map(int, filter(str.isdigit, os.listdir("/proc"))):
-        with contextlib.suppress(OSError):  # it has ended meanwhile
-            # The name in brackets may hold blanks and brackets of its own.
+        with contextlib.suppress(OSError):  # the process has exited
+            # The process name, in parentheses, may itself contain spaces and parentheses.
             state, parent, *_, flags = _read(pid, "stat").rpartition(b")")[2].split()[:7]
             if state in b"ZX" or int(flags) & _PF_KTHREAD:
                 continue
             words = _read(pid, "cmdline").decode(errors="replace").split("\0")[:-1]
             if any("multiprocessing.resource_tracker" in word for word in words):
-                continue  # of this process, since some test had a pool; it ends with it
+                continue  # started by an earlier test's process pool; it exits with pytest
             table[pid] = Process(pid, int(parent), tuple(words))
             if marker in _read(pid, "environ").split(b"\0"):
                 marked.add(pid)
@@ -100,17 +100,17 @@ def by_role() -> dict[str, list[int]]:
 
 
 def stopped(pids: Iterable[int]) -> list[int]:
-    """Those of these processes that a signal has stopped."""
+    """Return the pids of those processes that are stopped by a signal."""
     found = []
     for pid in pids:
-        with contextlib.suppress(OSError):  # it has ended meanwhile
+        with contextlib.suppress(OSError):  # the process has exited
             if Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] == "T":
                 found.append(pid)
     return found
 
 
 def until(condition: Callable[[], object], what: str, within: float = WAIT) -> None:
-    """Wait until the condition holds; fail naming ``what`` if it does not within so many seconds."""
+    """Wait up to ``within`` seconds for the condition, then fail with the description ``what``."""
     deadline = time.monotonic() + within
     while not condition():
         if time.monotonic() > deadline:
@@ -119,11 +119,11 @@ def until(condition: Callable[[], object], what: str, within: float = WAIT) -> N
 
 
 def reap_orphans() -> None:
-    """Take the exit codes of adopted children, which nobody else waits for."""
+    """Reap adopted children that have exited."""
     for folder in Path("/proc/self/task").iterdir():
         try:
             children = (folder / "children").read_text()
-        except FileNotFoundError:  # a thread that has ended meanwhile
+        except FileNotFoundError:  # the thread has exited
             continue
         for pid in map(int, children.split()):
             with contextlib.suppress(ChildProcessError):

@@ -1,4 +1,4 @@
-"""What the user asked for cannot be done: exit code 2, one message that names it, nothing left running."""
+"""Tests that unusable brokers and options give exit code 2, one message and no leftover processes."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ MUTE = Grant("mute", "open-sesame", (), ("#",))
 
 @pytest.fixture
 def refused(tmp_path, monkeypatch, capsys):
-    """Run a command that must be refused; returns its one message."""
+    """A function that runs a command, expects exit code 2 and returns the error message."""
     monkeypatch.chdir(tmp_path)
 
     def call(*arguments):
@@ -43,13 +43,13 @@ def refused(tmp_path, monkeypatch, capsys):
 
 @pytest.fixture
 def impatient(monkeypatch):
-    """For brokers that never answer; others must have the time to do it."""
+    """Shorten the probe timeout. Use this only with brokers that never answer."""
     monkeypatch.setattr(foreign_broker, "PROBE_TIMEOUT", 3.0)
 
 
 @contextlib.contextmanager
 def server(answer):
-    """A TCP server that treats every connection with ``answer``; its port."""
+    """Run a TCP server that passes each connection to ``answer``, and yield its port."""
     stop = threading.Event()
     with socket.create_server(("127.0.0.1", 0)) as listening:
         kept = []
@@ -75,7 +75,7 @@ def server(answer):
 
 @pytest.fixture(scope="module", params=["nats", pytest.param("mosquitto", marks=pytest.mark.mosquitto)])
 def foreign(request, _no_process_outlives_the_module):
-    """The port of a broker of somebody else's."""
+    """The port of a broker that the run treats as external."""
     try:
         find_server(request.param)
     except BrokerError as error:
@@ -88,7 +88,7 @@ def foreign(request, _no_process_outlives_the_module):
 
 @pytest.fixture
 def closed():
-    """A port at which nobody listens, and which nobody else can have."""
+    """A reserved port on which no server listens."""
     with socket.socket() as bound:
         bound.bind(("127.0.0.1", 0))
         yield bound.getsockname()[1]
@@ -131,7 +131,7 @@ def test_wrong_password_is_refused_in_the_brokers_own_words(refused, foreign):
 def test_broker_that_denies_is_found_out_before_the_launch(refused, foreign, user, impatient):
     message = refused("--broker", f"mqtt://{user}:open-sesame@127.0.0.1:{foreign}")
     assert f"mqtt://127.0.0.1:{foreign}" in message
-    # Either the broker says so, or nothing arrives.
+    # Depending on the broker, the subscription is refused or the message is silently dropped.
     assert "may not subscribe" in message or "did not deliver" in message
     assert "open-sesame" not in message
 
@@ -180,7 +180,7 @@ def test_impossible_number_of_hosts(refused, hosts, tmp_path):
     message = refused("--hosts", hosts)
     assert hosts in message
     assert "1 to 9" in message
-    assert list(tmp_path.iterdir()) == []  # refused before anything was made
+    assert list(tmp_path.iterdir()) == []  # refused before any file was created
 
 
 def test_hosts_that_is_no_number(refused):
@@ -194,7 +194,7 @@ def test_unknown_key(refused, tmp_path):
 
 @pytest.fixture
 def nothing_left():
-    """Asked right after a refusal: a notebook may be about to try the next port."""
+    """A check that no process or task remains right after an error, so that a caller can retry at once."""
     before = set(table.family())
 
     def check():

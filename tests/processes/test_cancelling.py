@@ -32,7 +32,7 @@ async def test_timeout_is_a_cancellation_and_the_directory_says_so(spy, tmp_path
     assert "interrupted by" in json.loads((tmp_path / "run" / "failed.json").read_text())["error"]
 
 
-# What of a run may just have come into being when it is cancelled.
+# The start-up stages at which the run is cancelled, each with a condition that detects it.
 MOMENTS = {
     "nothing": lambda spy: True,
     **{
@@ -43,7 +43,7 @@ MOMENTS = {
 }
 
 
-# After these the runner ends by force what it has waited for.
+# Timeouts after which the runner kills the processes that it is waiting for.
 LIMITS = (
     "vicinal.runner.launch.processes.LEAVE_TIMEOUT",
     "vicinal.runner.record.recorder_process.STOP_TIMEOUT",
@@ -61,14 +61,14 @@ async def test_cancelling_while_it_starts_leaves_nothing(spy, moment, monkeypatc
         while not MOMENTS[moment](spy):  # noqa: ASYNC110  # the process table raises no events
             await asyncio.sleep(0)
     task.cancel()
-    # A busy machine may take seconds to import what it then ends; nothing waits for these limits.
+    # Allow for slow imports on a busy machine, but fail if the shutdown relies on the timeouts in LIMITS.
     done, _ = await asyncio.wait({task}, timeout=table.WAIT)
     assert done, f"cancelled at {moment}, it did not return"
     with pytest.raises(asyncio.CancelledError):
         await task
     assert asyncio.all_tasks() == {asyncio.current_task()}
     del task, done
-    gc.collect()  # an open socket that is only forgotten warns, and warnings are errors
+    gc.collect()  # collecting a leaked socket emits a warning, which fails the test
     table.until(lambda: not table.family(), "all processes have ended")
     assert len(os.listdir("/proc/self/fd")) <= descriptors
 

@@ -1,4 +1,4 @@
-"""`vicinal cut` and `vicinal heal` on a run that goes on."""
+"""Tests of `vicinal cut` and `vicinal heal` on a live run."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ async def test_process_without_a_runner_cuts_what_a_file_says(tmp_path, monkeypa
     alone._host = Host()
     looking = asyncio.create_task(alone._keep_cutting(path))
     async with asyncio.timeout(60):
-        path.write_text('[["a00", "a0')  # half written
+        path.write_text('[["a00", "a0')  # a partially written file
         cuts.write(tmp_path, [("a00", "a02")])
         (tmp_path / cuts.NAME).replace(path)
         assert await heard.get() == [["a00", "a02"]]

@@ -1,4 +1,4 @@
-"""However a run ends, every process ends, the record stays readable, and the message says why."""
+"""Tests that an aborted run stops all processes, leaves a readable record and reports the cause."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from vicinal.topologies import load_scenario
 EVERYBODY = {"fork_server": 1, "host": 9, "guard": 1, "broker": 1, "recorder": 1}
 
 
-# So much of the record is on file, of everybody, before anything ends the run.
+# Before aborting a run, wait until the record has this many rows and covers all agents.
 ROWS, AGENTS = 100, load_scenario("star-9").agents
 
 
@@ -40,7 +40,7 @@ def recorded(out):
 
 @pytest.fixture
 def endless(vicinal, tmp_path):
-    """A run of nine processes that plays, and of which all have been recorded."""
+    """A long run with nine agent processes, all of which already appear in the record."""
     out = tmp_path / "run"
     command = vicinal.start("run", "star-9", "--quiet", "--json", "--out", out, *ENDLESS)
     command.until(lambda: recorded(out), "everybody is recorded")
@@ -49,7 +49,7 @@ def endless(vicinal, tmp_path):
 
 
 def message(finished):
-    """What went wrong; warnings may stand before it, a traceback may not."""
+    """Return the error line from stderr, asserting that there is no traceback. Warnings are allowed."""
     assert "Traceback" not in finished.err
     (line,) = [line for line in finished.err.splitlines() if line.startswith("vicinal: ")]
     return line
@@ -74,7 +74,7 @@ def test_ctrl_c_ends_everything_in_order(endless):
     assert finished.code == 130
     assert finished.err.strip() == "vicinal: ended by SIGINT; every process has been stopped"
     assert finished.out == ""
-    # Its message is true: nothing has to be waited for.
+    # All processes must already be gone, as the message claims.
     assert not table.family()
     assert_readable(out)
     assert "interrupted by" in json.loads((out / "failed.json").read_text())["error"]
@@ -87,7 +87,7 @@ def test_impatient_ctrl_c_does_not_cut_the_clean_up_short(endless):
         command.press_ctrl_c()
         time.sleep(0.01)
     finished = command.wait()
-    # The last one may have met an interpreter that was done and on its way out.
+    # The last Ctrl-C may arrive while the interpreter is already exiting.
     assert finished.code in (130, -signal.SIGINT)
     assert finished.err.strip() == "vicinal: ended by SIGINT; every process has been stopped"
     assert not table.family()
@@ -119,7 +119,7 @@ def test_ctrl_c_while_the_processes_start(vicinal, tmp_path, role):
     command.press_ctrl_c()
     finished = command.wait(command.few_seconds)
     assert finished.code == 130
-    # The fork server and its hosts are there before the run.
+    # The fork server and its hosts start before the run does, and an interrupt then has a shorter message.
     before = ["vicinal: interrupted"] if role in ("fork-server", "host") else []
     assert message(finished) in ["vicinal: ended by SIGINT; every process has been stopped", *before]
     assert not table.family()
@@ -208,7 +208,7 @@ async def test_killed_recorder_costs_the_record_and_nothing_else(spy, tmp_path):
 
 
 def test_killed_recorder_is_a_warning_on_the_command_line(vicinal, tmp_path):
-    # One agent stands still until it is woken here: the run does not end before its recorder.
+    # Pause one agent, so that the run cannot finish before the recorder is killed.
     still = '--set=faults.event=[{kind="pause", at=0, agents=["a00"], lasts=1000.0}]'
     command = vicinal.start("run", "star-9", "--quiet", "--json", "--out", tmp_path / "run", NO_PLOT, still)
     command.until(lambda: table.stopped(table.by_role().get("host", ())), "one agent stands still")
@@ -226,7 +226,7 @@ def test_killed_recorder_is_a_warning_on_the_command_line(vicinal, tmp_path):
 
 @pytest.fixture
 def broken(monkeypatch, tmp_path):
-    """Play a protocol of tests/processes/broken.py."""
+    """A function that runs a protocol from tests/processes/broken.py in real processes."""
     monkeypatch.setenv("PYTHONPATH", str(Path(tests.__file__).parent.parent))
 
     async def play(function, hosts=None):
@@ -268,7 +268,7 @@ async def test_nothing_is_printed_by_agents_that_are_ended(broken, capfd):
 
 
 def test_agent_that_is_told_to_end_while_it_connects_ends():
-    # On uvloop a connection cancelled in the making is never told that it was lost.
+    # uvloop never calls connection_lost for a connection that is cancelled while it is being opened.
     uvloop = pytest.importorskip("uvloop")
 
     async def connect_and_cancel():
@@ -297,8 +297,8 @@ async def test_run_without_progress_is_given_up_naming_who_waits_for_whom(spy, m
             os.kill(stopped[0], signal.SIGSTOP)
 
     async def once_it_stands_still(*how):
-        # A machine that starts slowly makes no progress either.
-        while not stopped:  # noqa: ASYNC110  # set by a callback that may come before
+        # Start the stall timer only after the agent is paused, or a slow start-up would trigger it.
+        while not stopped:  # noqa: ASYNC110  # set by a callback, possibly already
             await asyncio.sleep(0.01)
         await judge(*how)
 

@@ -1,4 +1,4 @@
-"""What starts fast imports little; looked for among the modules, not at a clock."""
+"""Tests that the help and the agents import no heavy modules, which keeps their start-up fast."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import pytest
 
 
 def imported(code):
-    """The modules that a fresh interpreter has after running ``code``."""
+    """Return the top-level modules that a fresh interpreter has imported after running ``code``."""
     script = f"{code}\nimport sys; sys.stderr.write(' '.join(sys.modules))"
     done = subprocess.run(
         [sys.executable, "-P", "-c", script], capture_output=True, text=True, timeout=30, check=True
@@ -34,7 +34,7 @@ def test_agent_imports_only_what_it_plays_with():
         "import vicinal.broker.mqtt; from vicinal.broker.transport import Address\n"
         "vicinal.broker.mqtt.make_transport('gmqtt', Address('h', 1), 'c', print)"
     )
-    assert "numpy" in modules  # the net has no hole
+    assert "numpy" in modules  # positive control: imports are detected
     assert (
         modules & {"networkx", "pydantic", "pyarrow", "rich", "matplotlib", "scipy", "aiomqtt", "paho"}
         == set()

@@ -1,4 +1,4 @@
-"""What a process with credentials can do beyond its part in the protocol: be counted, and nothing else."""
+"""Tests that misbehaving clients with valid credentials cannot change the outcome of a run."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ from vicinal.runner.virtual.virtual_time import run_virtual
 from vicinal.topologies import load_scenario
 
 HUB, LEAVES = "a00", tuple(f"a0{k}" for k in range(1, 9))
-# Of 48 rounds those of play in which the hub is held, and all leaves wait for it in the next one.
+# The rounds, out of 48, in which the hub is blocked. The leaves then wait for it in the following round.
 FIRST, SECOND = 20, 30
 
 
@@ -46,13 +46,13 @@ def expected():
 
 @pytest.fixture
 def held(spy, tmp_path):
-    """Look into a run whose hub is held: no run ends before its intruders have come."""
+    """A ``Spy`` that blocks the hub, so that the run cannot finish before the intruder acts."""
     spy.hold(HUB, FIRST, tmp_path)
     return spy
 
 
 async def until_all_wait(run, held_in=FIRST):
-    """Wait until every leaf waits for the hub; gives the round."""
+    """Wait until every leaf is waiting for the hub, and return the leaves' round."""
 
     def all_wait():
         infos = [run.progress[leaf] for leaf in LEAVES if leaf in run.progress]
@@ -66,10 +66,10 @@ async def until_all_wait(run, held_in=FIRST):
 
 
 class Intruder:
-    """A client of the run's broker with the credentials of one of its users.
+    """A broker client that uses the credentials of one of the run's users.
 
     Attributes:
-        heard: (topic, payload) of all that reached it.
+        heard: (topic, payload) of each received message.
     """
 
     def __init__(self, address, user, password):
@@ -98,7 +98,7 @@ class Intruder:
 
 
 def intruder(spy, name):
-    """An intruder at the embedded broker as the user of an agent, or as the recorder."""
+    """Create an intruder with the credentials of the named agent or of the recorder."""
     grant = spy.grants[name if name == "recorder" else f"agent-{name}"]
     return Intruder(spy.address, grant.user, grant.password)
 
@@ -113,7 +113,7 @@ async def test_second_process_of_an_agent_leaves_naming_agent_and_run(held, expe
         async with Live("star-9") as run:
             await until_all_wait(run)
             _, start = held.start_of("a03")
-            # The same part and credentials; the same client id would take over the connection instead.
+            # Reuse the configuration and credentials. Reusing the client id would take over the connection.
             (entry,) = start["agents"]
             access = {**entry["access"], "client_id": "second"}
             await second.start()
@@ -129,7 +129,7 @@ async def test_second_process_of_an_agent_leaves_naming_agent_and_run(held, expe
     finally:
         await second.close()
     assert outcome(result) == expected
-    # What the second one says at its end is not taken for the last word of the first one.
+    # The duplicate's final telemetry batch must not end the original agent's record.
     assert run.warnings == []
     rounds, residuals, _ = record.read(result.run_dir).series("residual")
     assert rounds.size == result.play_rounds - 1
@@ -138,7 +138,7 @@ async def test_second_process_of_an_agent_leaves_naming_agent_and_run(held, expe
 
 @pytest.mark.parametrize("seed", range(12))
 def test_of_two_that_join_at_the_same_time_one_stays(seed):
-    """Whatever overtakes what: never both, never none, and the run comes to its end."""
+    """Under any message order, exactly one of two duplicate agents stays and the run finishes."""
     loaded = load_scenario("star-9")
     parts = loaded.parts("twins")
     reports, _ = run_virtual(loaded.parts("alone"), seed=1)
@@ -184,14 +184,14 @@ def test_of_two_that_join_at_the_same_time_one_stays(seed):
     assert stayed.result.allocation == reports["a03"]["result"]["allocation"]
 
 
-# -- messages that are none --------------------------------------------------------------------------
+# -- malformed messages ------------------------------------------------------------------------------
 
 
 def hostile(run, src, round_, body):
-    """Kind under which it is counted -> the message; ``body`` is one that the protocol accepts."""
+    """Return malformed messages, keyed by the rejection counter they increment. ``body`` must be valid."""
 
     def message(run=run, src=src, round_=round_, kind="play+counters", body=body, told=None):
-        # Not `encode`, which refuses to say what nobody would read.
+        # Bypass `encode`, which refuses to build invalid messages.
         return codec.pack((run, src, 0, 0, 0, round_, kind, body, told))
 
     message_, side = body
@@ -215,10 +215,10 @@ def hostile(run, src, round_, body):
 
 
 def unacceptable(run, src, round_, body):
-    """Messages of the round that is awaited, well formed and finite, that this protocol cannot read."""
+    """Return well-formed messages for the given round whose bodies the protocol's validator rejects."""
     message_, side = body
     bodies = [
-        (message_.ravel()[:-1], side),  # shape
+        (message_.ravel()[:-1], side),  # wrong shape
         (np.zeros((*message_.shape, 1)), side),
         (tuple(message_.ravel().tolist()), side),  # not an array
         (message_.astype(int).tolist(), side),
@@ -235,13 +235,13 @@ def unacceptable(run, src, round_, body):
 
 
 def rejected(run, kind):
-    """How many messages of this kind the leaves have counted."""
+    """Return the number of messages of this kind that the leaves have rejected."""
     return sum(run.progress[leaf]["rejected"].get(kind, 0) for leaf in LEAVES)
 
 
 @pytest.fixture
 def open_broker():
-    """Somebody else's broker at which anybody of one name may do anything."""
+    """An external broker with a single user that may access all topics."""
     return EmbeddedBroker([Grant("anybody", "open-sesame", ("#",), ("#",))])
 
 
@@ -284,9 +284,9 @@ async def test_what_is_no_message_is_counted_and_changes_nothing(held, expected,
                 lambda nth=nth: rejected(run, "body") >= nth * len(LEAVES),
                 f"{nth} unreadable bodies are counted by every leaf",
             )
-        # Of the round after: it takes the place of the hub's own, which must come again.
+        # An invalid message for the next round displaces the hub's real one, which must be retransmitted.
         speaker.publish(say, unacceptable(held.voice, HUB, round_ + 1, body)[0])
-        speaker.publish(say, b"")  # counted at once, and so the one before has arrived as well
+        speaker.publish(say, b"")  # once this is counted, the previous message has arrived too
         sent["undecodable"] += len(LEAVES)
         await run.until(
             lambda: rejected(run, "undecodable") >= sent["undecodable"], "the last one is counted"
@@ -366,10 +366,11 @@ async def test_a_storm_of_newer_epochs_is_survived_and_its_source_is_named(held,
     assert outcome(result) == expected
     assert result.dropped["far-epoch"] == 1
     assert result.dropped["epoch-storm"] > 100
-    assert any("at the request of a01" in text for text in run.warnings)  # who passed it on may be named, too
+    # Agents that forwarded the restarts may be named as well.
+    assert any("at the request of a01" in text for text in run.warnings)
 
 
-# -- neighbourhoods are the broker's business ----------------------------------------------------------
+# -- the broker enforces the graph ---------------------------------------------------------------------
 
 
 async def test_agent_hears_its_neighbours_only(held):
@@ -393,8 +394,8 @@ async def test_agent_hears_its_neighbours_only(held):
             ):
                 with contextlib.suppress(NotPermitted):
                     await mine.subscribe(wanted)
-            # Its own neighbour it does hear: when many rounds have come from there, what else would have come
-            # has come too.
+            # Subscribing to a neighbour is allowed. Once several of its rounds have arrived, any leaked
+            # message would have arrived too.
             await mine.subscribe(topics.say(held.run, HUB))
             held.hold_in(SECOND)
             await until_all_wait(run, SECOND)
@@ -426,7 +427,7 @@ async def test_agent_speaks_as_itself_only(held, expected):
         held.let_go()
         result = await run.result()
     assert outcome(result) == expected
-    assert result.dropped.get("undecodable", 0) == 1  # the permitted one, which is no message
+    assert result.dropped.get("undecodable", 0) == 1  # the garbage sent on the permitted topic
 
 
 async def test_recorder_cannot_speak(held, expected):
@@ -442,7 +443,7 @@ async def test_recorder_cannot_speak(held, expected):
         held.let_go()
         result = await run.result()
     assert outcome(result) == expected
-    assert result.dropped.keys() <= {"duplicate", "body"}  # of the hub's, as it was held
+    assert result.dropped.keys() <= {"duplicate", "body"}  # caused by blocking the hub
 
 
 async def test_nobody_enters_without_credentials(held):

@@ -1,4 +1,4 @@
-"""Agents that die for good, leave and join late, as real processes over a real broker."""
+"""Tests of agents that crash permanently, leave or join late, with real processes and a broker."""
 
 from __future__ import annotations
 
@@ -22,9 +22,9 @@ EVENTS = (
 
 def test_the_others_find_the_optimum_of_those_that_are_left(monkeypatch, tmp_path):
     strike_in_rounds(monkeypatch)
-    # When e leaves, d, e and f have begun without c and a, and are far from done.
+    # When e leaves, agents d, e and f have started without c and a, and are far from converged.
     result = run("ring-12", overrides=[*SIX, SLOWLY, EVENTS], out=tmp_path / "run", plot=False)
-    # Without c and e the ring falls apart: d is alone, and f, a, b go on.
+    # Without c and e the ring splits: d is isolated, and f, a and b continue.
     assert [(part.agents, part.stranded is None) for part in result.components] == [
         (("a", "b", "f"), True),
         (("d",), False),

@@ -1,4 +1,4 @@
-"""Agents may be called what the processes beside them are called."""
+"""Tests that agent ids may equal the names of the recorder, the observer and the hosts."""
 
 from __future__ import annotations
 

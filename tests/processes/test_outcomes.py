@@ -1,4 +1,4 @@
-"""A run finds the optimum, and the same run to the last bit however it is carried out."""
+"""Tests that runs reach the optimum, with bit-identical results in every execution mode."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ SCENARIOS = {
 
 @pytest.fixture(scope="module", params=SCENARIOS)
 def by_command(request, vicinal_of_module):
-    """A scenario, and what ``vicinal run --json`` made of it."""
+    """A scenario and the output of ``vicinal run --json`` for it."""
     name, *overrides = SCENARIOS[request.param]
     options = [f"--set={override}" for override in overrides]
     return load_scenario(name, overrides), vicinal_of_module(
@@ -53,7 +53,7 @@ def by_command(request, vicinal_of_module):
 
 
 def sequential(loaded):
-    """The outcome of the sequential simulation."""
+    """Return the outcome of running the scenario in lockstep."""
     parts = loaded.parts("sequential")
     ended = lockstep.run(
         {agent: allocate(part) for agent, part in parts.items()},
@@ -144,12 +144,12 @@ async def test_way_of_carrying_the_agents_changes_no_bit(spy, overrides, hosts):
     assert live.warnings == []
 
 
-# -- the Python interface and what a run leaves on disk ------------------------------------------------
+# -- the Python interface and the run directory --------------------------------------------------------
 
 
 @pytest.fixture(scope="module")
 def by_function(tmp_path_factory):
-    """Two runs of one scenario, by the two functions."""
+    """The same scenario executed once with ``run`` and once with ``run_async``."""
     folder = tmp_path_factory.mktemp("runs")
 
     async def awaited():
@@ -167,7 +167,7 @@ def test_both_functions_give_the_same_result(by_function):
 async def test_blocking_function_refuses_to_block_a_running_loop(spy):
     with pytest.raises(RuntimeError, match="run_async"):
         run("star-9")
-    gc.collect()  # a coroutine that was made and never awaited warns, and warnings are errors
+    gc.collect()  # collecting a coroutine that was never awaited emits a warning, which fails the test
 
 
 def test_directory_holds_what_is_documented(by_function):

@@ -1,4 +1,4 @@
-"""What one agent alone may know is in no other process than its own and the runner's."""
+"""Tests that an agent's private input exists only in its own process and in the runner."""
 
 from __future__ import annotations
 
@@ -18,14 +18,14 @@ AGENTS = ("a", "b", "c", "d", "e")
 
 
 class Secret:
-    """One agent's sigma and theta: random to the last bit, so that they are found nowhere by chance."""
+    """One agent's sigma and theta, random in every bit so that a search cannot match them by chance."""
 
     def __init__(self, rng):
         self.theta = -rng.uniform(0.8, 1.2)
         self.sigma = rng.uniform(10.0, 20.0)
 
     def patterns(self):
-        """As they may lie in memory or a file: the numbers, what follows from theta alone, their digits."""
+        """Yield the byte patterns to search for: binary and decimal forms, and values derived from theta."""
         numbers = (self.theta, self.sigma, -2 * self.theta, 1 / (-2 * self.theta))
         # Little-endian in memory and in arrays, big-endian in MessagePack.
         yield from (struct.pack(order, number) for number in numbers for order in ("<d", ">d"))
@@ -67,7 +67,7 @@ def scenario(secrets, tmp_path):
 
 
 def memory(pid):
-    """Every page that a process has written to: its heap, stacks and data."""
+    """Return the used writable memory of a process: its heap, stacks and data."""
     page = os.sysconf("SC_PAGE_SIZE")
     pieces = []
     with (
@@ -81,20 +81,20 @@ def memory(pid):
                 continue
             start, end = (int(word, 16) // page for word in span.split("-"))
             pagemap.seek(8 * start)
-            # Bit 63: in memory; bit 62: swapped out. The rest was never touched, and gigabytes of it.
+            # Bit 63 marks resident pages and bit 62 swapped ones. Skip the gigabytes of untouched pages.
             entries = np.frombuffer(pagemap.read(8 * (end - start)), np.uint64)
             touched = np.flatnonzero(entries >> np.uint64(62))
             for pages in np.split(touched, np.flatnonzero(np.diff(touched) > 1) + 1):
                 if pages.size:
-                    with contextlib.suppress(OSError):  # gone meanwhile, or a device's
+                    with contextlib.suppress(OSError):  # the pages were unmapped or belong to a device
                         mem.seek((start + int(pages[0])) * page)
                         pieces.append(mem.read(pages.size * page))
-        # A pattern must not be found across a seam, nor missed because a piece was cut.
+        # Each piece is a whole contiguous range. The separator prevents false matches across two ranges.
         return b"\0".join(pieces)
 
 
 def open_files(pid):
-    """What a process has open, by descriptor: where the link points."""
+    """Return a process's open files as descriptor -> link target."""
     folder = Path(f"/proc/{pid}/fd")
     return {int(link.name): os.readlink(link) for link in folder.iterdir()}
 
@@ -114,13 +114,13 @@ async def test_private_data_stays_in_its_own_process(spy, scenario, secrets):
         roles = table.by_role()
         others = {pid: role for role in ("fork-server", "recorder", "broker", "guard") for pid in roles[role]}
         assert len(others) == 4
-        assert {**owners, **others}.keys() == table.family().keys()  # nobody is left out
+        assert {**owners, **others}.keys() == table.family().keys()  # every process is searched
         whose = {pattern: agent for agent, secret in secrets.items() for pattern in secret.patterns()}
         any_of = re.compile(b"|".join(map(re.escape, whose)))
         memories = {pid: memory(pid) for pid in (*owners, *others)}
     for pid, content in memories.items():
         found = {whose[pattern] for pattern in any_of.findall(content)}
-        # Its own is found: the search would have found the others'.
+        # Finding the agent's own secret shows that the search works.
         assert found == ({owners[pid]} if pid in owners else set()), owners.get(pid) or others[pid]
 
 
@@ -137,14 +137,14 @@ async def test_no_agent_is_started_with_private_data_or_has_it_open(spy, scenari
             for link in open_files(pid).values():
                 target = Path(link)
                 if not target.is_file():
-                    continue  # a socket, a pipe, a device
+                    continue  # skip sockets, pipes and devices
                 assert run_dir not in target.parents
                 assert target != scenario
                 assert not any(secret.inside(target.read_bytes()) for secret in secrets.values()), target
 
 
 async def test_no_two_agents_share_a_socket(spy, scenario):
-    # Nor does the fork server hold one over which an agent is told its part.
+    # The fork server must not keep a control socket either, since private inputs are sent over them.
     async with Live(scenario) as run:
         await run.until_playing(5)
         roles = table.by_role()
@@ -156,8 +156,8 @@ async def test_no_two_agents_share_a_socket(spy, scenario):
 
 
 async def test_no_file_that_an_agent_can_name_holds_private_data(spy, scenario, secrets, monkeypatch):
-    """It knows its run's id, its folder, its environment and its command line."""
-    monkeypatch.setenv("PWD", str(Path.cwd()))  # as every shell does
+    """Search the folders that an agent can derive from its run id, cwd, environment and arguments."""
+    monkeypatch.setenv("PWD", str(Path.cwd()))  # shells always set these
     monkeypatch.setenv("OLDPWD", str(Path.cwd()))
     async with Live(scenario) as run:
         await run.until_playing(5)

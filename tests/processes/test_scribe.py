@@ -1,4 +1,4 @@
-"""The recorder process at its beginning and its end, as the runner sees it."""
+"""Tests of how the runner starts and stops the recorder process."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 @pytest.fixture
 async def silent() -> AsyncIterator[Address]:
-    """A broker that takes connections and says nothing."""
+    """The address of a server that accepts connections and never responds."""
 
     async def keep(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with contextlib.suppress(ConnectionError):
@@ -51,8 +51,8 @@ def scribe(broker: Address, directory: Path, warnings: list[str], **told: Any) -
 
 
 async def stand_still(mine: RecorderProcess) -> None:
-    """Wait for the recorder's process, and stop it: it answers to nothing but SIGKILL."""
-    while mine._life is None or "recorder" not in table.by_role():  # noqa: ASYNC110  # nothing tells of it
+    """Wait for the recorder process and suspend it, so that only SIGKILL can end it."""
+    while mine._life is None or "recorder" not in table.by_role():  # noqa: ASYNC110  # no event to await
         await asyncio.sleep(0)
     (recorder,) = table.by_role()["recorder"]
     os.kill(recorder, signal.SIGSTOP)
@@ -68,7 +68,7 @@ async def test_recorder_called_off_before_it_listens_is_ended_and_not_waited_for
         await asyncio.wait({starting})
         await mine.stop()
     assert not table.by_role().get("recorder")
-    assert not warnings  # and it is not started again
+    assert not warnings  # a restart would have caused a warning
 
 
 async def test_recorder_whose_end_is_not_waited_for_is_ended(silent, tmp_path):
@@ -76,7 +76,7 @@ async def test_recorder_whose_end_is_not_waited_for_is_ended(silent, tmp_path):
     starting = asyncio.create_task(mine.start())
     async with asyncio.timeout(table.WAIT):
         await stand_still(mine)
-    mine._ready.set()  # as if it had listened: now it is asked and not ended
+    mine._ready.set()  # pretend it subscribed, so that stop() tries a graceful shutdown
     await starting
     stopping = asyncio.create_task(mine.stop())
     await asyncio.sleep(0)
@@ -114,5 +114,5 @@ async def test_recorder_that_is_late_has_agents_say_again_what_it_has_not_heard(
         assert not listens.is_set()
         await listens.wait()
         await mine.stop()
-    # Here nobody did; that is all there is to complain of.
+    # No agent published anything, so the only further warning is about the missing batch.
     assert warnings == [late, "the record is incomplete: the last batch of n1 did not arrive"]

@@ -1,4 +1,4 @@
-"""Stores that cannot be used: the user is told, and the run goes on to the same result."""
+"""Tests that unusable stores are reported and, where the run can continue, do not change its result."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Summary contracts over a real broker: hosts that carry many agents, agents that are killed."""
+"""Tests of the summary mechanism over a real broker, with shared hosts and with killed agents."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def test_two_hosts_over_a_broker_come_to_the_bits_of_lockstep(name, tmp_path):
     assert got.passed
     for fact in SAME:
         assert repr(getattr(got, fact)) == repr(getattr(expected, fact)), fact
-    assert 0 < got.bytes < 400 * got.messages  # a wave's account and a message of play are a few numbers each
+    assert 0 < got.bytes < 400 * got.messages  # every message holds only a few numbers
 
 
 def test_agents_that_are_killed_and_come_back_change_nothing(monkeypatch, tmp_path):
@@ -36,7 +36,7 @@ def test_agents_that_are_killed_and_come_back_change_nothing(monkeypatch, tmp_pa
         *("recovery.restart=true", "recovery.durable=snapshot"),
     ]
     expected = run("summary-tree-31", overrides=overrides, out=tmp_path / "calm", lockstep=True, plot=False)
-    # 25 rounds of 40 ms and more: the faults strike in the first half of them.
+    # The run has 25 rounds of at least 40 ms each, so the faults occur in its first half.
     storm = (
         'faults={delay=[0.04, 0.05], event=[{at=2, kind="crash", agents=["a00", "a07"], down=0.2}, '
         '{at=6, kind="crash", agents=["a03"], down=0.2}]}'

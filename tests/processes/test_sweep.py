@@ -1,4 +1,4 @@
-"""A sweep over real processes: killed, gone on with, and leaving nobody behind."""
+"""Tests of killing and resuming a sweep with real worker processes."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from vicinal.runner.commands.sweep.cell import SweepPlan, work
 from vicinal.runner.commands.sweep.grid import Cell
 from vicinal.runner.commands.sweep.pool import play_all
 
-# Processes start at once on an idle machine and take a minute on one that others use, too.
+# Timeout in seconds. On a loaded machine, starting the workers can take a minute.
 PATIENCE = 120.0
 pytestmark = [pytest.mark.processes, pytest.mark.timeout(3 * PATIENCE)]
 
@@ -32,7 +32,7 @@ class Deadly:
     def state(self): return ()
     def restore(self, state): pass
 """
-# The rule "cournot", but not before the file beside it is gone, or the sweep is told to stop.
+# A Cournot dynamic with a gate: it blocks until the file "closed" is deleted or the sweep is stopped.
 WAITING = """
 import os, pathlib, time
 from vicinal.runner.commands.sweep import pool
@@ -53,7 +53,7 @@ class Waiting:
 
 @pytest.fixture
 def ring(tmp_path):
-    """A scenario with dynamics of its user's beside it; the gate is closed."""
+    """A scenario file with the custom dynamics next to it, and the file that makes ``Waiting`` block."""
     (tmp_path / "deadly.py").write_text(DEADLY)
     (tmp_path / "waiting_at_a_gate.py").write_text(WAITING)
     (tmp_path / "closed").touch()
@@ -64,13 +64,13 @@ def ring(tmp_path):
 
 @pytest.fixture
 def sweep(ring, tmp_path):
-    """A sweep whose first runs are played, and whose others wait at the gate."""
+    """Arguments for a sweep in which the first runs finish and the others block."""
     grid = ("--grid", "learning.dynamics=cournot,waiting_at_a_gate:Waiting", "--seeds", f"0-{SEEDS[-1]}")
     return "sweep", ring, *grid, "--set", "record.plot=false", "--jobs", "2", "--out", tmp_path / "out"
 
 
 def kept(out):
-    """The complete lines of the journal."""
+    """Return the complete lines of the sweep's ``cells.jsonl``."""
     path = out / "cells.jsonl"
     lines = path.read_bytes().splitlines(keepends=True) if path.is_file() else []
     return [line for line in lines if line.endswith(b"\n")]
@@ -82,7 +82,7 @@ def workers():
 
 
 def waiting(folder):
-    """The pids of those that have come to the gate."""
+    """Return the pids of the workers that are blocked in ``Waiting``."""
     return {int(path.name.partition("-")[2]) for path in folder.glob("waits-*")} & set(workers())
 
 
@@ -102,13 +102,13 @@ def test_a_sweep_that_is_killed_goes_on_where_it_was_and_survives_the_death_of_a
     ended = second.wait(PATIENCE)
     assert ended.code == 0, ended.err
     assert f"{len(SEEDS)} of {2 * len(SEEDS)} runs are there" in ended.err
-    # What was there is there as it was, and every run is there once.
+    # Earlier results are unchanged, and each run appears exactly once.
     assert kept(out)[: len(before)] == before
     rows = pq.read_table(out / "sweep.parquet").to_pylist()
     assert [(row["cell"], row["seed"], row["error"]) for row in rows] == [
         (cell, seed, None) for cell, seed in enumerate((*SEEDS, *SEEDS))
     ]
-    # Both rules are the same one, and what a run says that no sweep is about is the same.
+    # Both dynamics are Cournot, so each row must equal that of a run outside the sweep.
     for row in rows:
         alone = work(SweepPlan(str(ring), ("record.plot=false",), False), Cell((), row["seed"]))
         own = {name: row[name] for name in ("cpu_seconds", "hash")}

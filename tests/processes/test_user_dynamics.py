@@ -1,4 +1,4 @@
-"""A user's own learning dynamic over real processes."""
+"""Tests of a custom learning dynamic with real processes."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ def test_agents_find_the_dynamic_beside_the_scenario_and_play_as_in_virtual_time
         "run", path, "--hosts", "2", "--quiet", "--json", NO_PLOT, "--out", tmp_path / "run"
     )
     assert over_processes.code == 0, over_processes.err
-    # The record has the class beside it, and can be run without what it was made from.
+    # The run directory contains a copy of the class, so it can be rerun without the original files.
     path.unlink()
     (tmp_path / f"{name}.py").unlink()
     again = vicinal("run", tmp_path / "run" / "resolved.json", "--virtual", "--quiet", "--json", NO_PLOT)

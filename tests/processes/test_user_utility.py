@@ -1,4 +1,4 @@
-"""A user's own utility over real processes: the class is found by the agents, and watched."""
+"""Tests that agent processes import a custom utility class and check its declared bounds."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def test_agents_find_the_class_beside_the_scenario_and_play_as_in_virtual_time(v
     over_processes, virtual = (finished.json() for finished in runs)
     for same in ("allocation", "prices", "taxes", "rounds"):
         assert over_processes[same] == virtual[same]
-    # The record has the class beside it, and can be run without what it was made from.
+    # The run directory contains a copy of the class, so it can be rerun without the original files.
     path.unlink()
     for module in tmp_path.glob("fragile_*.py"):
         module.unlink()
@@ -57,7 +57,7 @@ async def test_an_agent_that_fails_before_the_recorder_has_started_is_recorded(t
     stands, start = asyncio.Event(), RecorderProcess.start
 
     def watch(agent, progress):
-        if progress["kind"].startswith("play"):  # it fails within a few rounds
+        if progress["kind"].startswith("play"):  # the agent fails a few rounds after setup
             stands.set()
 
     async def late(scribe):

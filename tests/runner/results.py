@@ -1,4 +1,4 @@
-"""A made-up result of a run, for whoever shows one."""
+"""A synthetic run result for tests of tables and figures."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from vicinal.runner.judge.result import Result
 
 
 def result_of(n: int = 5, **other: Any) -> Result:
-    """The result of a run of ``n`` agents in which everything went well, but for ``other``."""
+    """Return a passing result for ``n`` agents, with fields overridden by ``other``."""
     agents = [f"n{i:02d}" for i in range(n)]
     shares = {agent: [1.0 + i] for i, agent in enumerate(agents)}
     fields: dict[str, Any] = {

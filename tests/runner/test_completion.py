@@ -1,4 +1,4 @@
-"""The printed scripts complete what is typed, in a real shell."""
+"""Tests of the shell completion scripts in real shells."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ if TYPE_CHECKING:
 
 pytest.importorskip("shtab")
 
-# What bash does at a Tab, the words typed so far given as arguments.
+# Bash code that simulates pressing Tab after the words given as arguments.
 TAB = '\nCOMP_WORDS=("$@"); COMP_CWORD=$(($# - 1)); _shtab_vicinal; printf "%s\\n" "${COMPREPLY[@]}"'
 
 
 @pytest.fixture(scope="module")
 def script(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The script for bash, with what happens at a Tab below it."""
+    """The bash completion script, followed by the code that simulates Tab."""
     path = tmp_path_factory.mktemp("completion") / "vicinal.bash"
     path.write_text(printed("bash") + TAB)
     return path

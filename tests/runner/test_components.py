@@ -1,4 +1,4 @@
-"""Parts of a network, from what agents report: who played with whom, what fits together and what does not."""
+"""Tests of deriving connected components from the agents' reports and detecting contradictions."""
 
 from __future__ import annotations
 
@@ -96,7 +96,7 @@ def test_a_part_that_is_too_small_is_stranded_and_no_mixture():
 
 
 LINE = [("d", "e"), ("e", "f"), ("f", "a"), ("a", "b")]
-# d, e and f had a result; then e left, and f began again when a came. d hears of none of it.
+# Agents d, e and f reached a result. Then e left, and f started a new epoch when a joined, unnoticed by d.
 ANEW = {
     "a": report("bf", 2, 3, absent="e"),
     "b": report("a", 2, 3),

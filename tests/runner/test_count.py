@@ -1,4 +1,4 @@
-"""How much of a long piece of work is done, on a terminal and where there is none."""
+"""Tests of ``ProgressCounter`` with and without a terminal."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from vicinal.runner.show.count import LINE_EVERY, ProgressCounter
 
 
 def work(*, terminal: bool, quiet: bool = False) -> str:
-    """What three pieces say, of which one fails; each takes six seconds."""
+    """Return the progress output for three steps of six seconds each, one of which fails."""
     now, file = [0.0], io.StringIO()
     console = Console(file=file, force_terminal=terminal, width=100)
     with ProgressCounter(console, "seeds", 3, quiet=quiet, clock=lambda: now[0]) as count:

@@ -1,4 +1,4 @@
-"""The run's directory."""
+"""Tests of run ids and of creating the run directory."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Which host carries which agent."""
+"""Tests of assigning agents to hosts."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""``vicinal doctor`` finds what is broken, says what to do, and fails only for what is needed."""
+"""Tests that ``vicinal doctor`` reports problems with a remedy and fails only on required items."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def test_a_machine_that_runs_these_tests_is_well(tmp_path: Path, capsys: pytest.
                  "clock", "docker"):  # fmt: skip
         assert name in names
     assert all(finding["todo"] for finding in report["findings"] if finding["verdict"] != "ok")
-    assert not (tmp_path / "runs").exists()  # it looks and leaves nothing
+    assert not (tmp_path / "runs").exists()  # the command leaves no files behind
 
 
 def test_what_is_broken_fails_and_is_named(
@@ -55,7 +55,7 @@ def test_mistakes_of_the_user_have_code_2(capsys: pytest.CaptureFixture[str]) ->
         ("2.5.1", ">=2.5,<2.6", True),
         ("2.6", "<2.6,>=2.5", False),
         ("2.4.9", ">=2.5,<2.6", False),
-        ("1.10", ">=1.9", True),  # as numbers, not as text
+        ("1.10", ">=1.9", True),  # versions compare numerically
         ("3.0.0rc1", ">=3", True),
         ("1.0", "==1.0.0", True),
         ("1.0", "!=1.0", False),

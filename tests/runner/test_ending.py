@@ -1,4 +1,4 @@
-"""The record of a network run cut at its outcome, on records made by hand."""
+"""Tests of truncating a network run's record at the step that produced the outcome."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from vicinal.runner.record.parquet import ChunkWriter, read
 
 
 def recorded(tmp_path, *rows):
-    """Rows of (agent, epoch, round, step); allocations are 10 times the step."""
+    """Build a record from (agent, epoch, round, step) rows, with allocation = 10 * step."""
     writer = ChunkWriter(tmp_path, "r")
     for agent, epoch, at, step in rows:
         values = np.array([[float(step), 10.0 * step]])

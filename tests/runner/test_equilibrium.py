@@ -1,4 +1,4 @@
-"""Weights of slack terms without an equilibrium are refused before a run, in any unit of money."""
+"""Tests that slack weights which destroy the equilibrium are refused, in any unit of money."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ NETWORKS = [
 
 
 def valued(factor: float) -> str:
-    """Abilene's utilities in a unit of money that is so many times smaller."""
+    """Return an override that multiplies the Abilene scenario's utilities by ``factor``."""
     return f"environment.valuations.w={{uniform=[{5.0 * factor!r}, {20.0 * factor!r}]}}"
 
 
@@ -71,7 +71,7 @@ def test_an_absolute_eta_is_refused_in_a_smaller_unit_of_money_and_the_one_named
 
 
 def test_the_largest_eta_goes_by_the_root_of_the_unit_of_money():
-    # Slack terms go by (eta price)^2, concavity by the price: eta^2 money is what counts.
+    # Slack terms scale with (eta * price)^2 and concavity with the price, so only eta^2 * money matters.
     def largest(factor: float) -> float:
         return float(
             re.search(r"at most ([0-9.e-]+),", refused(ABILENE, valued(factor), "mechanism.eta=99.0"))[1]
@@ -83,7 +83,7 @@ def test_the_largest_eta_goes_by_the_root_of_the_unit_of_money():
 def test_everywhere_balance_refuses_an_eta_with_which_somebody_had_better_stay_away():
     said = refused("network-wireless-8", "mechanism.eta=10.0")
     assert "mechanism.eta: is 10.0, with which agent t3 loses 7.22 by taking part in the equilibrium" in said
-    # Where nothing is handed back off the equilibrium, every eta is good.
+    # With budget balance only at equilibrium, nothing is redistributed elsewhere and any eta is valid.
     other = load_scenario("network-wireless-8", ["mechanism.eta=10.0", "mechanism.balance=equilibrium"])
     assert equilibrium.found(other.game()) is None
 
@@ -99,7 +99,7 @@ def test_show_says_whether_there_is_an_equilibrium():
 
 
 def test_a_run_without_an_equilibrium_breaks_its_promise_and_has_a_cross(tmp_path, monkeypatch):
-    # As if the search before the run had found nothing.
+    # Disable the pre-run search for profitable deviations.
     monkeypatch.setattr(equilibrium, "found", lambda game: None)
     for name, chosen, row, words in (
         (
@@ -132,7 +132,7 @@ def test_what_is_left_to_gain_after_an_early_stop_is_explained_by_the_distance(t
     result = run(name, overrides=chosen, lockstep=True, plot=False, out=tmp_path / "run")
     assert result.passed, result.verdict
     assert result.temptation <= 1e-9
-    # A gain of a millionth of the payoff that the distance does not explain is too much.
+    # The run fails if a deviation gains 1e-6 of the payoff more than the early stop explains.
     assert not dataclasses.replace(result, numbers={**result.numbers, "temptation": 1e-6}).passed
     assert not dataclasses.replace(result, numbers={**result.numbers, "loss": 1.0}).passed
 
@@ -142,7 +142,8 @@ def test_an_accuracy_below_what_rounding_leaves_to_be_proved_is_refused_with_the
     assert "stopping.tolerance: is 1e-30, which rounding keeps from being proved of agent a3's share" in said
     least = float(re.search(r"expected at least ([0-9.e-]+), or", said)[1])
     assert 1e-8 < least < 1e-6
-    # One just above is proved; whoever sets a number of rounds, or wants no proof, may ask for anything.
+    # A tolerance just above the minimum is provable. With a round limit or the observed rule, any is
+    # accepted.
     found = run(
         "network-corn-5", overrides=(f"stopping.tolerance={1.5 * least}", "record.every=0"), virtual=True
     )

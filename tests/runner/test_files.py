@@ -1,4 +1,4 @@
-"""Files that are complete or not there."""
+"""Tests of atomic file writes and of JSON read errors."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Free-running agents end after different numbers of ticks; whoever judges them must know that."""
+"""Tests of evaluating asynchronous runs, whose agents stop after different numbers of ticks."""
 
 from __future__ import annotations
 
@@ -23,6 +23,6 @@ def test_reports_with_different_ticks_are_judged_by_the_scenario_that_was_played
     result = judge(free, ended)
     assert result.rounds == max(ticks)
     assert result.passed
-    # `vicinal record` given the scenario without the `--set` that the agents were started with.
+    # This happens if `vicinal record` lacks a `--set` option that the agents were started with.
     with pytest.raises(RunFailed, match="ran freely, but the scenario that judges it"):
         judge(load_scenario(scenario, SMALL), ended)

@@ -1,4 +1,4 @@
-"""``vicinal.run`` on what a program has, and what it gives back."""
+"""Tests of ``vicinal.run`` with Python objects as input, and of the result that it returns."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def result(tmp_path_factory) -> Result:
 def test_the_frame_goes_with_that_of_the_utilities(result):
     both = WANTS.merge(result.to_frame("pandas"), on="agent", validate="one_to_one")
     assert len(both) == 4
-    # Of v(x) = theta x^2 + sigma x the derivative is the same for all, and 8 units are shared.
+    # At the optimum, v(x) = theta x^2 + sigma x has the same slope for all agents, and the shares sum to 8.
     assert list(both.allocation) == pytest.approx(list(both.sigma - 9.5), abs=1e-6)
     assert list(both.allocation_target) == pytest.approx(list(both.sigma - 9.5), abs=1e-12)
 
@@ -70,7 +70,7 @@ WAY = {
     "y": {**PLAYERS["y"], "edge": "e"},
 }
 LIKED = {k: [1.0, 2.0 + k, 3.0, 1.5] for k in range(4)}
-# Mechanism -> a graph, and what every agent wants of it.
+# Mechanism -> a graph and the keyword arguments that define the agents' preferences.
 EVERY = {
     "private-goods": (RING, {"utilities": BENT, "capacities": [8.0]}),
     "public-goods": (RING, {"utilities": BENT}),

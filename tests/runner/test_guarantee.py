@@ -1,4 +1,4 @@
-"""What is known of a run before it starts: the certificate, the spectral radius, and the refusal."""
+"""Tests of the pre-run check: contraction certificate, spectral radius and refusal of unsafe settings."""
 
 from __future__ import annotations
 
@@ -155,7 +155,7 @@ def test_spectral_radius_is_that_of_the_jacobian_built_number_by_number(kind, na
     expected = np.abs(np.linalg.eigvals(beta.jacobian().reshape(size, size))).max()
     built = {i: build(utilities.spec(i)) for i in beta.agents}
     got = spectral_radius(f"{kind}-goods", routes(graph), built, 0.97, delta)
-    # Defective eigenvalues of the delay lines blur the others by a root of the rounding.
+    # The delay lines give defective eigenvalues, which limit the accuracy to a root of machine precision.
     assert got == pytest.approx(float(expected), rel=1e-6)
 
 

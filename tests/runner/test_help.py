@@ -1,4 +1,4 @@
-"""The command line helps: examples for every command, and the nearest name for an unknown word."""
+"""Tests that every command's help has examples and that misspelt arguments get a suggestion."""
 
 from __future__ import annotations
 

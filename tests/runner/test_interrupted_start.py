@@ -10,7 +10,7 @@ from vicinal.command import main
 
 
 class Importing(ModuleType):
-    """What is asked for is not there yet when the signal comes."""
+    """A fake module that raises KeyboardInterrupt, as if Ctrl-C arrived during its import."""
 
     def __getattr__(self, name: str) -> object:
         raise KeyboardInterrupt

@@ -1,4 +1,4 @@
-"""Whether a run has kept its promise, held against what agents say of themselves."""
+"""Tests of the budget balance check in a run's verdict."""
 
 from __future__ import annotations
 
@@ -16,14 +16,14 @@ from vicinal.topologies import load_scenario
 
 
 def test_taxes_that_come_to_nothing_are_balanced_however_they_round():
-    """Where all agents are alike nobody pays anybody: the sum of |tax| is rounding, too."""
+    """Identical agents pay nothing, so both the sum of taxes and its scale are rounding noise."""
     assert result_of(tax_sum=3e-16, tax_scale=3e-16).passed
     assert not result_of(tax_sum=1.0, tax_scale=2.0).passed
     assert result_of(tax_sum=1.0, tax_scale=2.0, guaranteed=False).passed
 
 
 def test_a_last_word_said_otherwise_to_one_neighbour_is_no_kept_promise():
-    """Its first row changes what that neighbour pays, and no allocation."""
+    """Altering the first row of the last message changes the receiver's tax but no allocation."""
     loaded = load_scenario("ring-12")
     parts = loaded.parts("test")
     liar, victim = "a05", "a04"

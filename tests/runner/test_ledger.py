@@ -1,4 +1,4 @@
-"""What the recorder has taken in of a stream of batches that are lost, repeated and overtaken."""
+"""Tests of the recorder's row tracking with lost, duplicated and reordered batches."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def test_whatever_is_lost_repeated_and_overtaken_every_row_is_taken_in_once_and_
     batches.append(batch(int(starts[-1]), 0, last=True))
     rng, ledger, taken = random.Random(seed), AcknowledgedRows(["a", "b"]), []
     while "a" in ledger.missing:
-        # All that is not acknowledged is published again, and may arrive as it likes.
+        # Retransmit all batches with random loss, duplication and order.
         arriving = [one for one in batches for _ in range(rng.randint(1, 2)) if rng.random() >= loss]
         rng.shuffle(arriving)
         for one in arriving:

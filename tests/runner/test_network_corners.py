@@ -1,4 +1,4 @@
-"""Network problems with closed-form optima: corners, other units, stalls, and the checks that judge them."""
+"""Tests on network problems with closed-form optima: corner solutions, unit changes and stalls."""
 
 import math
 

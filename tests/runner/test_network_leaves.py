@@ -1,4 +1,4 @@
-"""Network runs of which somebody leaves: judged among those that are left, every epoch held to capacities."""
+"""Tests of network runs in which agents leave: optimality for the rest, feasibility in every epoch."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def test_a_run_is_held_against_the_optimum_of_those_that_are_left(tmp_path):
     assert [part.size for part in result.components] == [4]
     assert sum(x for (x,) in result.optimal_allocation.values()) == pytest.approx(4.0)
     assert result.used["corn"] == pytest.approx(1.0)
-    assert len(result.errors) > 3  # of those that were left
+    assert len(result.errors) > 3  # per-step errors of the remaining agents
     assert result.regrets
     record = read(tmp_path / "run")
     assert len(record.epochs) > 1
@@ -77,7 +77,7 @@ def test_parts_that_share_a_link_have_no_result_and_those_that_share_none_have_o
     apart = run(
         path, overrides=[leaves(("h", 0.3)), "defaults=1"], out=tmp_path / "apart", plot=False, virtual=True
     )
-    # c is alone on the link across, which could bind: its part cannot play, the other one can.
+    # Agent c is now the only user of the link "across", which could bind. Its component gets no result.
     assert [(part.agents, part.stranded is None) for part in apart.components] == [
         (("c", "d", "e", "f"), False),
         (("a", "b"), True),
@@ -92,7 +92,7 @@ def test_parts_that_share_a_link_have_no_result_and_those_that_share_none_have_o
 
 
 def rows(*given):
-    """A record of (agent, epoch, round, in use)."""
+    """Build a record from (agent, epoch, round, amount in use) rows."""
     agents = tuple(sorted({row[0] for row in given}))
     return Record(
         run="r",
@@ -108,19 +108,20 @@ def rows(*given):
 
 
 def test_an_excess_in_an_epoch_before_the_last_is_seen():
-    contracts = contracts_of(load_scenario("network-corn-5").game())  # 4 units for all
+    contracts = contracts_of(load_scenario("network-corn-5").game())  # the shared capacity is 4
     fine = [("a1", 1, 5, 2.0), ("a3", 1, 5, 2.0)]
     assert overshoot_of(rows(("a1", 0, 3, 2.0), ("a2", 0, 3, 2.0), *fine), contracts, (0, 1)) == 0.0
     over = rows(("a1", 0, 3, 2.0), ("a2", 0, 3, 3.0), *fine)
     assert overshoot_of(over, contracts, (0, 1)) == pytest.approx(0.25)
     assert overshoot_of(over, contracts, (1,)) == 0.0
-    # Rows of different rounds and epochs are not of one instant.
+    # Amounts from different rounds are not simultaneous and must not be added up.
     assert overshoot_of(rows(("a1", 0, 3, 3.0), ("a2", 0, 4, 3.0)), contracts, (0,)) == 0.0
 
 
 def test_what_a_group_takes_is_not_guessed_from_some_of_its_members():
     contracts = contracts_of(load_scenario("network-microgrid-7"))
-    # 0.4 + 0.4 + 0.2 of what all three get, on 12 units; the branch knows house-1 of them.
+    # The three agents get the same amount, which loads a 12-unit link with weights 0.4, 0.4 and 0.2. Only
+    # house-1 is on the branch link.
     three = [("bakery", 0, 1, 20.0), ("house-1", 0, 1, 20.0), ("house-2", 0, 1, 20.0)]
     assert overshoot_of(rows(*three), contracts, (0,)) == pytest.approx(20.0 / 7.0 - 1.0)
     assert overshoot_of(rows(*three[:2]), contracts, (0,)) == 0.0

@@ -1,4 +1,4 @@
-"""Network scenarios from file to table: virtual runs judged, and one over processes and a broker."""
+"""End-to-end tests of network scenarios, in virtual time and over a real broker."""
 
 from __future__ import annotations
 
@@ -27,12 +27,12 @@ def test_a_virtual_run_keeps_its_promise_and_reports_errors_and_regrets(tmp_path
     assert result.proved
     assert result.overshoot == 0.0
     assert result.worst_payoff >= 0.0
-    # Distance and regret fall together; the record has both, step by step.
+    # The error and the regret are available for each step, and both decrease.
     assert len(result.errors) > 3
     assert result.errors[0] > 10 * result.errors[max(result.errors)]
     first, last = result.regrets[min(result.regrets)], result.regrets[max(result.regrets)]
     assert first > 100 * last
-    # The last step is the one that came out, two before the one in which all knew that it would do.
+    # The errors end at the step that gave the outcome, two steps before the agents agreed to stop.
     assert list(result.errors) == list(range(result.steps - 2))
     assert result.errors[result.steps - 3] == result.allocation_error
     written = json.loads((tmp_path / "run" / "result.json").read_text())
@@ -148,7 +148,7 @@ def test_processes_over_a_broker_come_to_the_bits_of_the_virtual_run(tmp_path):
 
 
 def test_an_exact_result_that_rounding_keeps_from_being_proved_is_no_broken_promise(tmp_path):
-    # Half of the second link is worth the same to b and d as a little more or less, to the last digit.
+    # Agents b and d are saturated at half of link m: small changes do not alter their utility in float64.
     path = tmp_path / "flat.toml"
     path.write_text(
         """

@@ -1,4 +1,4 @@
-"""The notebook runs from its first cell to its last, in a process of its own, as Jupyter would run it."""
+"""Tests that docs/notebook.ipynb runs from start to finish in a separate process."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from pathlib import Path
 ROOT = Path(__file__).parents[2]
 NOTEBOOK = json.loads((ROOT / "docs" / "notebook.ipynb").read_text("utf-8"))
 
-# Cells may await, like in Jupyter. Images are looked at: each must be the PNG that a page would show.
+# A script that runs the cells with top-level await, as Jupyter does, and checks that images are PNG files.
 RUN = """
 import ast, asyncio, json, pathlib, sys, types
 

@@ -1,4 +1,4 @@
-"""A folder's name is a name: no URL, no emoji, no markup."""
+"""Tests that folder names are never interpreted as URLs, emoji codes or markup."""
 
 from __future__ import annotations
 

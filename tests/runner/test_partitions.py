@@ -1,4 +1,4 @@
-"""Components of a split network must not hand out one capacity twice."""
+"""Tests that the components of a partitioned network do not allocate the same capacity twice."""
 
 import pytest
 
@@ -33,7 +33,7 @@ def scenario(sections, capacity=None, events=(SPLIT,)):
 
 
 def play(tmp_path, *arguments):
-    """Return the result, and the names of the lines that fail in ``vicinal check``."""
+    """Run the scenario. Return the result and the names of the checks that fail in ``vicinal check``."""
     result = vicinal.run(scenario(*arguments), virtual=True, plot=False, out=tmp_path / "run")
     return result, check(tmp_path / "run").failed
 

@@ -1,4 +1,4 @@
-"""What is printed on a terminal without Unicode."""
+"""Tests of the output on terminals without Unicode."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a run shows while it runs."""
+"""Tests of the live progress display."""
 
 from __future__ import annotations
 
@@ -101,7 +101,7 @@ def test_how_far_it_is_can_be_said_every_few_seconds():
     where, file = console()
     with Progress(where, ["a", "b"], every=3.0, clock=clock) as shown:
         clock.now = 3.0
-        shown.update("a", info(0, "survey", suspects={"b": "down"}))  # b has not come yet
+        shown.update("a", info(0, "survey", suspects={"b": "down"}))  # b has not started yet
         for k in range(4, 11):
             clock.now = float(k)
             for agent in ("a", "b"):
@@ -177,7 +177,7 @@ def test_without_a_terminal_many_that_seem_to_be_down_are_a_line_a_second():
     clock = Clock()
     agents = [f"a{i:02}" for i in range(40)]
     with Progress(screen, agents, clock=clock) as shown:
-        for k in range(1, 31):  # one more each 0.1 s
+        for k in range(1, 31):  # add one suspect every 0.1 s
             shown.update("a00", info(3, suspects=dict.fromkeys(agents[1 : k + 1], "down")))
             clock.now += 0.1
     first, second, third = file.getvalue().splitlines()

@@ -1,4 +1,4 @@
-"""The record on disk and the passive recorder that writes it."""
+"""Tests of the Parquet record and of the recorder process that writes it."""
 
 from __future__ import annotations
 
@@ -223,7 +223,7 @@ def test_a_record_keeps_every_epoch_and_shows_the_last_one(tmp_path: Path):
     writer.append(batch("a", [0, 1, 2]))
     writer.append(replace(batch("a", [0, 1], offset=5.0), epoch=1))
     writer.append(replace(batch("b", [0, 1]), epoch=1))
-    writer.append(batch("b", [0, 1, 2]))  # of the epoch before, and later
+    writer.append(batch("b", [0, 1, 2]))  # rows of the old epoch that arrive late
     writer.flush()
     for _ in range(2):
         got = read(tmp_path)
@@ -349,12 +349,12 @@ def test_the_recorder_counts_what_it_refuses_by_kind(tmp_path: Path, monkeypatch
     monkeypatch.undo()
     one.receive(
         topics.telemetry("r1", "a"), payload(first=2)
-    )  # published again, since nobody acknowledged it
+    )  # the unacknowledged batch is retransmitted
     assert one.rows == 8
 
 
 class FakeTransport(Transport):
-    """A connection whose other end is the test."""
+    """A fake broker connection whose messages are delivered by the test."""
 
     def __init__(self, *args: Any) -> None:
         super().__init__(*args)
@@ -380,7 +380,7 @@ class FakeTransport(Transport):
 
 
 class Harness:
-    """A recorder in this process, with its stdin, its events and its connection in the test's hands."""
+    """An in-process recorder whose stdin, events and connection are controlled by the test."""
 
     def __init__(self, directory: Path, transport: type[FakeTransport] = FakeTransport) -> None:
         self.config = config(directory)
@@ -400,7 +400,7 @@ class Harness:
         return self.transport
 
     async def event(self, kind: str, count: int = 1) -> dict[str, Any]:
-        """The ``count``-th event of a kind, once it has happened."""
+        """Wait for the ``count``-th event of a kind and return it."""
         while len(found := [event for event in self.events if event["event"] == kind]) < count:
             self.happened.clear()
             await self.happened.wait()
@@ -444,7 +444,7 @@ async def test_it_drains_before_it_obeys_the_order_to_stop(tmp_path: Path, order
     await one.event("ready")
     transport = one.transport
     assert transport is not None
-    # What the broker still held comes before the second acknowledgement.
+    # The broker delivers its queued messages before it acknowledges the second subscription.
     transport.on_subscribe = lambda: transport.deliver("b", last=True)
     one.stdin.feed_data(order)
     one.stdin.feed_eof()
@@ -498,7 +498,7 @@ async def test_a_lost_connection_is_made_again_and_what_was_missed_is_taken_in_t
     await one.event("ready", 2)
     assert one.transport is not first
     assert one.transport.subscribed == ["r1/+/telemetry"]
-    one.transport.deliver("a", first=4, last=True)  # what came before it was lost with the connection
+    one.transport.deliver("a", first=4, last=True)  # rows 2 and 3 were lost with the connection
     one.transport.deliver("a", first=2)
     one.transport.deliver("a", first=4, last=True)
     one.transport.deliver("b", columns=(), rounds=(), last=True)
@@ -587,7 +587,7 @@ async def test_the_process_refuses_a_configuration_it_cannot_read():
 
 @contextlib.asynccontextmanager
 async def recording(directory: Path) -> AsyncIterator[tuple[asyncio.subprocess.Process, Any, EmbeddedBroker]]:
-    """A broker, a recorder process that is ready, and agent a's own connection."""
+    """Yield a subscribed recorder process, agent a's connection and the broker."""
     grant = recorder_grant("r1")
     agent = agent_grant("r1", "a", ["b"], ["b"])
     async with EmbeddedBroker([grant, agent]) as broker:
@@ -649,7 +649,7 @@ async def test_a_recorder_process_writes_what_an_agent_publishes_and_ends_with_i
 async def test_a_recorder_process_keeps_what_came_before_it_was_ended(tmp_path: Path, how: str):
     async with recording(tmp_path) as (process, agent, _):
         assert process.stdin is not None
-        process.send_signal(signal.SIGINT)  # a Ctrl-C is the runner's to handle
+        process.send_signal(signal.SIGINT)  # the recorder must ignore Ctrl-C
         agent.publish("r1/a/telemetry", payload())
         assert (await next_event(process, "progress"))["rows"] == 4
         if how == "stop":

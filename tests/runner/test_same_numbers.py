@@ -83,7 +83,7 @@ def test_all_commands_agree(mechanism, tmp_path):
 
     if loaded.family.deviations is not None:
         honest, _ = honestly(ExperimentSetup.of(loaded), ())
-        if "steps" in result.numbers:  # deviate plays networks by a stricter stopping rule
+        if "steps" in result.numbers:  # deviate uses a stricter stopping rule for networks
             assert honest.unit == "steps"
             assert honest.welfare == pytest.approx(welfare, rel=result.tolerance)
         else:

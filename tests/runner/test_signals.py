@@ -1,4 +1,4 @@
-"""A command that is asked to end ends in order, and takes the processes that play for it along."""
+"""Tests that signals shut a command down cleanly, including its worker processes."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def test_sigterm_ends_a_command_as_ctrl_c_does(monkeypatch, capsys):
 
 @pytest.fixture
 def foreground():
-    """Ctrl-C is heard, which it is not in the background of a shell."""
+    """Enable SIGINT, which is ignored when the tests run as a background job of a shell."""
     before = signal.signal(signal.SIGINT, signal.default_int_handler)
     yield
     signal.signal(signal.SIGINT, before)
@@ -95,7 +95,7 @@ def test_a_second_ctrl_c_changes_nothing_and_the_caller_hears_the_third(monkeypa
 
 def test_a_worker_ends_with_the_process_that_it_plays_for(tmp_path):
     (tmp_path / "parent.py").write_text(PARENT)
-    # The worker holds the other end of standard output for as long as it lives.
+    # The worker inherits stdout, so the pipe reaches end of file only after the worker has exited.
     parent = subprocess.Popen(
         [sys.executable, str(tmp_path / "parent.py")],
         stdin=subprocess.PIPE,

@@ -1,4 +1,4 @@
-"""Runs in lockstep: the same outcome as over the virtual network, the same record, and who may have one."""
+"""Tests that lockstep runs match virtual-network runs, and of when lockstep is chosen or refused."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def test_every_agent_reports_what_it_reports_over_the_virtual_network_bit_for_bi
     stepped, _ = run_stepped(parts, tmp_path / "stepped")
     for agent, report in stepped.items():
         other = over_network[agent]
-        # Copies are the network's: messages dropped as duplicates, and so on.
+        # Skip the rejection counters: only the network produces duplicates.
         for key in set(COUNTED) - {"rejected"}:
             assert repr(report[key]) == repr(other[key]), (agent, key)
     assert rows(tmp_path / "stepped") == rows(tmp_path / "calm")
@@ -101,7 +101,7 @@ def test_who_watches_is_told_of_everybody_and_who_stops_is_heard():
         run_stepped(parts, stopped=lambda: True)
 
 
-# Who is recorded ----------------------------------------------------------------------------------------
+# Selection of recorded agents ---------------------------------------------------------------------------
 
 
 def test_a_thousand_agents_are_recorded_at_most_spread_over_the_ids(tmp_path):
@@ -121,7 +121,7 @@ def test_a_thousand_agents_are_recorded_at_most_spread_over_the_ids(tmp_path):
 
 
 def test_the_default_number_of_recorded_agents_is_no_part_of_a_scenarios_hash():
-    """Runs that were recorded before there was such a key keep their hash."""
+    """Runs recorded before ``record.agents`` existed must keep their hash."""
     plain, same = load_scenario("ring-12"), load_scenario("ring-12", ["record.agents=1000"])
     assert plain.hash == same.hash
     assert plain.hash != load_scenario("ring-12", ["record.agents=5"]).hash
@@ -129,7 +129,7 @@ def test_the_default_number_of_recorded_agents_is_no_part_of_a_scenarios_hash():
 
 
 def test_a_seed_makes_the_same_run_in_virtual_time_whatever_its_id(tmp_path):
-    """Faults, copies and the time that all takes included."""
+    """The seed also determines the faults, the retransmissions and the virtual duration."""
     first, again = (
         run("leaving-er-12", out=tmp_path / name, virtual=True, plot=False) for name in ("first", "again")
     )

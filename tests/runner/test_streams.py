@@ -1,4 +1,4 @@
-"""Standard output and standard error that cannot be written: full, closed, or read by nobody."""
+"""Tests with stdout and stderr that are full, closed or connected to a broken pipe."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ RUN = ("run", "star-9", "--virtual", "--quiet", "--set", "record.plot=false")
 
 
 def vicinal(*arguments, out=subprocess.PIPE, err=subprocess.PIPE, unbuffered=False):
-    """A command as a user starts it; ``out`` and ``err`` are paths, or what subprocess takes."""
+    """Run ``vicinal`` in a subprocess. ``out`` and ``err`` are paths or ``subprocess`` stream arguments."""
     environment = {**os.environ, "PYTHONUNBUFFERED": "1" if unbuffered else ""}
     with contextlib.ExitStack() as stack:
         out, err = (stack.enter_context(s.open("w")) if isinstance(s, Path) else s for s in (out, err))

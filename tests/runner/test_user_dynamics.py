@@ -1,4 +1,4 @@
-"""Learning dynamics of the user's own: found beside the scenario, played like any other."""
+"""Tests of custom learning dynamics defined in a module next to the scenario."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import pytest
 from vicinal.runner import run
 from vicinal.topologies import ScenarioError, load_scenario
 
-# Modules are imported once in a process, so each test needs a name of its own.
+# Python caches imported modules, so each test needs a unique module name.
 NUMBERS = itertools.count()
 
 EXAMPLE = Path(__file__).parents[2] / "docs" / "examples" / "flats" / "thirds.py"
@@ -21,7 +21,7 @@ class Mute:
     def update(self, said):
         return said
 """
-# The example of docs/learning.md does what the page says.
+# Use the example from docs/learning.md, so that it is tested too.
 CODE = EXAMPLE.read_text("utf-8") + MUTE
 
 

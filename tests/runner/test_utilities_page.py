@@ -1,4 +1,4 @@
-"""docs/utilities.md does what it says: the module and the scenario that it names are run."""
+"""Tests of the example module and scenario in docs/utilities.md."""
 
 from __future__ import annotations
 
@@ -18,10 +18,10 @@ PAGE = (DOCS / "utilities.md").read_text("utf-8")
 
 @pytest.fixture
 def comfort(tmp_path):
-    """The files of the page, and the scenario's path."""
+    """Copy the example files to a temporary folder and return the scenario's path."""
     for name in ("comfort.py", "comfort.toml"):
         text = (DOCS / "examples" / "flats" / name).read_text("utf-8")
-        # A module is imported once in a process, and every test has a folder of its own.
+        # Python caches imported modules, so name the module after the test's unique folder.
         (tmp_path / name.replace("comfort", tmp_path.name)).write_text(
             text.replace("comfort:", f"{tmp_path.name}:")
         )

@@ -1,4 +1,4 @@
-"""The record of a run in virtual time is that of an undisturbed one, whatever befell the agents."""
+"""Tests that faults do not change the record of a run in virtual time."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ PRIVATE = {f"a{k}": {"x": float(k)} for k in range(6)}
 
 
 def average(part: Any, resume: Any = None) -> Any:
-    """Takes snapshots of its own, unlike what is made of several protocols in a row."""
+    """Run ratio consensus directly. Unlike a sequence of protocols, it provides its own snapshots."""
     return ratio(part.utility["x"], part.hears, max_rounds=200, resume=resume)
 
 
@@ -32,7 +32,7 @@ def rows(directory: Path, epoch: int) -> dict[tuple[str, int, str], float]:
 
 
 def play(directory: Path, every: int, seed: int = 0, faults: Any = None, **how: Any) -> int:
-    """Play and record; returns the epoch in which it ended."""
+    """Run and record the protocol, and return the final epoch."""
     directory.mkdir()
     parts = {i: replace(part, record_every=every) for i, part in parts_of(RING, private=PRIVATE).items()}
     table = None if faults is None else Faults.model_validate(faults)

@@ -1,4 +1,4 @@
-"""A scenario whose utilities are a class beside it, good or of one that breaks its word during play."""
+"""A test scenario with a custom utility class that can be made to misbehave during the run."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from pathlib import Path
 
-# Modules are imported once in a process, so each test needs a name of its own.
+# Python caches imported modules, so each test needs a unique module name.
 _NUMBERS = itertools.count()
 
 CODE = '''
@@ -41,7 +41,10 @@ class Fragile:
 
 
 def write(folder: Path, agent: str = "") -> Path:
-    """The scenario's file. Everybody starts at 6 and ends at -4; ``agent`` are arguments of a1's utility."""
+    """Write the scenario and return its path.
+
+    All demands start at 6 and converge to -4. ``agent`` holds extra TOML arguments for a1's utility.
+    """
     name = f"fragile_{next(_NUMBERS)}"
     (folder / f"{name}.py").write_text(CODE)
     path = folder / "fragile.toml"
