@@ -170,6 +170,8 @@ class PrivateGoodsMechanism(GoodsMechanism):
         }
 
     forecast = later("vicinal.mechanisms.goods.precheck:forecast")
+    _prepare = later("vicinal.mechanisms.goods.agent:prepare")
+    _rebuild = later("vicinal.mechanisms.goods.checking.contracts_again:_tables")
 
     def workloads(self) -> Mapping[str, Workload]:
         """Return the random workloads for ``vicinal simulate``."""

@@ -84,6 +84,7 @@ class Proxies(ABC):
 
     # The weight of the squared terms of the tax, in money per squared amount; the thesis has 1.
     penalty: Vector | float = 1.0
+    slope: Vector
     _least_agents = 3
 
     def __init__(

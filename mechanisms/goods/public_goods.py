@@ -53,6 +53,8 @@ class PublicGoods(Proxies):
         ValueError: for fewer than three agents, a parameter out of range, or a mismatched number of features.
     """
 
+    _public = True
+
     def __init__(
         self,
         routes: Routes,

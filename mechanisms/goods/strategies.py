@@ -12,20 +12,15 @@ from vicinal.interface.strategies.strategy import StrategyContext, checked
 from vicinal.mechanisms.goods._scales import bounds_of
 from vicinal.mechanisms.goods._search.protocol import Conduct
 from vicinal.mechanisms.goods.proxies import Proxies
-from vicinal.mechanisms.goods.public_goods import PublicGoods
-from vicinal.mechanisms.summary.contracts import AnchoredPublicContract
 
 if TYPE_CHECKING:
     from vicinal.interface.contract import Outcome
     from vicinal.interface.strategies.strategy import Strategy
     from vicinal.mechanisms.game.play import Answer, Answering
+    from vicinal.mechanisms.goods._contract import GoodsContract
     from vicinal.mechanisms.goods._search.seats import Seat
-    from vicinal.mechanisms.goods.private_goods import PrivateGoods
-    from vicinal.mechanisms.summary.contracts import SummaryContract
     from vicinal.node.protocol import AgentConfig, AgentId, Protocol
     from vicinal.node.protocol.numbers import Matrix, Vector
-
-    Side = PrivateGoods | PublicGoods | SummaryContract
 
 
 def answering(agent: AgentId, strategy: Strategy) -> Answering:
@@ -69,16 +64,9 @@ def allocating(part: AgentConfig, resume: Any, strategy: Strategy) -> Protocol:
     return allocate(part, resume, answering(part.agent, strategy))
 
 
-def scaling(part: AgentConfig, resume: Any, strategy: Strategy) -> Protocol:
-    """Return the protocol of an agent that follows ``strategy`` in the summary mechanism."""
-    from vicinal.mechanisms.summary.agent import scalable
-
-    return scalable(part, resume, answering(part.agent, strategy))
-
-
-def is_public(contract: Side) -> bool:
+def is_public(contract: GoodsContract) -> bool:
     """Return whether the contract is for a public good."""
-    return isinstance(contract, PublicGoods | AnchoredPublicContract)
+    return bool(getattr(contract, "_public", False))
 
 
 def claiming(contract: Any, strategy: Strategy) -> Any:
@@ -101,8 +89,8 @@ def claiming(contract: Any, strategy: Strategy) -> Any:
 def message(
     agent: AgentId,
     strategy: Strategy,
-    contract: Side,
-    side: Side,
+    contract: GoodsContract,
+    side: GoodsContract,
     view: Any,
     round_: int,
 ) -> Matrix:
@@ -130,7 +118,7 @@ def message(
     return reply
 
 
-def _with_demand(side: Side, reply: Matrix, demand: Matrix, view: Any) -> Matrix:
+def _with_demand(side: GoodsContract, reply: Matrix, demand: Matrix, view: Any) -> Matrix:
     if isinstance(side, Proxies):
         return side.repeating(demand, view)
     changed = reply.copy()

@@ -16,7 +16,6 @@ from vicinal.mechanisms.game._supervision import supervise
 from vicinal.mechanisms.game.outcome import AllocationResult, rows_of, scale_of
 from vicinal.mechanisms.game.play import ConvergenceTest, LocalGame, PlayResult, repeated_play
 from vicinal.mechanisms.goods._scales import Scales, contribute, derive, may_search
-from vicinal.mechanisms.goods._search import seats
 from vicinal.mechanisms.goods._search.protocol import search_price
 from vicinal.mechanisms.goods.agent import utility_of
 from vicinal.mechanisms.goods.free_play import free_play
@@ -28,6 +27,7 @@ from vicinal.mechanisms.summary import (
     TreePosition,
     terms,
 )
+from vicinal.mechanisms.summary._price_search import on_tree
 from vicinal.mechanisms.summary.place import roles
 from vicinal.mechanisms.summary.variants import CAP, most_capped
 from vicinal.mechanisms.summary.weights import contribution, contribution_of
@@ -41,6 +41,7 @@ if TYPE_CHECKING:
     from collections.abc import Generator, Mapping
 
     from vicinal.mechanisms.game.play import Answering
+    from vicinal.mechanisms.goods._search import seats
     from vicinal.mechanisms.summary import SummaryContract, SummaryParameters
     from vicinal.node.protocol import AgentConfig, Heard, Protocol, Say
     from vicinal.node.protocol.numbers import Vector
@@ -77,9 +78,7 @@ class SummarySetup:
     def _seat(self, part: AgentConfig, utility: Utility) -> seats.Seat | None:
         """Return this agent's data for the price search, or None if the agents play best responses."""
         scales = self._scales(part.rules)
-        return (
-            seats.on_tree(part, utility, self.tree, self.place, scales) if scales and scales.search else None
-        )
+        return on_tree(part, utility, self.tree, self.place, scales) if scales and scales.search else None
 
     def pack(self) -> tuple[Any, ...]:
         """Convert to plain values for a snapshot."""

@@ -290,6 +290,8 @@ class AnchoredPublicContract(SummaryContract):
     At equilibrium y_i = w_i x* + mu_i*/delta, p_i = mu_i* = grad v_i(x*).
     """
 
+    _public = True
+
     def settle(self, utility: Utility, terms: SummaryParameters, share: Vector) -> None:
         """Store the parameters and precompute the coefficients of the best response."""
         super().settle(utility, terms, share)

@@ -8,6 +8,7 @@ from pydantic import Field, model_validator
 
 from vicinal.interface.errors import invalid, shown
 from vicinal.interface.game import Precheck
+from vicinal.interface.mechanism import later
 from vicinal.interface.section import Section
 from vicinal.mechanisms.goods._scales import search_reason
 from vicinal.mechanisms.goods.deviations import GoodsDeviations
@@ -69,7 +70,9 @@ class TreeSummary(GoodsMechanism):
     name = "summary"
     environments = ("private-goods", "public-goods")
     section: ClassVar[type[Section]] = SummaryMechanism
-    deviations = GoodsDeviations("vicinal.mechanisms.goods.strategies:scaling")
+    deviations = GoodsDeviations("vicinal.mechanisms.summary.strategies:scaling")
+    _prepare = later("vicinal.mechanisms.summary.agent:prepare")
+    _rebuild = later("vicinal.mechanisms.summary._checking:rebuild_contracts")
     says = "its sender's demand, and the sums of the demands behind it on the spanning tree"
 
     def check(self, spec: Scenario) -> None:

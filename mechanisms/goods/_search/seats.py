@@ -6,26 +6,23 @@ the price contribute about equally to a demand, which preserves the digits of bo
 
 from __future__ import annotations
 
-import math
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, cast
 
 import numpy as np
 
-from vicinal.mechanisms.goods._search.sums import sum_by_routes, sum_by_tree
+from vicinal.mechanisms.goods._search.sums import sum_by_routes
 from vicinal.mechanisms.goods.private_goods import PrivateGoods
 from vicinal.mechanisms.goods.proxies import Proxies
 from vicinal.mechanisms.goods.public_goods import PublicGoods
-from vicinal.mechanisms.summary import AnchoredContract, AnchoredPublicContract, SummaryParameters
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Mapping
 
     from vicinal.interface.contract import Outcome
+    from vicinal.mechanisms.goods._contract import GoodsContract
     from vicinal.mechanisms.goods._scales import Scales
-    from vicinal.mechanisms.summary import SummaryContract, TreePosition
-    from vicinal.node.consensus.spanning_tree import ConvergecastResult
     from vicinal.node.protocol import AgentConfig, Heard, Routes, Say
     from vicinal.node.protocol.numbers import Matrix, Vector
     from vicinal.node.utilities import Utility
@@ -51,7 +48,7 @@ class Seat:
 
     rules: Mapping[str, Any]
     scales: Scales
-    contract: Proxies | SummaryContract
+    contract: GoodsContract
     agents: int
     diameter: int
     total: Callable[[Matrix], Generator[Say, Heard, Matrix]]
@@ -106,10 +103,6 @@ class _LimitedTable(_UpperLimit, _PrivateTable):
     pass
 
 
-class _LimitedSummary(_UpperLimit, AnchoredContract):
-    pass
-
-
 def at_table(part: AgentConfig, utility: Utility, routes: Routes, scales: Scales) -> Seat:
     """Prepare one agent for the price search under a contract with full tables."""
     rules, n = part.rules, len(routes.agents)
@@ -124,31 +117,6 @@ def at_table(part: AgentConfig, utility: Utility, routes: Routes, scales: Scales
         contract = kind(routes, part.in_neighbours, utility, rules["capacities"], xi, delta)
     contract.penalty = scales.penalty
     return Seat(rules, scales, contract, n, routes.diameter, partial(sum_by_routes, routes))
-
-
-def on_tree(
-    part: AgentConfig, utility: Utility, tree: ConvergecastResult, place: TreePosition, scales: Scales
-) -> Seat:
-    """Prepare one agent for the price search under the anchored summary contract with equal weights."""
-    rules, n = part.rules, tree.agents
-    public, weight = "features" in rules, np.full(utility.goods, 1.0 / n)
-    terms = SummaryParameters(
-        weight=weight,
-        rest=1.0 - weight,
-        delta=n * scales.penalty if public else n / scales.penalty,
-        stretch=1.0,
-        norm=(weight, {j: weight * branch.agents for j, branch in tree.behind.items()}),
-        by_good=True,
-        limit=1.0,
-        amplification=math.inf,
-        distance=math.inf,
-        sensitivity=math.inf,
-        largest=1.0 / n,
-    )
-    kind = AnchoredPublicContract if public else _LimitedSummary if rules.get("at_most") else AnchoredContract
-    contract = kind(place, utility, terms, _share(rules, n))
-    contract.penalty = scales.penalty
-    return Seat(rules, scales, contract, n, tree.diameter, partial(sum_by_tree, tree))
 
 
 def _share(rules: Mapping[str, Any], agents: int) -> Vector:

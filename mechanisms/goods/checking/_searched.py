@@ -18,9 +18,9 @@ from vicinal.mechanisms.goods._scales import bounds_of
 from vicinal.mechanisms.goods._search.optimum import SearchedGoods
 from vicinal.mechanisms.goods._search.seats import NORM
 from vicinal.mechanisms.goods.checking import _accounts, planner
+from vicinal.mechanisms.goods.checking.contracts_again import _mechanism_of
 from vicinal.mechanisms.goods.checking.deviations import best_deviation
 from vicinal.mechanisms.goods.judge import _no_contraction
-from vicinal.mechanisms.summary import agent as summary
 from vicinal.node.protocol import lockstep
 from vicinal.node.utilities import BoundedUtility
 
@@ -41,7 +41,7 @@ _SEARCHED = 200
 def rebuild_seats(game: Game) -> dict[str, Seat]:
     """Repeat the agents' set-up in lockstep and return each agent's data for the price search."""
     parts = game.parts("check")
-    prepare = summary.prepare if "variant" in game.rules else tables.prepare
+    prepare = _mechanism_of(game)._prepare
     utilities = {i: tables.utility_of(part) for i, part in parts.items()}
     hears = {i: part.in_neighbours for i, part in parts.items()}
     prepared = lockstep.run({i: prepare(parts[i], utilities[i]) for i in parts}, hears).results

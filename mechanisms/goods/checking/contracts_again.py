@@ -9,18 +9,18 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
+from typing import Protocol as Interface
 
 import numpy as np
 
+from vicinal.interface import plugins
 from vicinal.mechanisms.game.play import ROUNDING
 from vicinal.mechanisms.goods import agent as protocol
 from vicinal.mechanisms.goods import private_goods, public_goods
 from vicinal.mechanisms.goods.private_contraction import BLOCK_NORM, NoGuarantee
 from vicinal.mechanisms.goods.proxies import equilibrium_message
-from vicinal.mechanisms.summary import EchoContract
-from vicinal.mechanisms.summary import agent as scalable
-from vicinal.node.protocol import AgentConfig, lockstep
+from vicinal.node.protocol import AgentConfig, Protocol, lockstep
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -28,7 +28,6 @@ if TYPE_CHECKING:
     from vicinal.interface.contract import Contract
     from vicinal.interface.game import Game
     from vicinal.mechanisms.goods.optimum import Optimum
-    from vicinal.mechanisms.summary import TreePosition
     from vicinal.node.protocol.numbers import Matrix
     from vicinal.node.utilities import Utility
 
@@ -74,6 +73,21 @@ class RebuiltContracts:
         return self.contracts[agent].view({j: profile[j] for j in self.hears[agent]})
 
 
+class _Rebuildable(Interface):
+    """The hooks through which a goods mechanism lets the checks repeat its agents' set-up."""
+
+    def _prepare(self, part: AgentConfig, utility: Utility) -> Protocol: ...
+
+    def _rebuild(
+        self, parts: Mapping[str, AgentConfig], utilities: Mapping[str, Utility]
+    ) -> RebuiltContracts: ...
+
+
+def _mechanism_of(game: Game) -> _Rebuildable:
+    """Return the bundled mechanism for these rules. Their name is not used, because subclasses change it."""
+    return cast("_Rebuildable", plugins.family("summary" if "variant" in game.rules else "private-goods"))
+
+
 def rebuild(game: Game, run: str = "check") -> RebuiltContracts:
     """Rebuild every agent's contract from the scenario, using the agents' set-up code.
 
@@ -82,9 +96,8 @@ def rebuild(game: Game, run: str = "check") -> RebuiltContracts:
     """
     parts = game.parts(run)
     utilities = {i: protocol.utility_of(part) for i, part in parts.items()}
-    build = _summary if "variant" in game.rules else _tables
     try:
-        return build(parts, utilities)
+        return _mechanism_of(game)._rebuild(parts, utilities)
     except NoGuarantee as error:
         raise ValueError(str(error)) from error
 
@@ -136,90 +149,6 @@ def _tables(parts: Mapping[str, AgentConfig], utilities: Mapping[str, Utility]) 
         nash=nash,
         size=size,
     )
-
-
-def _summary(parts: Mapping[str, AgentConfig], utilities: Mapping[str, Utility]) -> RebuiltContracts:
-    """Rebuild the contracts of the summary mechanism."""
-    hears = {i: part.in_neighbours for i, part in parts.items()}
-    ground = lockstep.run({i: scalable.prepare(parts[i], utilities[i]) for i in parts}, hears).results
-    first = next(iter(parts))
-    rules, agents, diameter = parts[first].contract, ground[first].tree.agents, ground[first].tree.diameter
-    terms = {i: scalable.agree(ground[i].tree, utilities[i], rules) for i in parts}
-    agreed = terms[first]
-    rest = scalable.rest_of(agreed, ground[first]._completed(rules), agents)
-    games = {i: scalable.game_of(ground[i], utilities[i], terms[i], rules, rest) for i in parts}
-    sides: dict[str, Any] = {i: game.contract for i, game in games.items()}
-
-    def nash(optimum: Optimum) -> Profile:
-        profile = {}
-        for i, side in sides.items():
-            message = side.opening()
-            if "features" in rules:
-                message[0] = side.weight * optimum.allocation[i] + optimum.prices[i] / side.delta
-            else:
-                # Solve x = own y - other A + c/N for y, with A = delta lambda - y. Except in the plain
-                # variant, own + other = 1.
-                stretch = agreed.stretch if isinstance(side, EchoContract) else 1.0
-                own, other = stretch * side.rest, stretch * side.weight
-                gained = optimum.allocation[i] - side.share
-                message[0] = (gained + other * side.delta * optimum.multiplier) / (own + other)
-            profile[i] = message
-        return _passed_on(ground[first].tree.root, {i: one.place for i, one in ground.items()}, profile)
-
-    def size(profile: Profile) -> float:
-        """Return the weighted norm. A row q that echoes agent j's demand has j's weight."""
-        sizes: list[float] = [sides[i].size(message) for i, message in profile.items()]
-        for i, message in profile.items():
-            own = ground[i].place.own
-            for j in own.carried:
-                echo = np.zeros(sides[j].shape)
-                echo[0] = message[own.q(j)]
-                sizes.append(sides[j].size(echo))
-        return max(sizes)
-
-    limit = agreed.limit
-    return RebuiltContracts(
-        contracts=sides,
-        hears=hears,
-        parameters=scalable.parameters_of(agreed),
-        bound=agreed.bound(diameter),
-        norm=scalable.NORM,
-        guaranteed=agreed.guaranteed,
-        threshold=rest.threshold,
-        reach=agreed.distance * rest.threshold,
-        # Residuals are recorded in the norm at kappa = 1, which is within a factor of kappa^D = 1/L of the
-        # one in which a round contracts by L^(1/D).
-        constant=1.0 / limit if 0.0 < limit < 1.0 else 1.0,
-        factor=agreed.bound(diameter),
-        diameter=diameter,
-        settled=diameter + 1 if limit == 0.0 else None,
-        nash=nash,
-        size=size,
-    )
-
-
-def _passed_on(root: str, places: Mapping[str, TreePosition], profile: Profile) -> Profile:
-    """Complete a profile of demands: set n_i^j to the sum of the demands behind j, and q_i^j to y_j.
-
-    Subtree sums are accumulated from the leaves to the root.
-    """
-    order, parent = [root], {root: ""}
-    for i in order:
-        for j in places[i].own.neighbours:
-            if j not in parent:
-                parent[j] = i
-                order.append(j)
-    below = {i: profile[i][0].copy() for i in order}  # total demand in the subtree of i
-    for i in reversed(order[1:]):
-        below[parent[i]] += below[i]
-    total = below[root]
-    for i in order:
-        own = places[i].own
-        for row, j in enumerate(own.neighbours, 1):
-            profile[i][row] = below[j] if parent[j] == i else total - below[i]
-        for j in own.carried:
-            profile[i][own.q(j)] = profile[j][0]
-    return profile
 
 
 def rounding(rebuilt: RebuiltContracts, profile: Profile) -> float:

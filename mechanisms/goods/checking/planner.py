@@ -18,7 +18,6 @@ from vicinal.runner.errors import UserError
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from vicinal.mechanisms.network.contracts.contract import NetworkContract
     from vicinal.node.protocol.numbers import Vector
 
 # Clarabel's tolerances, about as tight as double precision allows.
@@ -92,15 +91,6 @@ def public_goods(utilities: Mapping[str, Mapping[str, Any]], features: int) -> d
     everybody = np.ones((len(agents), 1)) @ x
     _solve(cp.Problem(cp.Maximize(_welfare(cp, scaled, everybody))), max_step_fraction=_STEP)
     return dict.fromkeys(agents, unit * np.asarray(x.value)[0])
-
-
-def network(
-    contracts: Mapping[str, NetworkContract], valuations: Mapping[str, Mapping[str, Any]]
-) -> dict[str, float]:
-    """Return the optimal allocation of a network; see ``vicinal.mechanisms.network.judging._convex``."""
-    from vicinal.mechanisms.network.judging import _convex
-
-    return _convex.network(contracts, valuations)
 
 
 def _normalise(

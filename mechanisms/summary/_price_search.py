@@ -1,0 +1,49 @@
+"""The summary contract as the price search uses it."""
+
+from __future__ import annotations
+
+import math
+from functools import partial
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.mechanisms.goods._search.seats import Seat, _share, _UpperLimit
+from vicinal.mechanisms.goods._search.sums import sum_by_tree
+from vicinal.mechanisms.summary import AnchoredContract, AnchoredPublicContract, SummaryParameters
+
+if TYPE_CHECKING:
+    from vicinal.mechanisms.goods._scales import Scales
+    from vicinal.mechanisms.summary import TreePosition
+    from vicinal.node.consensus.spanning_tree import ConvergecastResult
+    from vicinal.node.protocol import AgentConfig
+    from vicinal.node.utilities import Utility
+
+
+class _LimitedSummary(_UpperLimit, AnchoredContract):
+    pass
+
+
+def on_tree(
+    part: AgentConfig, utility: Utility, tree: ConvergecastResult, place: TreePosition, scales: Scales
+) -> Seat:
+    """Prepare one agent for the price search under the anchored summary contract with equal weights."""
+    rules, n = part.rules, tree.agents
+    public, weight = "features" in rules, np.full(utility.goods, 1.0 / n)
+    terms = SummaryParameters(
+        weight=weight,
+        rest=1.0 - weight,
+        delta=n * scales.penalty if public else n / scales.penalty,
+        stretch=1.0,
+        norm=(weight, {j: weight * branch.agents for j, branch in tree.behind.items()}),
+        by_good=True,
+        limit=1.0,
+        amplification=math.inf,
+        distance=math.inf,
+        sensitivity=math.inf,
+        largest=1.0 / n,
+    )
+    kind = AnchoredPublicContract if public else _LimitedSummary if rules.get("at_most") else AnchoredContract
+    contract = kind(place, utility, terms, _share(rules, n))
+    contract.penalty = scales.penalty
+    return Seat(rules, scales, contract, n, tree.diameter, partial(sum_by_tree, tree))
