@@ -1,4 +1,4 @@
-"""Repeated play with snapshots of the set-up, and stall detection where no contraction is proved."""
+"""Repeated play with snapshots of the set-up and stall detection."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from vicinal.mechanisms.game._stalls import mark_stalled, sufficient_rounds
 from vicinal.node.consensus.extremes import maximum
 from vicinal.node.protocol import together
 
@@ -25,6 +26,7 @@ def supervise(
     stopping: Callable[[Any], Protocol],
     rules: Mapping[str, Any],
     size: tuple[int, int],
+    bound: float,
     setup: tuple[Any, ...],
     resume: Any,
 ) -> Generator[Say, Heard, PlayResult]:
@@ -38,6 +40,7 @@ def supervise(
         stopping: makes the stopping rule from a snapshot.
         rules: the public rules.
         size: the number of agents and the diameter.
+        bound: the contraction bound. Below 1 it limits the rounds; see ``sufficient_rounds``.
         setup: the result of the set-up. Snapshots are this tuple with one more element.
         resume: the last element of a snapshot, or None.
     """
@@ -46,7 +49,8 @@ def supervise(
     peak, previous = 0.0, math.inf
     if window and resume is not None:
         resume, peak, previous = resume
-    running = together(partial(play, rules["stopping"].get("max_rounds")), stopping, resume)
+    limit = sufficient_rounds(rules, bound, diameter)
+    running = together(partial(play, limit or rules["stopping"].get("max_rounds")), stopping, resume)
     say = next(running)
     played: PlayResult
     while True:
@@ -57,7 +61,7 @@ def supervise(
             say = running.send(heard)
         except StopIteration as stop:
             played = stop.value
-            return played
+            return mark_stalled(played, limit)
         if not window:
             continue
         state = say.snapshot[0]

@@ -121,6 +121,7 @@ def allocate(
         lambda resume: counters(table.routes.diameter, resume),
         rules,
         (len(table.routes.agents), table.routes.diameter),
+        table.certificate.bound,
         table.pack(),
         inner,
     )

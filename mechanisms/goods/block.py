@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, cast
 
 import numpy as np
 
+from vicinal.mechanisms.game._stalls import mark_stalled, sufficient_rounds
 from vicinal.mechanisms.game.block import BlockSetup, bytes_of, play_together
 from vicinal.mechanisms.goods._search.protocol import reply_bytes, search_price
 from vicinal.mechanisms.goods.agent import game_of, prepare, utility_of
@@ -59,20 +60,22 @@ def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
     if searches:
         return (yield from one_by_one(searches, {i: parts[i].hears for i in members}))
     games = [game_of(parts[i], utilities[i], tables[i]) for i in members]
+    rules, first = parts[members[0]].rules, tables[members[0]]
+    limit = sufficient_rounds(rules, first.certificate.bound, first.routes.diameter)
     setting = BlockSetup(
         members,
         "play+counters",
         games[0].rest,
         games[0].facts,
         measured=frozenset(members),
-        max_rounds=parts[members[0]].contract["stopping"].get("max_rounds"),
+        max_rounds=limit or rules["stopping"].get("max_rounds"),
     )
     routes = [tables[i].routes for i in members]
     contracts = [cast("Proxies", game.contract) for game in games]
     crowd = _Tables(members, [parts[i].hears for i in members], routes, contracts, utilities)
     counters = Counters(Edges({i: parts[i].hears for i in members}), routes[0].diameter)
     played = yield from play_together(setting, crowd, counters)
-    return {i: tables[i].result(played[i]) for i in members}
+    return {i: tables[i].result(mark_stalled(played[i], limit)) for i in members}
 
 
 class _Tables:

@@ -8,6 +8,7 @@ import math
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from vicinal.mechanisms.game._stalls import AsynchronousStalls
 from vicinal.mechanisms.game.play import DIVERGED, ROUNDING, LocalGame, PlayResult, measurements
 from vicinal.mechanisms.goods.agent import GoodsSetup, game_of, prepare, utility_of
 from vicinal.node.consensus.counters import counters
@@ -48,13 +49,19 @@ def allocate_freely(part: AgentConfig, resume: Any = None) -> Protocol:
     utility = utility_of(part)
 
     limit = rules["stopping"].get("max_rounds")
+    stalls = AsynchronousStalls(rules)
     plan = AsynchronousPlan(
         set_up=partial(prepare, part, utility),
         # The proof in ``free_play`` needs counters for D + 1 hops.
-        rule=lambda table, state: counters(table.routes.diameter + 1, state),
+        rule=lambda table, state: stalls.watch_rule(
+            partial(counters, table.routes.diameter + 1),
+            table.certificate.bound,
+            table.routes.diameter,
+            state,
+        ),
         fold=throughout,
-        work=lambda table, state: free_play(
-            game_of(part, utility, table), len(part.in_neighbours), limit, state
+        work=lambda table, state: stalls.watch_play(
+            free_play(game_of(part, utility, table), len(part.in_neighbours), limit, state)
         ),
         result=lambda table, played, stopped, ticks: table.result(played, stopped),
         pack=GoodsSetup.pack,

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.interface import learning
+from vicinal.mechanisms.game._stalls import AsynchronousStalls
 from vicinal.mechanisms.game._supervision import supervise
 from vicinal.mechanisms.game.outcome import AllocationResult, rows_of, scale_of
 from vicinal.mechanisms.game.play import ConvergenceTest, LocalGame, PlayResult, repeated_play
@@ -164,6 +165,7 @@ def scalable(
         lambda resume: tree_counters(tree.parent, tree.children, tree.depth, resume),
         rules,
         (tree.agents, tree.diameter),
+        agreed.bound(tree.diameter),
         ground.pack(),
         inner,
     )
@@ -197,17 +199,22 @@ def scalable_freely(part: AgentConfig, resume: Any = None) -> Protocol:
         # Beliefs averaged over ticks would depend on the agents' tick rates.
         raise ValueError(f"learning dynamics {rules['learning']!r}: free mode supports only 'cournot'")
     utility = utility_of(part)
+    stalls = AsynchronousStalls(rules)
 
     def work(ground: SummarySetup, state: Any) -> Protocol:
         agreed = agree(ground.tree, utility, rules)
         accuracy = rules["stopping"]["tolerance"] * scale_of(ground._completed(rules), ground.tree.agents)
         rest = ConvergenceTest(accuracy / agreed.sensitivity / (agreed.distance + 0.5))
         game = game_of(ground, utility, agreed, rules, rest)
-        return free_play(game, len(part.in_neighbours), rules["stopping"].get("max_rounds"), state)
+        return stalls.watch_play(
+            free_play(game, len(part.in_neighbours), rules["stopping"].get("max_rounds"), state)
+        )
 
     def rule(ground: SummarySetup, state: Any) -> Protocol:
         tree = ground.tree
-        return tree_counters(tree.parent, tree.children, tree.depth + 2, state)
+        counters = partial(tree_counters, tree.parent, tree.children, tree.depth + 2)
+        bound = agree(tree, utility, rules).bound(tree.diameter)
+        return stalls.watch_rule(counters, bound, tree.diameter, state)
 
     plan = AsynchronousPlan(
         set_up=partial(prepare, part, utility),

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from vicinal.mechanisms.game._stalls import mark_stalled, sufficient_rounds
 from vicinal.mechanisms.game.block import BlockSetup, bytes_of, play_together
 from vicinal.mechanisms.goods._search.protocol import reply_bytes, search_price
 from vicinal.mechanisms.goods.agent import utility_of
@@ -68,13 +69,14 @@ def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
         raise
     terms = list(agreed.values())
     rest = rest_of(terms[0], rules, tree.agents)
+    limit = sufficient_rounds(rules, terms[0].bound(tree.diameter), tree.diameter)
     setting = BlockSetup(
         members,
         "play+tree-counters",
         rest,
         facts_of(terms[0], tree, rest),
         measured=frozenset(i for i in members if parts[i].record_every),
-        max_rounds=rules["stopping"].get("max_rounds"),
+        max_rounds=limit or rules["stopping"].get("max_rounds"),
     )
     kind, share = contract_of(rules, tree.agents)
     rows = Rows(members, [ground[i].place for i in members], terms)
@@ -83,7 +85,7 @@ def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
         contracts.penalty = scales.penalty
     crowd = _Summaries(rows, contracts)
     played = yield from play_together(setting, crowd, TreeCounters({i: ground[i].tree for i in members}))
-    return {i: ground[i].result(agreed[i], played[i]) for i in members}
+    return {i: ground[i].result(agreed[i], mark_stalled(played[i], limit)) for i in members}
 
 
 class _Summaries:

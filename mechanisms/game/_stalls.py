@@ -1,0 +1,86 @@
+"""Stall detection from a proved contraction bound, and stall detection in asynchronous mode."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from vicinal.node.consensus._progress import ProgressMonitor
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.mechanisms.game.play import PlayResult
+    from vicinal.node.protocol import Factory, Protocol
+
+# Agents give up once exact arithmetic would have reduced the initial error by this factor. It is eight orders
+# of magnitude below double precision, so any remaining residual is rounding.
+_REDUCTION = 1e-24
+_FEWEST_ROUNDS = 1000
+_REASON = "rounding errors keep the residual above its threshold; raise stopping.tolerance"
+
+
+def sufficient_rounds(rules: Mapping[str, Any], bound: float, diameter: int) -> int | None:
+    """Return a number of rounds after which only rounding can prevent convergence.
+
+    All agents compute the same number. It is None if the user set a limit or no geometric rate is proved.
+    """
+    if rules["stopping"].get("max_rounds") is not None or not bound < 1.0:
+        return None
+    # On a tree, the norm for a factor of 1/2 differs from the residual's by up to 2^D. The 10 D extra rounds
+    # cover that difference and the stopping rule.
+    gap = 1.0 - max(bound, 0.5)
+    rounds = max(_FEWEST_ROUNDS, math.ceil(-math.log(_REDUCTION) / gap) + 10 * diameter)
+    match rules["learning"]:
+        case "cournot":
+            return rounds
+        case "exponential":
+            return 4 * rounds
+        case {"dynamics": "k-period", "k": int(window)}:
+            return window * rounds
+    return None
+
+
+def mark_stalled(played: PlayResult, limit: int | None) -> PlayResult:
+    """Mark the result as stalled if play ended at the limit from ``sufficient_rounds``."""
+    return replace(played, satisfied=False, stalled=_REASON) if played.rounds == limit else played
+
+
+class AsynchronousStalls:
+    """Wrappers that end stalled asynchronous play in the same round of the stopping rule at all agents.
+
+    A proved contraction makes at least one step per round of the stopping rule, so ``sufficient_rounds``
+    applies. Without a proof, a ``ProgressMonitor`` follows the demands.
+    """
+
+    def __init__(self, rules: Mapping[str, Any]) -> None:
+        self._rules = rules
+        self._monitor = ProgressMonitor(enabled=bool(rules.get("detect_stall")))
+        self._reason: str | None = None
+
+    def watch_rule(self, counters: Factory, bound: float, diameter: int, resume: Any) -> Protocol:
+        """Extend stop counters so that they also decide to stop on a stall."""
+        if not bound < 1.0:
+            return self._monitor.watch(counters, diameter, resume)
+        return self._limit(counters(resume), sufficient_rounds(self._rules, bound, diameter))
+
+    def watch_play(self, play: Protocol) -> Protocol:
+        """Run ``play`` and add the reason for a stall to its result."""
+        say = next(play)
+        while True:
+            self._monitor.position = tuple(say.body[0].tolist())
+            heard = yield say
+            try:
+                say = play.send(heard)
+            except StopIteration as stop:
+                reason = self._reason or self._monitor.progress.stalled
+                return replace(stop.value, satisfied=False, stalled=reason) if reason else stop.value
+
+    def _limit(self, counters: Protocol, limit: int | None) -> Protocol:
+        say = next(counters)
+        while True:
+            _, _, round_ = say.snapshot
+            if limit is not None and round_ >= limit and say.report is None:
+                say.report, self._reason = True, _REASON
+            say = counters.send((yield say))
