@@ -1,4 +1,4 @@
-"""Shares of private goods with a floor and a ceiling, and negative ones that nobody asked for."""
+"""Tests of floors and ceilings on private goods, and of the notice about negative shares."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from vicinal.runner.errors import UserError
 from vicinal.topologies import load_scenario
 
 AGENTS = ("a0", "a1", "a2", "a3")
-# a0 wants little: without a floor it gives five units that it does not have.
+# Agent a0 values the good little, so without a floor its optimal share is -5.
 GRAPH = "topology={nodes=['a0', 'a1', 'a2', 'a3'], edges=[['a0', 'a1'], ['a1', 'a2'], ['a2', 'a3']]}"
 UTILITIES = ", ".join(f"a{k}={{theta=-0.5, sigma={sigma}}}" for k, sigma in enumerate((2, 10, 10, 10)))
 FOUR = (GRAPH, f"utilities={{family='quadratic', agents={{{UTILITIES}}}}}", "record.every=0")
@@ -125,7 +125,7 @@ def test_bounds_that_nobody_can_keep_are_refused(bounds, words):
 def test_bounds_are_refused_where_nothing_is_proved():
     with pytest.raises(ScenarioError, match=r'learning\.dynamics: got "fictitious" .*; expected "cournot"'):
         load_scenario("ring-12", [*four(", floor=0.0"), "learning.dynamics=fictitious"])
-    # Everybody is at a bound: prices are not determined, and play may go on for ever.
+    # With every agent at a bound, the price is not unique and best response may never converge.
     everybody = ", floor=0.0, floors={a0=-5.0}, ceilings={a1=3.0, a2=3.0, a3=3.0}"
     with pytest.raises(UserError, match="every share of good 0 is at its floor or ceiling"):
         run(

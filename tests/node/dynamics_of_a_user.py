@@ -1,4 +1,4 @@
-"""Learning dynamics as a user might bring them along, right ones and wrong ones."""
+"""Valid and invalid examples of user-defined learning dynamics."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import numpy as np
 
 
 class Halfway:
-    """Respond to the mean of the last two messages: k-period with k = 2, written anew."""
+    """An independent implementation of k-period dynamics with k = 2: the mean of the last two messages."""
 
     def __init__(self):
         self.before, self.now = {}, {}
@@ -26,7 +26,7 @@ class Halfway:
 
 
 class Forgetful:
-    """Lacks ``restore`` and ``spread``."""
+    """Invalid dynamics that lack ``restore`` and ``spread``."""
 
     def update(self, said):
         return said
@@ -36,7 +36,7 @@ class Forgetful:
 
 
 class Demanding:
-    """Cannot be made without an argument."""
+    """Invalid dynamics whose constructor requires an argument."""
 
     def __init__(self, patience):
         self.patience = patience

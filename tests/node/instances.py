@@ -1,7 +1,6 @@
-"""Seeded instances, and the model of spec 04 section 0 written down a second time, from networkx distances.
+"""Seeded graphs and utilities for tests, with routes and optima computed independently of vicinal.
 
-Nothing here uses the code under test but its plain data types (``AgentConfig``, ``Routes``) and the generators it
-is given to step.
+From the code under test, this module uses only plain data types such as ``AgentConfig`` and ``Routes``.
 """
 
 from __future__ import annotations
@@ -21,7 +20,7 @@ ETA = 25.0
 
 
 def named(graph: nx.Graph) -> nx.DiGraph:
-    """The graph with two-digit string ids, edge i -> j meaning "i listens to j"; undirected: both ways."""
+    """Convert a graph to a digraph with ids n00, n01, ..., where i -> j means that i listens to j."""
     nodes = sorted(graph)
     names = {node: f"n{index:02d}" for index, node in enumerate(nodes)}
     result = nx.DiGraph()
@@ -31,12 +30,12 @@ def named(graph: nx.Graph) -> nx.DiGraph:
 
 
 def both_ways(edges: list[tuple[str, str]]) -> list[tuple[str, str]]:
-    """The undirected graph with these edges, as a list of directed ones."""
+    """Return these edges together with their reverses."""
     return [*edges, *((b, a) for a, b in edges)]
 
 
 def tree(n: int) -> nx.DiGraph:
-    """The full binary tree, filled up from the left."""
+    """Return the full binary tree with n nodes, filled from the left."""
     return named(nx.full_rary_tree(2, n))
 
 
@@ -45,21 +44,21 @@ def ring(n: int) -> nx.DiGraph:
 
 
 def erdos_renyi(n: int, p: float, seed: int) -> nx.DiGraph:
-    """The first connected one from this seed on."""
+    """Return a connected Erdős–Rényi graph, trying further seeds if necessary."""
     while not nx.is_connected(graph := nx.gnp_random_graph(n, p, seed=seed)):
         seed += 1000
     return named(graph)
 
 
 def one_way_ring(n: int, chords: tuple[tuple[int, int], ...] = ()) -> nx.DiGraph:
-    """Everybody listens to the next one only, and some to one more: strongly connected, g_i > 1."""
+    """Return a directed ring with optional chords, on which an agent's echo takes more than one hop."""
     graph = nx.DiGraph([(i, (i + 1) % n) for i in range(n)])
     graph.add_edges_from(chords)
     return named(graph)
 
 
 def random_graph(n: int, seed: int, directed: bool) -> nx.DiGraph:
-    """A random tree (undirected) or a random one-way cycle (directed) plus random further edges."""
+    """Return a random tree (undirected) or cycle (directed) with random extra edges."""
     rng = np.random.default_rng([n, seed, directed])
     order = [int(i) for i in rng.permutation(n)]
     graph: nx.Graph = nx.DiGraph() if directed else nx.Graph()
@@ -90,7 +89,7 @@ def hears(graph: nx.DiGraph) -> dict[str, tuple[str, ...]]:
 
 
 def routes(graph: nx.DiGraph) -> dict[str, Routes]:
-    """Section 0: d(i,r), n(i,r) with smallest id first, n(i,i) minimising d(j,i), g_i = d(n(i,i), i)."""
+    """Compute every agent's routes with networkx, by the definitions in docs/mechanism.md."""
     d = dict(nx.all_pairs_shortest_path_length(graph))
     agents = tuple(sorted(graph))
     result = {}
@@ -112,7 +111,7 @@ def routes(graph: nx.DiGraph) -> dict[str, Routes]:
 
 @dataclass(frozen=True)
 class Quadratics:
-    """v_i(x) = sum_k theta x_k^2 + sigma x_k for all agents; arrays of shape (N, K), agents ascending."""
+    """The utilities sum_k theta x_k^2 + sigma x_k of all agents, as (N, K) arrays in order of ids."""
 
     agents: tuple[str, ...]
     theta: np.ndarray
@@ -123,7 +122,7 @@ class Quadratics:
         return {"family": "quadratic", "theta": self.theta[i].tolist(), "sigma": self.sigma[i].tolist()}
 
     def optimum(self, capacities: list[float]) -> tuple[np.ndarray, np.ndarray]:
-        """(x*, lambda*) from the linear KKT system, by good: 2 theta_i x_i + sigma_i = lambda, sum x = c."""
+        """Return (x*, lambda*) by solving 2 theta_i x_i + sigma_i = lambda, sum x = c for each good."""
         n, goods = self.theta.shape
         x, multiplier = np.empty((n, goods)), np.empty(goods)
         for k in range(goods):
@@ -135,14 +134,14 @@ class Quadratics:
         return x, multiplier
 
     def public_optimum(self) -> tuple[np.ndarray, np.ndarray]:
-        """(x*, mu*) with sum over agents of 2 theta_i x + sigma_i = 0, mu_i = 2 theta_i x + sigma_i."""
+        """Return the optimal public level x* and the marginal values mu_i = 2 theta_i x* + sigma_i."""
         x = -self.sigma.sum(axis=0) / (2 * self.theta.sum(axis=0))
         return x, 2 * self.theta * x + self.sigma
 
 
 @dataclass(frozen=True)
 class Forms:
-    """v_i(x) = x'H_i x/2 + sigma_i'x, not separable; hessian of shape (N, K, K), sigma (N, K)."""
+    """The non-separable utilities x'H_i x/2 + sigma_i'x, with shapes (N, K, K) and (N, K)."""
 
     agents: tuple[str, ...]
     hessian: np.ndarray
@@ -157,7 +156,7 @@ class Forms:
         }
 
     def optimum(self, capacities: list[float]) -> tuple[np.ndarray, np.ndarray]:
-        """(x*, lambda*) from the linear KKT system: H_i x_i + sigma_i = lambda, sum x = c."""
+        """Return (x*, lambda*) by solving the KKT system H_i x_i + sigma_i = lambda, sum x = c."""
         n, goods = self.sigma.shape
         system = np.zeros(((n + 1) * goods, (n + 1) * goods))
         for i in range(n):
@@ -169,13 +168,13 @@ class Forms:
         return solution[: n * goods].reshape(n, goods), solution[n * goods :]
 
     def public_optimum(self) -> tuple[np.ndarray, np.ndarray]:
-        """(x*, mu*) with sum over agents of H_i x + sigma_i = 0, mu_i = H_i x + sigma_i."""
+        """Return the optimal public level x* and the marginal values mu_i = H_i x* + sigma_i."""
         x = np.linalg.solve(self.hessian.sum(axis=0), -self.sigma.sum(axis=0))
         return x, self.hessian @ x + self.sigma
 
 
 def forms(graph: nx.DiGraph, seed: int, goods: int, lowest: float, highest: float) -> Forms:
-    """Random eigenvectors; eigenvalues of -Hess v uniform in [lowest, highest], both ends taken by all."""
+    """Sample quadratic forms with random eigenvectors. Every agent's curvatures span [lowest, highest]."""
     rng = np.random.default_rng([seed, goods, 7])
     agents = tuple(sorted(graph))
     hessians = []
@@ -188,7 +187,7 @@ def forms(graph: nx.DiGraph, seed: int, goods: int, lowest: float, highest: floa
 
 
 def thesis(graph: nx.DiGraph, seed: int, goods: int = 1, eta: float = ETA) -> Quadratics:
-    """The family of thesis section 5.2."""
+    """Sample quadratic utilities as in thesis section 5.2."""
     rng = np.random.default_rng(seed)
     agents = tuple(sorted(graph))
     shape = (len(agents), goods)
@@ -215,7 +214,9 @@ def parts(
 
 @dataclass
 class Transcript:
-    """What a hand-stepped run left: results, rounds in which agents left (from 1), and all that was said."""
+    """The log of ``step``: each agent's result or error, last round (from 1), and messages sent and
+    received.
+    """
 
     results: dict[str, Any] = field(default_factory=dict)
     left: dict[str, int] = field(default_factory=dict)
@@ -225,7 +226,7 @@ class Transcript:
 
 
 def copied(value: Any) -> Any:
-    """A deep copy, sooner: most of what is said cannot change."""
+    """Return a deep copy. This is faster than ``copy.deepcopy`` because most values are immutable."""
     if type(value) in (str, int, float, bool, type(None)):
         return value
     if type(value) is tuple:
@@ -240,7 +241,7 @@ def copied(value: Any) -> Any:
 def step(
     protocols: dict[str, Any], listens: dict[str, tuple[str, ...]], order: list[str], rounds: int = 10_000
 ) -> Transcript:
-    """Drive protocols by hand, in the given order of agents; what is said is copied when it is said."""
+    """Step protocols in the given order of agents, logging a copy of each message as it is sent."""
     log = Transcript(said={i: [] for i in order}, heard={i: [] for i in order})
     now = {i: next(protocols[i]) for i in order}
     for k in range(1, rounds + 1):

@@ -1,4 +1,4 @@
-"""Spec 04 sections 1 and 2, formula by formula: plain loops over agents, any number type.
+"""Reference formulas for private and public goods, as plain loops that work with any number type.
 
 With ``fractions.Fraction`` the utility u_i(m) is exact, so that its differences are exact derivatives (u_i is
 a polynomial of degree two in the own message when v_i is).
@@ -23,14 +23,14 @@ Profile = dict[str, "Message"]
 
 @dataclass
 class Message:
-    """y_i in R^K and q_i: agent -> R^K."""
+    """One agent's message: its demand y and its proxy q of each agent's demand, K numbers each."""
 
     y: list[Any]
     q: dict[str, list[Any]]
 
     @classmethod
     def read(cls, array: np.ndarray, agents: tuple[str, ...], number: type = float) -> Message:
-        """From the layout of the code: row 0 is y, row 1 + r is q^r."""
+        """Convert from vicinal's array layout, in which row 0 is y and row 1 + r is q^r."""
         return cls(
             [number(float(v)) for v in array[0]],
             {r: [number(float(v)) for v in array[1 + k]] for k, r in enumerate(agents)},
@@ -41,9 +41,9 @@ class Message:
 
 
 class Proxied:
-    """What both contracts share, at the whole network, from the graph and the utilities.
+    """Base class of the reference contracts for a whole network.
 
-    ``printed``: with the exponents as the thesis prints them, that is 1 instead of g_i (erratum E1).
+    With ``printed``, the exponent is 1 instead of g_i, as misprinted in the thesis (erratum E1).
     """
 
     def __init__(
@@ -122,14 +122,14 @@ class Proxied:
         return self.value(i, self.allocation(i, m)) - self.tax(i, m)
 
     def utility_of(self, i: str, own: np.ndarray, m: Profile) -> Any:
-        """u_i when i says ``own`` (in the code's layout) and the others say what is in m."""
+        """Return agent i's payoff if it sends the array ``own`` and the others send their messages in m."""
         return self.utility(i, {**m, i: Message.read(own, self.agents, self.number)})
 
     def read(self, messages: dict[str, np.ndarray]) -> Profile:
         return {i: Message.read(messages[i], self.agents, self.number) for i in self.agents}
 
     def spread(self, y: np.ndarray) -> dict[str, np.ndarray]:
-        """The messages with these demands whose proxies are faithful; in the code's layout."""
+        """Return message arrays with these demands and accurate proxies."""
         xi = float(self.xi)
         result = {}
         for k, i in enumerate(self.agents):
@@ -139,7 +139,7 @@ class Proxied:
 
 
 class Literal(Proxied):
-    """Private goods."""
+    """The reference contract for private goods."""
 
     def __init__(
         self,
@@ -168,13 +168,13 @@ class Literal(Proxied):
         return bought + self.squares(i, m)
 
     def nash(self, x: np.ndarray, multiplier: np.ndarray) -> dict[str, np.ndarray]:
-        """The equilibrium of the spec in closed form [E4], from x* and lambda*; in the code's layout."""
+        """Return the equilibrium message arrays in closed form from x* and lambda* (erratum E4)."""
         count, c = len(self.agents), np.array([float(v) for v in self.c])
         return self.spread((count - 1) / count * (x - c / count) + float(self.delta) * multiplier / count)
 
 
 class LiteralPublic(Proxied):
-    """Public goods."""
+    """The reference contract for a public good."""
 
     def allocation(self, i: str, m: Profile) -> list[Any]:
         s = self.others(i, m)
@@ -191,7 +191,7 @@ class LiteralPublic(Proxied):
         return paid + self.squares(i, m) + self.delta / 2 * fifth
 
     def nash(self, x: np.ndarray, prices: np.ndarray) -> dict[str, np.ndarray]:
-        """The equilibrium of the spec in closed form, from x* and mu*; in the code's layout."""
+        """Return the equilibrium message arrays in closed form from x* and mu*."""
         return self.spread(x + prices / (float(self.delta) * len(self.agents)))
 
 

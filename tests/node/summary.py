@@ -1,4 +1,4 @@
-"""The summary mechanism of spec 04, section 3, written down a second time, formula by formula.
+"""Reference formulas for the summary mechanism (docs/summary.md).
 
 Nothing here uses the code under test; the tree is networkx's, messages are dictionaries. ``Literal.array``
 and ``Literal.message`` translate to and from the layout of the code.
@@ -15,7 +15,7 @@ import numpy as np
 
 @dataclass
 class Message:
-    """y_i, n_i^j by neighbour, q_i^j by carried neighbour; arrays of shape (K,)."""
+    """One agent's message: its demand y, and sums n and echoes q by neighbour, each of shape (K,)."""
 
     y: np.ndarray
     n: dict[str, np.ndarray] = field(default_factory=dict)
@@ -23,7 +23,7 @@ class Message:
 
 
 def spanning_tree(graph: nx.DiGraph) -> nx.Graph:
-    """Breadth-first from the smallest id; of several possible parents the smallest id."""
+    """Return the breadth-first tree from the smallest id. Ties between parents go to the smallest id."""
     root = min(graph)
     hops = nx.single_source_shortest_path_length(graph, root)
     tree: nx.Graph = nx.Graph()
@@ -35,7 +35,7 @@ def spanning_tree(graph: nx.DiGraph) -> nx.Graph:
 
 
 class Literal:
-    """The whole network under one variant: "plain", "weighted", "anchored" or "public".
+    """The reference contract of a whole network, in the variant "plain", "weighted", "anchored" or "public".
 
     Args:
         tree: undirected.
@@ -57,7 +57,7 @@ class Literal:
         self.carried = {i: [k for k in self.neighbours[i] if self.phi[k] == i] for i in self.agents}
 
     def behind(self, i, j):
-        """All agents that i reaches through its neighbour j."""
+        """Return the agents that i reaches through its neighbour j."""
         found, ahead = [], [(i, j)]
         while ahead:
             back, at = ahead.pop()
@@ -113,7 +113,7 @@ class Literal:
     # -- equilibrium and layout ----------------------------------------------------------------------------
 
     def nash(self, x, prices):
-        """The equilibrium in closed form, from the optimum: agent -> x_i*, agent -> price."""
+        """Return the equilibrium messages in closed form from each agent's optimal share and price."""
         n = self.count
         if self.variant == "public":
             y = {i: self.w[i] * x[i] + prices[i] / self.delta for i in self.agents}
@@ -131,7 +131,7 @@ class Literal:
         }
 
     def array(self, i, message):
-        """In the layout of the code: y, n by neighbour, q by carried neighbour."""
+        """Convert a message to vicinal's array layout: the demand, then the sums, then the echoes."""
         rows = [message.n[j] for j in self.neighbours[i]] + [message.q[j] for j in self.carried[i]]
         return np.array([message.y, *rows])
 
@@ -149,7 +149,7 @@ class Literal:
     # -- the norm ------------------------------------------------------------------------------------------
 
     def norm_weights(self, i, kappa):
-        """Of y_i, of n_i^j by neighbour, of q_i^j by carried neighbour, for weights of K = 1 goods."""
+        """Return the norm weights of agent i's demand, sums and echoes, for a single good."""
         w = {r: 1.0 if self.variant == "plain" else float(self.w[r][0]) for r in self.agents}
         d = nx.single_source_shortest_path_length(self.tree, i)
         return (

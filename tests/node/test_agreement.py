@@ -1,4 +1,4 @@
-"""What agents agree on before play: the same bits at all, the norm, and what happens without a guarantee."""
+"""Tests of the agreement on contract parameters: identical values, choice of norm, and unproved settings."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ def test_everybody_agrees_on_the_true_bound_of_a_public_good(name, mode):
         float(literal_row(route, Fraction(first.xi), Fraction(first.delta), own[i]))
         for i, route in routes(graph).items()
     ]
-    # What it certifies is true of the utilities there are.
+    # The certified bound must hold for the actual utilities.
     assert max(first.xi, *rows) <= first.bound * (1 + 1e-12)
     if mode == "tuned":
         assert first.delta == public_contraction.tuned_delta(n, float(max(own.values())))
@@ -78,7 +78,7 @@ def test_what_they_agree_on_can_be_foreseen_bit_for_bit(mechanism, mode, goods):
     delta = 0.55 * len(graph) * ETA if mechanism == "private-goods" else 0.6 * ETA / len(graph)
     rules = rules_of(mechanism, mode, **({"xi": 0.99999, "delta": delta} if mode == "explicit" else {}))
     got = certificates(graph, rules, utilities)
-    # repr of a double is exact.
+    # Comparing reprs compares the floats bit for bit.
     assert {repr(certificate) for certificate in got.values()} == {repr(seen(graph, rules, utilities))}
 
 
@@ -130,7 +130,7 @@ def test_with_unguaranteed_the_same_agents_play_and_know_that_nothing_is_proved(
     assert not first.guaranteed
     assert first.bound >= 1
     assert first.norm == BLOCK_NORM
-    # xi is what it would be if goods did not meet.
+    # xi is chosen as if the utilities were separable.
     network = routes(graph)
     spans = {i: private_contraction.curvature_range(utilities[i].curvature) for i in network}
     eps = min(private_contraction.best_eps(network[i], first.delta, *spans[i]) for i in network)
@@ -167,7 +167,7 @@ def test_a_xi_by_which_nothing_can_be_decoded_is_refused(xi):
 
 
 def test_no_eta_is_too_large_for_the_proof_to_end():
-    """Below eps = 2^-60 xi is 1 in double precision: no guarantee, said by all in the same round."""
+    """At eps = 2^-60, xi rounds to 1, and all agents raise NoGuarantee in the same round."""
     graph = tree(7)
     rules = {"mechanism": "public-goods", "parameters": "proof", "eta": 1e10}
     log = step(agreeing(graph, rules, utilities_of(thesis(graph, 0))), hears(graph), sorted(graph))

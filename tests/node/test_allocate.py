@@ -1,4 +1,6 @@
-"""The whole life of agents in lockstep, against a planner and against a simulation in a few array lines."""
+"""Tests of the complete goods protocol in lockstep, against the optimum and an independent array
+simulation.
+"""
 
 from __future__ import annotations
 
@@ -61,7 +63,7 @@ def allocated(graph, utilities, contract, order=None):
 
 
 class Simulation:
-    """Spec 04 section 1, Cournot from 0: best response of all agents at once, K goods, as array lines."""
+    """An array simulation of Cournot play for K private goods, starting from zero messages."""
 
     def __init__(self, graph, utilities, capacities, xi, delta):
         network = routes(graph)
@@ -82,7 +84,7 @@ class Simulation:
         self.y, self.q = np.zeros((n, len(capacities))), np.zeros((n, n, len(capacities)))
 
     def read(self):
-        """What is said of whom, S_i and Z_i^i from the messages as they are."""
+        """Return the received proxies, the decoded sums S_i and the decoded echoes Z_i^i."""
         said = self.q[self.hop, self.itself[None, :]]
         z = said * self.decode[:, :, None]
         own = z[self.itself, self.itself]
@@ -93,7 +95,7 @@ class Simulation:
         return others / (self.n - 1) - self.c / self.n + (price - self.sigma) / (2 * self.theta)
 
     def step(self):
-        """Everybody responds; the largest |beta(m) - m| over all agents."""
+        """Play one round of best responses and return the largest change of any message entry."""
         said, others, own = self.read()
         y = self.demands(others, own)
         q = self.xi * np.where(self.near[:, :, None], self.y[None, :, :], said)
@@ -110,7 +112,7 @@ class Simulation:
         return 1 + self.weight_sum / (self.n - 1)
 
     def rounds_to(self, threshold, limit=40_000):
-        """The first round, counted from 1, in which all say something within the threshold of the last."""
+        """Return the first round, from 1, in which no message changed by more than the threshold."""
         for k in range(2, limit):
             if self.step() <= threshold:
                 return k
@@ -118,7 +120,7 @@ class Simulation:
 
 
 class PublicSimulation(Simulation):
-    """Spec 04 section 2: (grad v_i(x_i) - p_i)/N + delta xi^2 (Z_i^i - y_i) = 0, solved for y_i."""
+    """The simulation for a public good: y_i solves (grad v_i(x_i) - p_i)/N + delta xi^2 (Z_i^i - y_i) = 0."""
 
     def demands(self, others, own):
         n, anchor = self.n, self.delta * self.xi**2
@@ -136,7 +138,7 @@ class PublicSimulation(Simulation):
 
 
 def optimum(utilities, contract):
-    """x_i* of all agents, shape (N, K)."""
+    """Return the optimal allocation of all agents, shape (N, K)."""
     if contract["mechanism"] == "private-goods":
         return utilities.optimum(list(contract["capacities"]))[0]
     x, prices = utilities.public_optimum()
@@ -151,7 +153,7 @@ def largest_error(results, utilities, contract):
 
 
 def check(graph, utilities, contract):
-    """Accuracy, agreement, stopping: all that a run promises."""
+    """Run the agents and assert the accuracy, their agreement on parameters, and the stop round."""
     stopping, private = contract["stopping"], contract["mechanism"] == "private-goods"
     n = len(graph)
     got = allocated(graph, utilities, contract)
@@ -172,13 +174,13 @@ def check(graph, utilities, contract):
         one.parameters["delta"],
     )
     assert one.diameter == simulation.diameter
-    # Threshold: a residual r anywhere means a message within r / (1 - bound), and an allocation is y less the
-    # mean of the decoded others, or the mean of all.
+    # A residual r implies a message error of at most r / (1 - bound). The allocation rule multiplies that
+    # error by at most the amplification.
     threshold = stopping["tolerance"] * scale * (1 - one.bound) / simulation.amplification()
     assert max(r.residual for r in results.values()) <= threshold * (1 + 1e-9)
     first = simulation.rounds_to(threshold)
-    # Counters end 2 D rounds after the first round whose messages all come from satisfied agents. Thresholds
-    # here are at least 1e-10, a thousand times the rounding of a residual, and no instance sits on the edge.
+    # The counters stop 2 D rounds after all agents first converge. An exact comparison is safe: thresholds
+    # are at least 1e-10, a thousand times the rounding error, and no instance is borderline.
     assert one.play_rounds == first + 2 * one.diameter
     x = simulation.allocation()
     for k, i in enumerate(sorted(results)):
@@ -265,14 +267,14 @@ def test_public_prices_and_taxes_are_those_of_the_optimum():
     got = allocated(DIRECTED, utilities, public(tolerance=1e-8)).results
     x, prices = utilities.public_optimum()
     for k, i in enumerate(sorted(DIRECTED)):
-        # grad v = p at rest: the price is within delta N times the accuracy of a demand.
+        # At the equilibrium p = grad v. The price error is at most delta N times the error of a demand.
         assert got[i].price[0] == pytest.approx(float(prices[k, 0]), rel=0, abs=1e-5)
         assert got[i].tax == pytest.approx(float(prices[k, 0] * x[0]), rel=0, abs=1e-4)
     assert abs(math.fsum(r.tax for r in got.values())) <= 1e-5
 
 
 def rounds_of_the_thesis(seed, name, parameters):
-    """Rounds until |m - m~|_2 <= 1e-3 for 31 agents and c = 0, by the independent simulation."""
+    """Count the rounds that the array simulation needs for |m - m~|_2 <= 1e-3, with 31 agents and c = 0."""
     graph = tree(31) if name == "tree" else erdos_renyi(31, 0.3, seed)
     utilities, network = thesis(graph, seed), list(routes(graph).values())
     if parameters == "proof":
@@ -318,9 +320,9 @@ def test_prices_and_taxes_are_those_of_the_optimum():
     got = allocated(SMALL, utilities, rules(tolerance=1e-8, capacities=(10.0,))).results
     x, multiplier = utilities.optimum([10.0])
     for k, i in enumerate(sorted(SMALL)):
-        # grad v = p at a best response, so the price is within eta of the allocation's error, 1e-8 * 10/7.
+        # At a best response p = grad v, so the price error is at most eta times the share's, 1e-8 * 10/7.
         assert got[i].price[0] == pytest.approx(float(multiplier[0]), rel=0, abs=1e-6)
-        # t = p (x - c/N) + squares of residuals.
+        # The tax is p (x - c/N) plus squared residuals, which are negligible.
         tax = float(multiplier[0] * (x[k, 0] - 10.0 / 7))
         assert got[i].tax == pytest.approx(tax, rel=0, abs=1e-5)
     assert abs(math.fsum(r.tax for r in got.values())) <= 1e-5
@@ -347,7 +349,7 @@ def test_order_of_stepping_changes_no_bit(graph):
         order = [agents[k] for k in np.random.default_rng(seed).permutation(len(agents))]
         other = allocated(graph, utilities, contract, order)
         assert other.rounds == one.rounds
-        # repr of a double is exact, and unlike == it tells 0.0 from -0.0.
+        # Comparing reprs is bit-exact. Unlike ==, it distinguishes 0.0 from -0.0.
         assert {i: repr(r) for i, r in other.results.items()} == {i: repr(r) for i, r in one.results.items()}
     all_parts = parts(graph, utilities, contract)
     by_hand = step({i: allocate(all_parts[i]) for i in agents}, hears(graph), agents[::-1], rounds=5000)
@@ -356,7 +358,7 @@ def test_order_of_stepping_changes_no_bit(graph):
 
 
 def test_relabelling_the_agents_changes_nothing_but_the_labels():
-    """On an odd ring no two routes tie, so ids can matter by rounding only."""
+    """An odd ring has no ties between routes, so ids affect only rounding."""
     graph = ring(5)
     utilities = thesis(graph, 1)
     one = allocated(graph, utilities, rules()).results
@@ -383,7 +385,7 @@ def test_max_rounds_ends_play_unsatisfied_everywhere():
 
 
 def test_messages_of_play_have_the_size_of_the_spec():
-    """(N+1) K numbers per round and agent (section 1), never more whatever the round."""
+    """Every message of play has exactly (N+1) K numbers."""
     graph, goods = ring(5), 2
     all_parts = parts(graph, thesis(graph, 1, goods), rules(capacities=(5.0, 6.0)))
     log = step({i: allocate(all_parts[i]) for i in graph}, hears(graph), sorted(graph), rounds=5000)
@@ -400,7 +402,7 @@ def arrays_in(body):
 
 
 def test_utilities_are_not_in_any_message():
-    """Neither sigma nor theta of anybody is said, in any round, as such."""
+    """No message contains the value of any agent's sigma or theta."""
     graph = ring(5)
     utilities = thesis(graph, 1)
     private = {float(v) for v in np.concatenate([utilities.theta.ravel(), utilities.sigma.ravel()])}
@@ -439,7 +441,7 @@ def test_accepts_is_set_in_every_round_and_accepts_what_is_said():
             except StopIteration:
                 continue
         now = later
-    assert len(kinds) >= 3  # the survey, the agreement and the play at least
+    assert len(kinds) >= 3  # at least discovery, agreement and play
 
 
 # Bad values ---------------------------------------------------------------------------------------------

@@ -1,4 +1,4 @@
-"""Many agents as one program, or as one party of a network of hosts: the bits of agents one by one."""
+"""Tests that vectorised protocols and host groups give the same bits as agents that run individually."""
 
 from __future__ import annotations
 
@@ -86,7 +86,7 @@ GAMES = {
 
 @pytest.fixture(autouse=True)
 def arrays_of_few(monkeypatch):
-    """Of three hosts with 23 agents and links, one plays them one by one."""
+    """Lower the size limit for vectorising, so that only two of three hosts sharing 23 nodes reach it."""
     monkeypatch.setattr("vicinal.mechanisms.trading.arrays.block.FEWEST", 8)
 
 
@@ -108,7 +108,7 @@ def body_of(say):
 
 
 def heard(says):
-    """What is said and measured in a round, comparable bit for bit."""
+    """Return a round's messages and records in a form that compares bit for bit."""
     return {i: repr((say.kind, body_of(say), say.to, say.record)) for i, say in says.items()}
 
 
@@ -127,7 +127,7 @@ def test_arrays_over_all_agents_say_measure_and_return_the_bits_of_agents_one_by
 
 
 def hosts_of(parts, shares, there=None):
-    """What every host plays, each a party of its agents; hosts that are not ``there`` have left before."""
+    """Return each host's protocol and in-neighbours. Hosts missing from ``there`` have already left."""
     names = [f"host-{k}" for k in range(len(shares))]
     home = {i: name for name, share in zip(names, shares, strict=True) for i in share}
     there = there or names
@@ -149,7 +149,7 @@ def hosts_of(parts, shares, there=None):
 
 
 def said_soundly(round_, says):
-    """Every host accepts what the others say, as its driver would ask it to."""
+    """Assert that every host's validators accept the other hosts' messages."""
     for (host, say), (other, theirs) in permutations(says.items(), 2):
         assert say.accepts(theirs.body, other)
         assert host not in theirs.to or say.accepts_told(theirs.to[host], other)

@@ -1,6 +1,6 @@
-"""Laws of both full-table contracts, against spec 04 sections 1 and 2 written down literally.
+"""Tests of the properties of both full-table contracts against the reference formulas in ``literal``.
 
-What only private goods promise is in a file of its own.
+Properties specific to private goods are in ``test_private_goods_contract``.
 """
 
 from __future__ import annotations
@@ -62,12 +62,12 @@ def test_gradient_of_the_own_utility_vanishes_at_the_best_response(setting):
         reply = setting.respond(i, messages)
         for at in np.ndindex(reply.shape):
             up, down = reply.copy(), reply.copy()
-            # u_i has degree two, so a difference over any step gives the gradient; this one keeps sums exact.
+            # u_i is quadratic, so any step gives the exact gradient. A power of two keeps the sums exact.
             up[at] += 1024.0
             down[at] -= 1024.0
             width = EXACT(up[at]) - EXACT(down[at])
             slope = setting.exact.utility_of(i, up, profile) - setting.exact.utility_of(i, down, profile)
-            # Curvature (at most 25 + 2) times the rounding of numbers of size 1e4, and of the two steps.
+            # The tolerance is the curvature (at most 27) times the rounding of steps and entries near 1e4.
             assert abs(float(slope / width)) <= 1e-9
 
 
@@ -126,7 +126,7 @@ def test_nash_outcome_is_the_optimum_at_its_prices_and_taxes_balance(setting):
     size = max(np.abs(m).max() for m in nash.values())
     for k, outcome in enumerate(got):
         np.testing.assert_allclose(outcome.allocation, x[k], rtol=0, atol=1e-12 * size)
-        # A price of the public good is delta N times a demand.
+        # A public good's price is delta N times a demand, so its tolerance scales with delta.
         np.testing.assert_allclose(outcome.price, p[k], rtol=0, atol=1e-11 * size * max(1.0, setting.delta))
         due = float(p[k] @ (x[k] - np.array(setting.c) / len(got)))
         assert outcome.tax == pytest.approx(due, rel=0, abs=1e-10 * size)
@@ -142,7 +142,7 @@ def test_nobody_gains_by_600_random_deviations_from_the_nash_message(setting):
         steps = np.array(list(deviations(nash[i].shape, 600, seed=k)))
         at_rest = setting.many(i, nash[i][None], nash)[0]
         assert at_rest == pytest.approx(setting.literal.utility(i, profile), rel=1e-12)
-        # The Nash message is rounded, and so is u_i, a sum of terms of the size of v_i and t_i.
+        # Allow for rounding in the Nash message and in the terms v_i and t_i of the payoff.
         slack = 1e-13 * (abs(at_rest) + size**2)
         assert (setting.many(i, nash[i] + steps, nash) < at_rest + slack).all()
 
@@ -177,7 +177,7 @@ def test_outcome_and_best_response_depend_on_neighbours_messages_only(setting):
 
 
 def rest_point(contracts, listens, rounds=6000):
-    """Where repeated best response comes to rest."""
+    """Iterate best responses to a fixed point and return each agent's outcome."""
     messages = {i: contract.opening() for i, contract in contracts.items()}
     for _ in range(rounds):
         views = {i: contracts[i].view({j: messages[j] for j in listens[i]}) for i in contracts}
@@ -191,7 +191,7 @@ def rest_point(contracts, listens, rounds=6000):
 
 @pytest.mark.parametrize(("kind", "off"), [("private", 1e-5), ("public", 1e-3)])
 def test_with_the_printed_exponents_the_outcome_is_not_the_optimum_on_a_directed_graph(kind, off):
-    """(4.16b), (4.26a), (4.26b) divide by xi where the own demand has come back over g_i hops."""
+    """Thesis (4.16b), (4.26a) and (4.26b) divide the echo by xi, although it has travelled g_i hops."""
     setting = Setting(kind, one_way_ring(6, ((0, 2), (3, 0))), 1, True, xi=0.99)
     assert max(route.echo for route in setting.routes.values()) >= 3
     x, _ = setting.optimum()

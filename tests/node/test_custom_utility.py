@@ -1,4 +1,4 @@
-"""A user's class under the wrapper: what is solved, what is noticed, and what the error says."""
+"""Tests of the wrapper for user-defined utilities: gradient inversion, validation and error messages."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def test_lists_of_numbers_reach_the_class_as_arrays_and_the_rest_as_it_is():
     assert utility._user.sigma.dtype == np.float64
     assert (utility._user.low, utility._user.gap) == (0.25, 1)
     rows = [[1.0, 0.5], [-0.5]]
-    with pytest.raises(ValueError, match="inhomogeneous"):  # what the class itself makes of such a list
+    with pytest.raises(ValueError, match="inhomogeneous"):  # the ragged list reaches the class, which raises
         build(spec("Coupled", 2, sigma=[1.0, 2.0], rows=rows))
     assert [bound.tolist() for bound in utility.curvature] == [[0.25, 0.25], [1.25, 1.25]]
 
@@ -103,7 +103,7 @@ def test_a_proposal_saves_evaluations_and_changes_the_answer_by_rounding_only():
     assert answers[0] == pytest.approx(answers[1], rel=1e-12)
 
 
-# -- the curvature is watched -------------------------------------------------------------------------
+# -- curvature checks ---------------------------------------------------------------------------------
 
 
 @settings(max_examples=60, deadline=None)
@@ -205,7 +205,7 @@ def test_an_unsolved_equation_is_an_error_that_says_price_and_residual():
 @pytest.mark.parametrize("solve", ["separable", "joint"])
 @pytest.mark.parametrize("size", [1e3, 1e8, 1e15, 1e150])
 def test_numbers_too_large_for_the_promise_are_solved_to_rounding(solve, size):
-    # v' = size - 3x - tanh x: the root is size / 3 to within 1; its residual cannot be below its rounding.
+    # The root of size - 3x - tanh x is within 1 of size / 3. Rounding limits how small the residual can be.
     calls = []
 
     def gradient(x):
@@ -249,7 +249,7 @@ def test_the_solver_takes_few_evaluations_over_a_wide_range():
 
 
 def test_goods_that_depend_on_each_other_are_solved_for_curvatures_of_any_width():
-    """v = s.x - low |x|^2/2 - sum of w log cosh(r.x - c) over rows r: kinks of any width, anywhere."""
+    """The utilities s.x - low |x|^2/2 - sum_r w log cosh(r.x - c) bend at random positions and widths."""
     rng = np.random.default_rng(5)
     solved = 0
     while solved < 150:
@@ -267,7 +267,7 @@ def test_goods_that_depend_on_each_other_are_solved_for_curvatures_of_any_width(
 
         high = low + np.linalg.eigvalsh(rows.T @ (w[:, None] * rows))[-1]
         if high / low > 1e6:
-            continue  # wider than (1/eta, eta) for eta = 1000
+            continue  # outside the supported range, (1/eta, eta) with eta = 1000
         price, ridge = rng.normal(0, 10 ** rng.uniform(-3, 4), k), np.full(k, rng.choice([0.0, 3.0]))
         x = invert(gradient, price, ridge, (low, high), np.zeros(k), 1e-12 * (1 + np.abs(price)))
         size = np.abs(price) + np.abs(gradient(x)) + (high + ridge) * np.abs(x).sum()

@@ -1,4 +1,4 @@
-"""Play in free mode: the stopping promise, under schedules that mean no good; and whole runs."""
+"""Tests of asynchronous play: the stopping guarantee under adversarial schedules, and complete runs."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ TICK = 0.2
 
 
 class Affine:
-    """A contract of one number: beta_i(m) = shift_i + the sum over neighbours of weight_ij m_j."""
+    """A scalar contract with the best response shift_i + sum over neighbours j of weight_ij m_j."""
 
     def __init__(self, shift, weights):
         self.shift, self.weights = shift, weights
@@ -55,9 +55,9 @@ class Affine:
 
 
 class Affines:
-    """Contracts on a graph, a joint best response that contracts by ``factor`` in the maximum norm.
+    """Affine contracts on a graph whose joint best response contracts by ``factor`` in the maximum norm.
 
-    ``aligned``: all weights are equal and all shifts 1, so that nothing cancels: the slowest there is.
+    With ``aligned``, weights are equal and shifts are 1. No errors cancel, so convergence is slowest.
     """
 
     def __init__(self, graph, seed, factor, aligned=False):
@@ -89,7 +89,7 @@ class Affines:
 
 
 def worst(affines, seed, extra, slow, make=free_play):
-    """Plays until all stop; how far off the worst agent is, and the rounds of the side in which they stop."""
+    """Play until all agents stop. Return the largest error and the stopping rule's final rounds."""
     protocols = {i: affines.play(i, extra, make) for i in affines.hears}
     net = Lossy(protocols, affines.hears, 0.3, seed, delay=6, twice=0.2)
     rng = random.Random(seed)
@@ -108,7 +108,7 @@ def worst(affines, seed, extra, slow, make=free_play):
 
 
 def without_anchor(game, neighbours, max_ticks=None, resume=None):
-    """Free play that takes a small last step for rest, as in rounds."""
+    """Play asynchronously with an unsound test that treats one small step as convergence."""
     message, quiet = game.contract.opening(), False
     while True:
         heard = yield Say(message, kind="play", report=quiet, snapshot=())
@@ -138,7 +138,7 @@ def test_when_all_stop_every_message_is_within_what_the_threshold_promises(seed,
 
 
 def test_play_without_an_anchor_breaks_the_promise():
-    """So that the test above can fail: a small step says little where news trickles in."""
+    """A negative control: when updates arrive one at a time, a small step does not imply a small error."""
     affines = Affines(COMPLETE, 0, 0.99, aligned=True)
     off, _ = worst(affines, 0, diameter(COMPLETE) + 1, 0.0, without_anchor)
     assert off > THRESHOLD / (1.0 - 0.99)
@@ -155,7 +155,7 @@ def test_an_agent_says_its_opening_until_all_neighbours_were_heard_and_is_at_res
 
     assert hear() == (0.0, False)
     assert hear(a=1.0) == (0.0, False)
-    assert hear(a=0.0, b=9.0) == (1.0, False)  # the anchor
+    assert hear(a=0.0, b=9.0) == (1.0, False)  # this message becomes the anchor
     assert hear(a=0.1, b=9.0) == (1.05, True)
     assert hear(a=0.19, b=9.0) == (1.095, True)
     assert hear(a=0.3, b=9.0) == (1.15, False)  # 0.05 from the last message, 0.15 from the anchor

@@ -1,4 +1,4 @@
-"""Learning dynamics against their formulas (spec 04 section 5), alone and in play."""
+"""Tests of the learning dynamics against the formulas in docs/learning.md, in isolation and in play."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ RULES = {
 
 
 def expected_belief(name, heard):
-    """What spec 04 section 5 says to respond to after messages m_0, ..., m_n."""
+    """Return the belief that the named dynamics should hold after the messages m_0, ..., m_n."""
     match name:
         case "cournot":
             return heard[-1]
@@ -96,7 +96,7 @@ def test_spread_is_how_far_what_is_remembered_is_from_the_newest_message(name):
             "k-period": past[-3:],
             "own": past[-2:],
             "fictitious": [sum(past) / len(past)],
-            # r_n, from which with m_n the belief is made.
+            # The memory is r_n, recovered from the belief (m_n + r_n) / 2.
             "exponential": [2 * expected_belief("exponential", past) - past[-1]],
         }[name]
         far = max(float(np.abs(m - past[-1]).max()) for m in remembered)
@@ -134,7 +134,7 @@ def test_a_window_of_one_is_cournot():
         assert all(a[j].tobytes() == b[j].tobytes() for j in said)
 
 
-# Making one ---------------------------------------------------------------------------------------------
+# Construction -------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("k", [0, -1])
@@ -167,11 +167,11 @@ def test_a_class_that_cannot_be_used_is_named_with_the_reason(name, text):
         learning.build(name)
 
 
-# Where averages are exact beliefs -----------------------------------------------------------------------
+# Best response to the average and to the distribution ---------------------------------------------------
 
 
 def expected_utility(contract, view_of, profiles, demand):
-    """Mean of u_i over the neighbours' profiles, one good, proxies as the mean profile asks."""
+    """Return the mean payoff of a demand for one good over these profiles, with penalty-free proxies."""
     total = 0.0
     for said in profiles:
         view = view_of(said)
@@ -182,7 +182,7 @@ def expected_utility(contract, view_of, profiles, demand):
 
 
 def best_demand(utility):
-    """(best response to the average, maximiser of the expected utility) of one agent, one good."""
+    """Return one agent's best response to the average profile, and the demand with the best mean payoff."""
     graph = tree(7)
     contract = PrivateGoods(routes(graph)["n01"], hears(graph)["n01"], utility, [5.0], 0.9, 12.0)
     rng = np.random.default_rng(3)
@@ -199,7 +199,7 @@ def best_demand(utility):
 
 def test_for_quadratic_utilities_the_average_is_the_exact_belief():
     to_average, to_all = best_demand(Quadratic(np.array([-0.7]), np.array([12.0])))
-    # A minimum is found to the square root of the accuracy of the function.
+    # A numerical minimiser is accurate only to the square root of the function's precision.
     assert to_average == pytest.approx(to_all, rel=0, abs=1e-6)
 
 
@@ -282,14 +282,13 @@ def test_fictitious_play_comes_nearer_and_nearer_like_a_power_of_the_round(mecha
         far.append(max(errors(played(graph, utilities, contract).results, utilities, contract)))
     assert all(later < earlier for earlier, later in itertools.pairwise(far))
     assert far[-1] < far[0] / 2
-    # Cournot is there long before.
+    # Cournot dynamics converge far faster.
     contract = rules(mechanism, max_rounds=300)
     assert max(errors(played(graph, utilities, contract).results, utilities, contract)) < 1e-3 * far[-2]
 
 
 def test_steps_are_no_measure_of_rest_for_a_dynamic_that_remembers():
-    """A threshold on |reply - message| would promise what fictitious play does not keep; on the residual of
-    what was said it does."""
+    """In fictitious play the step size underestimates the error, while the residual bounds it correctly."""
     graph, utilities = INSTANCES["tree"](1)
     contract = rules("private-goods", "fictitious", tolerance=1e-3, max_rounds=400)
     said, recorded = [], []
@@ -301,7 +300,7 @@ def test_steps_are_no_measure_of_rest_for_a_dynamic_that_remembers():
             recorded.append({i: say.record for i, say in says.items()})
 
     got = played(graph, utilities, contract, observe)
-    # What a residual promises: 1e-3 at the threshold, and in proportion.
+    # The guaranteed error is proportional to the residual, and is 1e-3 at the threshold.
     promise = 1e-3 / recorded[0]["n00"]["threshold"]
     step = max(float(np.abs(said[-1][i] - said[-2][i]).max()) for i in graph)
     residual = max(row["residual"] for row in recorded[-1].values())
@@ -311,7 +310,7 @@ def test_steps_are_no_measure_of_rest_for_a_dynamic_that_remembers():
 
 
 def play_of(contract, dynamic, heard, rest):
-    """Step one agent's play with given neighbours' messages; what it says, reports and records."""
+    """Feed these neighbours' messages to one agent's ``repeated_play`` and return every ``Say`` it yields."""
     play = repeated_play(contract, dynamic, rest)
     return [next(play), *(play.send(Heard(said)) for said in heard)]
 
@@ -342,7 +341,7 @@ def test_the_residual_is_that_of_the_message_just_said(kind, name):
 
 @pytest.mark.parametrize("name", ["k-period", "exponential", "own"])
 def test_an_agent_that_still_remembers_something_far_is_not_at_rest(name):
-    """Its messages have settled, its residual is 0, and yet its next belief is a mixture with what was."""
+    """A zero residual is not enough while the next belief still depends on distant earlier messages."""
     graph = tree(7)
     route, near = routes(graph)["n01"], hears(graph)["n01"]
     contract = PrivateGoods(route, near, Quadratic(np.array([-0.7]), np.array([12.0])), [5.0], 0.9, 12.0)
@@ -350,12 +349,12 @@ def test_an_agent_that_still_remembers_something_far_is_not_at_rest(name):
     says = play_of(contract, learning.build(RULES[name]), [same] * 60, ConvergenceTest(1e-6, 1e-3))
     residuals = [say.record["residual"] for say in says[1:]]
     quiet = [say.report for say in says[1:]]
-    # The opening was far off; from the next message on the belief is constant, so is the reply.
+    # Only the initial message has a residual. After it the belief and the reply are constant.
     assert residuals[0] > 1
     assert max(residuals[1:]) <= 1e-12
     first = quiet.index(True)
     assert all(quiet[first:])
-    # Until all that is remembered of the own messages is within half the reach.
+    # The agent must wait until its remembered messages are within half the reach of its newest.
     assert first >= {"k-period": 3, "own": 2, "exponential": 10}[name]
 
 
@@ -416,14 +415,14 @@ def test_play_without_a_guarantee_that_converges_stops_and_promises_nothing():
     got = played(graph, utilities, contract, observe)
     first = next(iter(got.results.values()))
     assert first.bound > 1
-    # A factor of 0.99 a round is supposed in place of the bound that there is not.
+    # Without a proved bound, the threshold assumes a contraction factor of 0.99.
     network = routes(graph)
     s = max(sum(0.8 ** -max(1, r.distance[j] - 1) for j in network if j != i) for i, r in network.items())
     for row in facts:
         assert row["threshold"] == pytest.approx(1e-4 * 0.01 / (1 + s / 6), rel=1e-9)
     assert not any(r.guaranteed for r in got.results.values())
     assert all(r.satisfied for r in got.results.values())
-    # Nothing is promised, but here it is right.
+    # The result is accurate in this instance, although that is not guaranteed.
     assert max(errors(got.results, utilities, contract)) <= 1e-3
 
 
@@ -458,15 +457,15 @@ def test_a_utility_of_other_goods_than_there_are_is_refused_at_once():
         next(allocate(part))
 
 
-# Section 7: rounds of the thesis's instances -------------------------------------------------------------
+# Round counts on the thesis' instances -------------------------------------------------------------------
 
 
 class Arrived(Exception):
-    """Carries the round."""
+    """Raised with the round number when the messages reach the tolerance."""
 
 
 def rounds_to(graph, seed, dynamics, tolerance=1e-5):
-    """Rounds until |m - m~|_2 <= tolerance with the parameters of the proof; one public feature."""
+    """Count the rounds until |m - m~|_2 <= tolerance, for one public feature and the proof's parameters."""
     utilities = thesis(graph, seed)
     contract = rules("public-goods", dynamics, 1e-12, parameters="proof", max_rounds=2000)
     x, prices = utilities.public_optimum()

@@ -1,5 +1,7 @@
-"""Contraction of public goods, and of both contracts where goods interact, against Jacobians built number by
-number and exact arithmetic: spec 04 section 4."""
+"""Tests of the contraction bounds for public goods and for non-separable utilities.
+
+The references are numerically computed Jacobians and exact arithmetic.
+"""
 
 from __future__ import annotations
 
@@ -52,21 +54,21 @@ class Joint:
         )
 
     def jacobian(self):
-        """Shape (N, N+1, K, N, N+1, K): the map is affine."""
+        """Return the Jacobian of this affine map, shape (N, N+1, K, N, N+1, K)."""
         origin = self(np.zeros(self.shape))
         size = origin.size
         columns = [self(column.reshape(self.shape)) - origin for column in np.eye(size)]
         return np.array(columns).reshape(*self.shape, *self.shape).transpose(3, 4, 5, 0, 1, 2)
 
     def blocks(self):
-        """Euclidean operator norms of the K x K blocks, shape (N (N+1), N (N+1))."""
+        """Return the Euclidean operator norms of the Jacobian's K x K blocks, shape (N (N+1), N (N+1))."""
         rows = self.n * (self.n + 1)
         jacobian = self.jacobian().reshape(rows, self.goods, rows, self.goods).transpose(0, 2, 1, 3)
         return np.linalg.norm(jacobian, ord=2, axis=(2, 3))
 
 
 def literal_row(route, xi, delta, h):
-    """Spec section 4: the public row sum, in exact arithmetic."""
+    """Return the Jacobian row sum L_i(h) from docs/public-goods.md, in exact arithmetic."""
     n, g = len(route.agents), route.echo
     s = sum(1 / xi ** max(1, route.distance[r] - 1) for r in route.agents if r != route.me)
     own = xi ** (1 - g) * abs(delta * (n - 1) / (n * xi) - delta * xi)
@@ -88,7 +90,7 @@ def test_rows_of_the_public_jacobian_sum_to_the_formula(name, goods):
         for good in range(goods):
             h = float(-2 * utilities.theta[k, good])
             row = public_contraction.row_sum(beta.routes[i], 1 - XI, delta, h)
-            # Entries are differences of replies of size 1e2, rounded to 1e-14 each.
+            # Jacobian entries are differences of replies of size 1e2, with rounding errors of 1e-14.
             assert sums[k, 0, good] == pytest.approx(row, rel=0, abs=1e-10)
             for r in range(beta.n):
                 expected = XI * (row if r == k else 1.0)
@@ -127,13 +129,13 @@ def test_public_bounds_hold_over_the_whole_range_of_curvature(graph, eps, h, sha
 @pytest.mark.parametrize("name", ["er", "directed", "one-way ring with chords"])
 @pytest.mark.parametrize("kind", CONDITIONS)
 def test_rows_of_block_norms_sum_to_the_formula(kind, name, goods):
-    """All agents have the same range of eigenvalues, each its own eigenvectors: the formula is attained."""
+    """The bound is attained when all agents have the same extreme eigenvalues, with random eigenvectors."""
     graph = GRAPHS[name]
     n, low, high = len(graph), 0.6, 2.4
     utilities = forms(graph, 3, goods, low, high)
     condition = CONDITIONS[kind]
     span = condition.curvature_range((np.array([low]), np.array([high])))
-    # Both sides of where the two maxima part: N delta = h_high, delta = (N-1) a_high.
+    # Test a delta on each side of N delta = h_high or delta = (N-1) a_high, where the formula changes case.
     for delta in (
         (0.8 * high / n, 1.3 * high / n) if kind == "public" else (0.6 * n * span[1], 1.1 * n * span[1])
     ):
@@ -147,7 +149,7 @@ def test_rows_of_block_norms_sum_to_the_formula(kind, name, goods):
 
 
 def test_sums_over_single_numbers_can_exceed_1_where_the_block_norm_is_below_1():
-    """Erratum E9, and the reason for the block norm."""
+    """This failure of the maximum norm (erratum E9) is why non-separable goods need the block norm."""
     graph = GRAPHS["er"]
     n = len(graph)
     utilities = forms(graph, 3, 3, 0.5, 2.0)
@@ -165,18 +167,18 @@ def test_sums_over_single_numbers_can_exceed_1_where_the_block_norm_is_below_1()
 
 
 def test_the_spec_s_instance_satisfies_4_1_and_has_row_sums_above_1():
-    """E9: a = 1, off-diagonal 0.9, K = 2, N = 4: row sums 1.53, 1.16, 1.016 at delta = 3, 10, 100."""
+    """The counterexample of erratum E9 satisfies thesis (4.1), but its row sums exceed 1 at each delta."""
     graph = random_graph(4, 0, directed=False)
     n = len(graph)
     inverse = -np.array([[1.0, 0.9], [0.9, 1.0]])  # H^{-1}
     diagonal, rest = inverse[0, 0], abs(inverse[0, 1])
-    assert -25 < diagonal + rest < 0  # (4.1a)
-    assert diagonal < -1 / 25  # (4.1b)
+    assert -25 < diagonal + rest < 0  # thesis condition (4.1a)
+    assert diagonal < -1 / 25  # thesis condition (4.1b)
     hessian = np.linalg.inv(inverse)
     hessian = (hessian + hessian.T) / 2
     utilities = Forms(tuple(sorted(graph)), np.array([hessian] * n), np.ones((n, 2)))
     for delta, expected in ((3.0, 1.53), (10.0, 1.16), (100.0, 1.016)):
-        xi = 1 - 1e-9  # the numbers of the spec are those of xi -> 1
+        xi = 1 - 1e-9  # the expected values are limits for xi -> 1
         sums = np.abs(Joint("private", graph, utilities, xi, delta).jacobian()).sum(axis=(3, 4, 5))
         assert sums[:, 0].max() == pytest.approx(expected, abs=0.006)
 
@@ -184,7 +186,7 @@ def test_the_spec_s_instance_satisfies_4_1_and_has_row_sums_above_1():
 @pytest.mark.parametrize("kind", CONDITIONS)
 @pytest.mark.parametrize("separable", [True, False])
 def test_one_round_never_stretches_a_distance_by_more_than_the_bound(kind, separable):
-    """In the norm that the certificate names, for random pairs of profiles of all sizes."""
+    """The bound holds in the certificate's norm for random pairs of profiles of very different sizes."""
     graph = GRAPHS["directed"]
     n, goods = len(graph), 2
     low, high = 0.5, 2.0
@@ -221,10 +223,10 @@ def test_one_round_never_stretches_a_distance_by_more_than_the_bound(kind, separ
         step = rng.normal(size=beta.shape) if k % 2 else rng.choice([-1.0, 1.0], beta.shape)
         other = one + step * 10 ** rng.uniform(-2, 3)
         before, after = size(one - other), size(beta(one) - beta(other))
-        # Rounding of the replies, which are of the size of the messages.
+        # Allow for rounding in the replies, which are as large as the messages.
         assert after <= bound * before + 1e-12 * (size(one) + size(other) + 1e3)
         worst = max(worst, after / before)
-    assert worst > 0.5  # a bound that nothing comes near would say little
+    assert worst > 0.5  # the bound is tight within a factor of 2
 
 
 # The choice of parameters -------------------------------------------------------------------------------
@@ -285,7 +287,7 @@ def test_private_block_row_is_the_spec_s_for_a_large_delta(graph, a, eps, factor
 
 
 def procedure(graph, eta):
-    """Section 4, literally and exactly but for the root: (eps, delta) of public goods."""
+    """Return the proof's (eps, delta) for public goods, in exact arithmetic except for square roots."""
     n, network = len(graph), routes(graph)
     eps = Fraction(0.99 * (1 - math.sqrt((n - 1) / n)))
     while True:
@@ -311,7 +313,7 @@ def test_proof_gives_table_1_for_the_full_binary_tree():
     eps, delta = proved(tree(31), ETA)
     assert f"{eps:.3e}" == "2.515e-04"
     assert f"{delta:.5f}" == "0.95053"
-    assert f"{delta:.4f}" == "0.9505"  # as printed
+    assert f"{delta:.4f}" == "0.9505"  # the digits printed in the thesis
 
 
 @settings(deadline=None, max_examples=25, derandomize=True)
@@ -333,7 +335,7 @@ def test_proof_is_the_procedure_of_the_spec_and_contracts(graph, eta):
 
 
 def test_denominators_of_the_proof_are_right_where_cancellation_would_eat_them():
-    """At eps = 1e-12 the terms of D_i, of size N, leave a sum of order 1e-12."""
+    """At eps = 1e-12 the terms of the denominator D_i have size N but sum to about 1e-12."""
     route = routes(tree(31))["n30"]
     n, xi = 31, 1 - Fraction(1e-12)
     s = sum(1 / xi ** max(1, route.distance[r] - 1) for r in route.agents if r != route.me)

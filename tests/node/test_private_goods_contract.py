@@ -1,6 +1,6 @@
-"""The private-goods contract against spec 04 section 1, re-implemented literally in ``literal``.
+"""Tests of the private-goods contract against the reference formulas in ``literal``.
 
-Here is what only private goods promise; the laws of both contracts are in ``test_contract_laws``.
+Properties shared with public goods are in ``test_contract_laws``.
 """
 
 from __future__ import annotations
@@ -41,7 +41,8 @@ def test_best_response_demands_what_the_price_asks_for(setting):
         got = setting.contracts[i].outcome(reply, setting.view(i, messages))
         k = setting.agents.index(i)
         marginal = 2 * setting.utilities.theta[k] * got.allocation + setting.utilities.sigma[k]
-        # grad v_i(x_i) = p_i; x is a difference of numbers of size 1e3 and has slope up to eta.
+        # The tolerance allows for rounding in x, a difference of numbers near 1e3, times a curvature up to
+        # eta.
         np.testing.assert_allclose(marginal, got.price, rtol=0, atol=1e-9)
 
 
@@ -86,7 +87,7 @@ def test_everybody_prefers_the_equilibrium_to_an_equal_split(setting):
 
 
 def test_off_equilibrium_neither_feasible_nor_balanced(setting):
-    """So that a test which only ever sees zeros does not pass for balance."""
+    """A negative control: feasibility and budget balance must not hold trivially at random profiles."""
     messages = setting.random(15)
     got = [setting.outcome(i, messages) for i in setting.agents]
     assert abs(math.fsum(o.allocation[0] for o in got) - setting.c[0]) > 1e-3
@@ -180,7 +181,7 @@ def test_optimum_is_what_a_numerical_solver_finds():
         capacities, {i: build(utilities.spec(i)) for i in utilities.agents}
     ).optimum()
     x = np.array([got.allocation[i] for i in utilities.agents])
-    # The solver stops when the loss changes by less than 1e-14 relative: x is good to its square root.
+    # The solver's tolerance on the loss is 1e-14, so x is accurate to about its square root.
     np.testing.assert_allclose(x.ravel(), found.x, rtol=0, atol=1e-5)
     assert got.welfare == pytest.approx(-found.fun, rel=1e-10)
 

@@ -1,4 +1,4 @@
-"""The whole life of agents under a summary contract, in lockstep, against a planner (spec 04, section 3)."""
+"""Tests of the complete protocol of the summary mechanism against the planner's optimum."""
 
 from __future__ import annotations
 
@@ -103,7 +103,7 @@ def optimum(all_parts):
 
 
 def check(graph, contract, family=quadratic, seed=0):
-    """Accuracy, agreement, stopping: all that a run promises."""
+    """Run the agents and assert the accuracy, convergence, and their agreement on parameters and rounds."""
     all_parts = parts(graph, contract, family, seed)
     got, best, stopping = played(all_parts), optimum(all_parts), contract["stopping"]
     scale = stopping["scale"] or max(map(abs, contract["capacities"])) / len(graph)
@@ -143,7 +143,7 @@ def test_goods_of_separable_quadratics_are_exact_after_diameter_plus_one_rounds_
     assert one.bound == 0.0
     assert [name for name in one.parameters if name.startswith("delta")] == ["delta.0", "delta.1", "delta.2"]
     depth = nx.eccentricity(spanning_tree(GRAPHS["er"]), "n00")
-    # The message after D + 1 rounds is exact, one round shows it, and stopping takes 2 depth more.
+    # Messages are exact after D + 1 rounds. Detecting that takes one round, and stopping twice the depth.
     assert one.play_rounds == one.diameter + 3 + 2 * depth
 
 
@@ -180,7 +180,7 @@ def test_parameters_from_eta_alone_do_not_depend_on_anybodys_utility():
 
 
 def test_contraction_of_the_run_is_at_most_what_is_certified():
-    """Residuals of log-cosh utilities, from the record, in the norm at kappa = 1: by L over D rounds."""
+    """With log-cosh utilities, recorded residuals never grow, and shrink by the factor L every D rounds."""
     graph = GRAPHS["random"]
     all_parts = parts(graph, rules(tolerance=1e-9), log_cosh, 4)
     residuals = []
@@ -209,7 +209,7 @@ def test_all_agents_leave_in_the_same_round_and_order_of_stepping_changes_no_bit
 
 
 def test_work_and_words_of_an_agent_do_not_grow_with_the_network():
-    """The longest message of an agent of three neighbours, in bytes, on trees of 15 and of 511 agents."""
+    """An agent with three neighbours sends about equally long messages on trees of 15 and 511 agents."""
     longest = {}
     for n in (15, 511):
         graph = named(nx.full_rary_tree(2, n))
@@ -310,7 +310,7 @@ def test_roles_that_contradict_the_tree_are_not_accepted():
                 assert not say.accepts((near, tuple(k for k in carried if k != i)), j)
 
 
-# Free mode ----------------------------------------------------------------------------------------------
+# Asynchronous mode --------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -318,7 +318,7 @@ def test_roles_that_contradict_the_tree_are_not_accepted():
     [("tree", "anchored", log_cosh), ("er", "public", quadratic), ("random", "weighted", quadratic)],
 )
 def test_without_rounds_the_allocation_is_as_exact_as_promised_and_all_stop_together(graph, variant, family):
-    """30 % loss, delays up to 20 ticks, one agent ten times slower."""
+    """The network loses 30 % of messages and delays them by up to 20 ticks. One agent is ten times slower."""
     given = parts(GRAPHS[graph], rules(variant, tolerance=1e-6), family, 1)
     best, slow = optimum(given), sorted(given)[3]
     ticking = {i: replace(part, tick=2.0 if i == slow else 0.2) for i, part in given.items()}

@@ -1,4 +1,4 @@
-"""The summary contracts against the literal ones, agent by agent and all together (spec 04, section 3)."""
+"""Tests of the summary contracts against the reference formulas, for single agents and whole networks."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ LAWS = settings(deadline=None, max_examples=25, derandomize=True)
 
 
 def random_tree(n, seed):
-    """Uniform among labelled trees."""
+    """Return a uniformly random labelled tree."""
     if n == 2:
         return named(nx.path_graph(2))
     sequence = np.random.default_rng(seed).integers(0, n, n - 2).tolist()
@@ -68,7 +68,7 @@ def forms(graph, seed, goods=2, condition=4.0):
 
 
 class Network:
-    """All agents' contracts, made as agents make them, and the literal contract beside them."""
+    """All agents' contracts, built by the real set-up protocols, with the matching reference contract."""
 
     def __init__(self, graph, utilities, variant, capacities=(5.0,), **rules):
         self.graph, self.utilities, self.variant = graph, utilities, variant
@@ -172,7 +172,7 @@ def test_outcome_is_that_of_the_formulas_for_any_messages(variant, graph, goods)
 
 
 def own_utility(net, i, m):
-    """u_i as a function of the own message, flattened, against the others' in m."""
+    """Return agent i's payoff as a function of its flattened message, with the others' fixed as in m."""
     shape, others = net.contracts[i].shape, net.literal.read(m)
 
     def utility(own):
@@ -190,7 +190,7 @@ def test_best_response_is_where_the_gradient_vanishes_and_the_hessian_is_negativ
     for i, contract in net.contracts.items():
         at = contract.best_response(net.view(i, m)).ravel()
         utility, unit = own_utility(net, i, m), np.eye(at.size)
-        step = 1e-4 if family is log_coshes else 1e-2  # no error of truncation for quadratics
+        step = 1e-4 if family is log_coshes else 1e-2  # quadratics have no truncation error
         gradient = [(utility(at + step * e) - utility(at - step * e)) / (2 * step) for e in unit]
         np.testing.assert_allclose(gradient, 0.0, atol=1e-6 if family is log_coshes else 1e-8)
         hessian = [
@@ -220,7 +220,7 @@ def test_no_deviation_of_six_hundred_pays_at_equilibrium_or_against_any_messages
             slack = 1e-12 * max(1.0, abs(most))
             for k in range(600 // len(net.agents) + 1):
                 deviation = rng.normal(size=best.shape)
-                if k % 2:  # of one number only
+                if k % 2:  # change a single entry
                     deviation *= rng.permutation(np.eye(best.size)[0]).reshape(best.shape)
                 deviation *= 10.0 ** rng.uniform(-3, math.log10(30)) / np.abs(deviation).max()
                 assert utility((best + deviation).ravel()) <= most + slack
@@ -281,7 +281,7 @@ def test_a_message_is_accepted_only_in_the_shape_of_its_sender():
             assert not contract.accepts(wrong, j)
 
 
-# The worked example at the end of section 3 -------------------------------------------------------------
+# A worked example ---------------------------------------------------------------------------------------
 
 
 def test_worked_example_on_a_path_of_three():
@@ -314,7 +314,7 @@ def test_worked_example_on_a_path_of_three():
 
 
 def jacobian(net, at=None):
-    """{(agent, row): {(agent, row): entry}} of beta at a profile, K = 1, by finite differences."""
+    """Return the finite-difference Jacobian for one good, as nested dicts keyed by (agent, row)."""
     base = net.opening() if at is None else at
     image = net.beta(base)
     step = 1.0 if at is None else 1e-5
@@ -346,7 +346,7 @@ def row_norms(net, kappa, at=None):
 def test_rows_of_the_jacobian_are_the_kappa_expressions(variant, kappa):
     graph = random_tree(8, 4)
     utilities = quadratics(graph, 6, high=3.0)
-    # A price scale that is not the tuned one: with it the rows of y are not all zero.
+    # Avoid the tuned price scale, at which the Jacobian rows of y would be zero.
     net = Network(graph, utilities, variant, delta=7.0)
     got = row_norms(net, kappa)
     delta, n = 7.0, len(net.agents)
@@ -384,7 +384,7 @@ def test_no_row_of_the_jacobian_exceeds_the_certified_factor(variant, seed):
 @pytest.mark.parametrize("variant", VARIANTS)
 @pytest.mark.parametrize("family", [log_coshes, forms])
 def test_distances_of_random_profiles_never_shrink_less_than_certified(variant, family):
-    """The block norm of K = 2 goods, too; here the norm is the code's own, at kappa = 1."""
+    """Distances use the contract's norm at kappa = 1, which is the block norm for non-separable goods."""
     graph = random_tree(10, 3)
     net = Network(graph, family(graph, 1, 2), variant)
     assert net.limit < 1
@@ -399,7 +399,7 @@ def test_distances_of_random_profiles_never_shrink_less_than_certified(variant, 
 
 
 def distance(net, m, other):
-    """The norm at kappa = 1, the echoes with the weights of those whose they are."""
+    """Return the distance in the norm at kappa = 1. Each echo has the weight of the agent that it echoes."""
     difference = {i: rows - other[i] for i, rows in m.items()}
     echoes = {
         i: difference[j][net.places[i].layouts[j].q(i)][None]
@@ -421,7 +421,7 @@ def test_residuals_bound_the_error_of_the_allocation_and_never_grow(variant, fam
     rng = np.random.default_rng(1)
     for size in (1e-3, 1.0, 100.0):
         noise = net.random(int(rng.integers(1000)), size)
-        # Near the equilibrium only some rows, or the bound is far from being met.
+        # Perturb only some rows of the equilibrium, because the bound would otherwise be far from tight.
         keep = {i: rng.random(rows.shape) < rng.choice([0.1, 1.0]) for i, rows in nash.items()}
         m = {i: rows + noise[i] * keep[i] for i, rows in nash.items()}
         before = math.inf

@@ -1,4 +1,4 @@
-"""How many rounds the summary mechanism takes: the claims of spec 04, sections 3 and 7, on whole networks."""
+"""Tests of the number of rounds that the summary mechanism needs on whole networks."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def thesis(graph, seed):
 
 
 def dominated(graph, seed, share, public=False):
-    """One agent holds a share of the sum of all k, others hold about as much as one another."""
+    """Sample quadratics in which one agent has the fraction ``share`` of the total weight."""
     rng = np.random.default_rng(seed)
     agents = sorted(graph)
     k = dict(zip(agents, rng.uniform(0.5, 1.5, len(agents)), strict=True))
@@ -33,7 +33,7 @@ def dominated(graph, seed, share, public=False):
 
 
 def dominated_log_coshes(graph, seed, share, public):
-    """The same with k_high / k_low up to 4."""
+    """Sample log-cosh utilities with one dominant agent and condition numbers up to 4."""
     rng = np.random.default_rng(seed)
     made = {}
     for i, u in dominated(graph, seed, share, public).items():
@@ -44,7 +44,7 @@ def dominated_log_coshes(graph, seed, share, public):
 
 
 def relative(m, other):
-    """2-norm of the difference of two profiles relative to the second one."""
+    """Return the 2-norm distance between two profiles, relative to the second."""
     off = sum(float(np.sum((m[i] - other[i]) ** 2)) for i in other)
     return (off / sum(float(np.sum(rows**2)) for rows in other.values())) ** 0.5
 
@@ -93,7 +93,7 @@ def test_quadratics_are_exact_after_diameter_plus_one_rounds_and_not_before(name
             off = max(float(np.abs(m[i] - nash[i]).max()) for i in nash)
             allocation = net.allocations(m)
             gap = max(float(np.abs(allocation[i] - optimum.allocation[i]).max()) for i in nash)
-            # Rounding: a message is a sum of up to N demands.
+            # The tolerance grows with N, because a message entry is a sum of up to N demands.
             assert (off <= 1e-13 * size * len(graph)) == (k > net.diameter)
             assert (gap <= 1e-12 * max(shares, size)) == (k >= net.diameter)
             m = net.beta(m)
@@ -126,7 +126,7 @@ def test_weighted_takes_about_the_diameter_where_no_agent_dominates(graph, most)
 
 
 def test_curvature_estimates_that_are_off_cost_rounds_and_no_accuracy():
-    """0.7 to 1.4 of the true curvature: L <= (1.4 - 0.7) / (1.4 + 0.7)."""
+    """Estimates from 0.7 to 1.4 times the true value give L <= (1.4 - 0.7) / (1.4 + 0.7)."""
     graph = random_tree(60, 2)
 
     class Rough(Quadratic):
@@ -143,7 +143,7 @@ def test_curvature_estimates_that_are_off_cost_rounds_and_no_accuracy():
 
 @pytest.mark.parametrize("graph", [tree(31), named(nx.path_graph(31)), named(nx.star_graph(30))])
 def test_the_plain_contract_of_the_thesis_diverges_under_best_response(graph):
-    """delta = 1: the spectral radius is above 1, so almost every start leads away."""
+    """With delta = 1 the spectral radius exceeds 1, so play diverges from almost every start."""
     net = Network(graph, thesis(graph, 0), "plain", (31.0,), delta=1.0)
     assert net.limit > 1
     index = {}

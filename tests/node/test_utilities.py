@@ -1,7 +1,7 @@
-"""Laws that hold for every family of utilities, and for users' own classes.
+"""Property tests for all utility families and for user-defined classes.
 
-Prices and ridges go from tiny to huge. Promised is |grad v(x) - ridge x - price| <= 1e-12 (1 + |price|)
-wherever double precision can give it, and rounding where it cannot.
+Prices and ridges range from tiny to huge. A demand must satisfy |grad v(x) - ridge x - price| <= 1e-12 (1 +
+|price|), or be exact up to rounding where that is impossible.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ def vectors(k, low, high):
 
 
 def scales(k, low, high):
-    """Positive numbers, evenly over the decades."""
+    """Return a strategy for k positive numbers with uniformly distributed logarithms."""
     return vectors(k, low, high).map(lambda e: 10.0**e)
 
 
@@ -79,7 +79,7 @@ families = st.one_of(quadratics(), forms(), log_coshes(), customs(), coupled())
 @given(families, st.data())
 def test_the_gradient_is_the_derivative_of_the_value(utility, data):
     x, way = data.draw(vectors(utility.goods, -20, 20)), data.draw(vectors(utility.goods, -0.3, 0.3))
-    nodes, weights = np.polynomial.legendre.leggauss(40)  # exact for these functions over so short a way
+    nodes, weights = np.polynomial.legendre.leggauss(40)  # exact to rounding on such short intervals
     slopes = [utility.gradient(x + 0.5 * (1 + t) * way) @ way for t in nodes]
     rise = utility.value(x + way) - utility.value(x)
     scale = abs(utility.value(x)) + utility.curvature[1].max() * (x @ x) + 1
@@ -113,7 +113,7 @@ def test_separable_is_said_of_those_only_whose_goods_do_not_meet(utility, data):
             y = data.draw(vectors(utility.goods, -20, 20))
             y[k] = x[k]
             assert utility.gradient(x)[k] == utility.gradient(y)[k]
-    elif isinstance(utility, QuadraticForm):  # a user's class may say less than it could
+    elif isinstance(utility, QuadraticForm):  # a user's class need not declare that it is separable
         assert np.any(utility.hessian != np.diag(np.diag(utility.hessian)))
 
 
@@ -131,7 +131,7 @@ def test_demand_solves_its_equation_as_exactly_as_is_promised(utility, data):
     assert x.shape == (k,)
     residual = np.abs(utility.gradient(x) - ridge * x - price)
     highest = float(utility.curvature[1].max()) + float(np.max(ridge))
-    # The numbers that enter the equation, and the offsets of these families: sigma <= 50, centre <= 30.
+    # Rounding scales with the equation's terms, including the offsets sigma <= 50 and centre <= 30.
     size = np.abs(price) + 50 + highest * (np.abs(x).sum() + 30)
     assert (residual <= np.maximum(1e-12 * (1 + np.abs(price)), 8 * EPS * size)).all()
     assert x.tobytes() == utility.demand(price, ridge).tobytes()
@@ -173,7 +173,7 @@ def test_the_conformance_kit_finds_nothing(utility, size):
 @pytest.mark.parametrize("x", [1e-9, 1e-5, 0.5, 1.0, 40.0, 1e4, 1e150])
 def test_log_cosh_neither_overflows_nor_loses_digits(x):
     utility = LogCosh(*(np.array([v]) for v in (1.0, 3.0, 0.0, 0.0, 1.0)))
-    # log cosh x in 60 digits, from series and limits that hold to double precision at these points.
+    # Reference values of log cosh x were computed with 60 digits. For large x, x - log 2 is exact enough.
     exact = {1e-9: 5e-19, 1e-5: 4.999999999916667e-11, 0.5: 0.12011450695827752, 1.0: 0.4337808304830271}
     log_cosh = exact.get(x, x - math.log(2))
     assert utility.value(np.array([x])) == pytest.approx(-x * x / 2 - 2 * log_cosh, rel=4 * EPS)

@@ -1,4 +1,4 @@
-"""Classes as a user would write them: good ones, and one for everything that can be wrong."""
+"""Examples of user-defined utilities: valid classes, and one class for each kind of error."""
 
 from __future__ import annotations
 
@@ -6,7 +6,10 @@ import numpy as np
 
 
 class PseudoHuber:
-    """-low x^2/2 - gap w^2 (sqrt(1 + u^2) - 1) + sigma x, u = (x - m)/w: curvature in (low, low + gap]."""
+    """The utility sigma x - low x^2/2 - gap w^2 (sqrt(1 + u^2) - 1), where u = (x - m)/w.
+
+    Its curvature lies in (low, low + gap].
+    """
 
     separable = True
 
@@ -25,14 +28,14 @@ class PseudoHuber:
 
 
 class Hinting(PseudoHuber):
-    """The same, with a proposal for its demand that is only roughly right."""
+    """A ``PseudoHuber`` whose ``demand`` gives only a rough starting point."""
 
     def demand(self, price, ridge):
         return (self.sigma - price) / (self.low + self.gap / 2 + ridge)
 
 
 class Coupled:
-    """v(x) = sigma.x - |x|^2/4 - log(sum of cosh(r.x) over rows r): goods that depend on each other.
+    """The non-separable utility sigma.x - |x|^2/4 - log(sum of cosh(r.x) over rows r).
 
     The eigenvalues of -Hess of the second term lie within [0, the largest |r|^2].
     """
@@ -65,14 +68,14 @@ class CoupledWithHessian(Coupled):
 
 
 class WrongHessian(Coupled):
-    """A Hessian that has nothing to do with the gradient: it may cost steps, and nothing else."""
+    """A utility with a wrong Hessian, which may slow the solver down but must not change its result."""
 
     def hessian(self, x):
         return np.array([[-3.0, 2.0], [2.0, -3.0]])
 
 
 class Broken:
-    """v' = sigma - x up to x = edge; beyond it the curvature is ``beyond``, but [0.5, 2] is declared."""
+    """A utility that declares curvatures in [0.5, 2] but has the curvature ``beyond`` for x > edge."""
 
     curvature = (0.5, 2.0)
 
@@ -88,28 +91,28 @@ class Broken:
 
 
 class NotANumber(Broken):
-    """Like a logarithm: there is no value beyond the edge."""
+    """A utility whose gradient is NaN for x > edge, like a logarithm outside its domain."""
 
     def gradient(self, x):
         return np.where(x > self.edge, np.nan, self.sigma - x)
 
 
 class Kinked(Broken):
-    """v' jumps down by ``beyond`` at the edge."""
+    """A utility whose gradient drops by ``beyond`` at x = edge."""
 
     def gradient(self, x):
         return self.sigma - x - np.where(x >= self.edge, self.beyond, 0.0)
 
 
 class Noisy(Broken):
-    """A gradient computed to seven digits only, in a way that looks like noise."""
+    """A utility whose gradient has pseudo-random noise in the seventh digit."""
 
     def gradient(self, x):
         return (self.sigma - x) * (1 + 1e-7 * np.sin(1e9 * x))
 
 
 class BrokenPair:
-    """Beyond x_0 + x_1 = 2 edge the two goods press on each other.
+    """A utility whose two goods interact where x_0 + x_1 > 2 edge.
 
     Along each axis the curvature is then 1 + press, along the diagonal 1 + 2 press; [0.5, 2] is declared.
     """
@@ -131,7 +134,7 @@ class BrokenPair:
 
 
 class BrokenPairKnown(BrokenPair):
-    """The same, and its demand beyond the edge in closed form."""
+    """A ``BrokenPair`` with a closed-form demand for the region where the goods interact."""
 
     def demand(self, price, ridge):
         total = (2 * self.sigma - price.sum() + 4 * self.press * self.edge) / (1 + 2 * self.press)
@@ -143,7 +146,7 @@ class FalselySeparable(Coupled):
 
 
 class Reusing(PseudoHuber):
-    """Returns one and the same array again and again, and scribbles on its argument."""
+    """A utility that reuses its output array and overwrites its argument."""
 
     def __init__(self, sigma):
         super().__init__(sigma)

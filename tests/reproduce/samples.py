@@ -1,4 +1,4 @@
-"""Curves made up so that every claim holds, exactly; whoever spoils one number of them must be found out."""
+"""Synthetic curves that match the reference values exactly. Tests alter them to make a verdict change."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from vicinal.mechanisms.goods.reproduction.curve import Curve
 from vicinal.mechanisms.goods.reproduction.play import kept
 from vicinal.mechanisms.goods.reproduction.verdicts import AgreedParameters
 
-# As far from the median as the instances may be: the middle one is seed 2.
+# Each seed's offset in rounds from the median, so that seed 2 is the median.
 SPREAD = {0: -2, 1: -1, 2: 0, 3: 1, 4: 2}
 FIRST = {"private-goods": 1e4, "public-goods": 40.0}
 NORM = {"private-goods": 1e-3 / 2e-9, "public-goods": 1e-5 / 8e-9}
@@ -27,12 +27,12 @@ NORM = {"private-goods": 1e-3 / 2e-9, "public-goods": 1e-5 / 8e-9}
 
 @cache
 def grid(last: int) -> np.ndarray:
-    """The rounds that a record keeps."""
+    """Return the rounds that a curve of this length stores."""
     return np.array([n for n in range(last + 1) if kept(n) or n == last])
 
 
 def curve(case: GoodsCase, reached: int | None, over: str = "lockstep", played: int | None = None) -> Curve:
-    """A distance that falls geometrically and meets the tolerance in the round ``reached``."""
+    """Return a curve that falls geometrically and meets the tolerance in round ``reached``."""
     last = reached if reached is not None else played or 60_000
     rounds = grid(last)
     first = FIRST[case.mechanism]
@@ -53,7 +53,7 @@ def curve(case: GoodsCase, reached: int | None, over: str = "lockstep", played: 
 
 
 def fast_enough(case: GoodsCase) -> int:
-    """Rounds with the tabled medians, but with k = 10 on random graphs so fast that the thesis is right."""
+    """Return a round count near the reference median, or an eighth of it for tuned parameters."""
     rounds = published.MEDIANS[case.mechanism, case.graph, case.dynamics] + SPREAD[case.seed]
     if case.parameters == "tuned":
         return rounds // 8
@@ -61,7 +61,7 @@ def fast_enough(case: GoodsCase) -> int:
 
 
 def curves() -> dict[GoodsCase, Curve]:
-    """All runs of the seeds 0 to 4."""
+    """Return synthetic curves for all cases with the seeds 0 to 4."""
     found = [
         GoodsCase(mechanism, graph, dynamics, seed)
         for mechanism in MECHANISMS
@@ -74,7 +74,7 @@ def curves() -> dict[GoodsCase, Curve]:
 
 
 def agreed() -> list[AgreedParameters]:
-    """What Table 1 says, with other graphs' price scales around it."""
+    """Return the parameters of Table 1, with slightly larger price scales for the other random graphs."""
     rows = []
     for (mechanism, graph), (eps, delta) in published.TABLE_ONE.items():
         xi, number = 1.0 - float(eps.text), float(delta.text)

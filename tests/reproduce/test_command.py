@@ -1,4 +1,4 @@
-"""The command: what it leaves, what it refuses, and that it draws again without playing."""
+"""Tests of ``vicinal reproduce``: output files, rejected options, and redrawing from saved curves."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def test_what_was_played_is_drawn_again_without_playing(few, tmp_path, monkeypat
     first = capsys.readouterr()
     assert "0 runs to go" in first.err
     said = json.loads(first.out)
-    # Seven agents agree on other parameters than 31, so Table 1 differs: an exit code that says so.
+    # Table 1 is for 31 agents. Seven agents agree on other parameters, so the command exits with 1.
     assert code == 1
     assert {line["verdict"] for line in said["lines"] if line["where"] == "Table 1"} == {"differs", "open"}
     picture = (out / "figure-15.png").read_bytes()

@@ -1,4 +1,4 @@
-"""Reproduced runs are runs of the instances known from the thesis, measured right and recorded whole."""
+"""Tests that reproduction runs use the thesis' instances and record correct, complete distances."""
 
 from __future__ import annotations
 
@@ -84,7 +84,7 @@ def test_a_run_ends_in_the_first_round_within_the_tolerance():
 
 
 def test_every_way_of_running_gives_the_same_curve(tmp_path):
-    """Through encoded messages, delays and the recorder, and not in lockstep: the same bits."""
+    """The virtual network, with encoding, delays and the recorder, gives the same bits as lockstep."""
     lockstep = play(SMALL)
     loaded = SMALL.scenario(f"stopping.max_rounds={lockstep.played + 2}", "record.every=1")
     run_virtual(loaded.parts("r"), seed=1, directory=tmp_path, protocol=traced)

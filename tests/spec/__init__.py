@@ -1,1 +1,3 @@
-"""A second account of chapter 4, from its formulas alone: the oracle of the mechanisms under node/."""
+"""An independent implementation of the formulas in thesis chapter 4, used as the oracle for goods
+mechanisms.
+"""

@@ -1,7 +1,7 @@
-"""Play without rounds: everybody answers the newest message it has of each neighbour.
+"""A reference model of asynchronous play, in which agents respond to each neighbour's newest message.
 
-Delays are whole ticks, drawn for each message and link; a lost message is lost. Older messages never replace
-newer ones.
+Delays are whole ticks, sampled per message and link. Lost messages are not retransmitted, and an older
+message never replaces a newer one.
 """
 
 from __future__ import annotations
@@ -23,14 +23,14 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class Weather:
-    """What happens to messages and agents.
+    """The fault model for messages and agents.
 
     Attributes:
-        acts: chance that an agent acts (answers and publishes) in a tick.
-        delay: largest delay; drawn from 1..delay.
-        loss: chance that a message does not reach a listener.
-        slow: this agent acts in every tenth tick only.
-        down: (agent, from, to): it does not act and hears nothing in these ticks, and then goes on.
+        acts: the probability that an agent responds and publishes in a tick.
+        delay: the largest delay. Delays are uniform on 1..delay.
+        loss: the probability that a message does not reach a receiver.
+        slow: an agent that acts only in every tenth tick.
+        down: (agent, start, end): the agent neither acts nor receives during these ticks.
     """
 
     acts: float = 1.0
@@ -48,7 +48,7 @@ def ticks(
     seed: int,
     limit: int = 3000,
 ) -> int:
-    """The tick from which on the profile stays within ``tolerance`` (relative, 2-norm) of ``target``."""
+    """Return the tick after which the profile stays within ``tolerance`` of ``target`` (relative 2-norm)."""
     rng = np.random.default_rng([seed, 11])
     n, links, respond = _listening(mechanism)
     listener, speaker = links[:, 0], links[:, 1]
@@ -69,7 +69,7 @@ def ticks(
             part[t] = old
             rows = acting if new.shape[0] == n else acting[_speakers(mechanism)]
             part[t][rows] = new[rows]
-        if isinstance(mechanism, Summary):  # q_j is said by phi(j)
+        if isinstance(mechanism, Summary):  # the echo q_j is sent by the neighbour phi(j)
             history[2][t] = np.where(acting[mechanism.tree.phi][:, None], reply[2], history[2][t - 1])
         leaves = acting[speaker] & (rng.random(len(links)) >= weather.loss)
         due = t + rng.integers(1, weather.delay + 1, len(links))
@@ -80,7 +80,7 @@ def ticks(
             arriving.setdefault(when, []).append((np.flatnonzero(leaves & (due == when)), t))
         if game.distance(tuple(part[t] for part in history), target) > tolerance * size:
             last_off = t
-        elif t - last_off >= 4 * weather.delay + 40:  # long enough for every old message to have come
+        elif t - last_off >= 4 * weather.delay + 40:  # all older messages have arrived by now
             return last_off + 1
     raise AssertionError(f"not within {tolerance:g} after {limit} ticks")
 
@@ -91,7 +91,9 @@ def _speakers(mechanism: Literal) -> Array:
 
 
 def _listening(mechanism: Literal) -> tuple[int, Array, Callable[[list[Array], Array], tuple[Array, ...]]]:
-    """N, the links (listener, speaker), and the joint response to what each link last brought."""
+    """Return N, the links (receiver, sender), and a function for the joint response to their last
+    messages.
+    """
     if isinstance(mechanism, Summary):
         tree = mechanism.tree
         own = np.array([tree.at[i, int(tree.phi[i])] for i in range(tree.size)])
@@ -115,7 +117,7 @@ def _listening(mechanism: Literal) -> tuple[int, Array, Callable[[list[Array], A
 
     def table(history: list[Array], stamp: Array) -> tuple[Array, ...]:
         Y, Q = history
-        proxies = Q[stamp[via], net.hop, np.arange(n)]  # q_{n(i,r)}^r as i last heard it
+        proxies = Q[stamp[via], net.hop, np.arange(n)]  # the last q_{n(i,r)}^r that i received
         Z = proxies / (mechanism.xi**net.e)[:, :, None]
         Z[np.arange(n), np.arange(n)] = 0.0
         new = mechanism.demand(

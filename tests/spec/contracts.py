@@ -1,4 +1,4 @@
-"""The project's contracts held against the literal ones: same messages in, same numbers out."""
+"""Helpers that compare vicinal's contracts with the reference formulas on the same messages."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
     from tests.spec.game import Literal
 
-# Formulas are sums of a few terms; the two accounts add them up in different orders.
+# The tolerance for rounding: the two implementations add a few terms in different orders.
 NEAR = 1e-12
 
 
@@ -23,7 +23,7 @@ def name(i: int) -> str:
 
 
 class One:
-    """Agent i's utility out of everybody's, as the project's contracts ask for it."""
+    """An adapter that presents agent i of a reference utility array as a vicinal ``Utility``."""
 
     def __init__(self, v: Utilities, i: int) -> None:
         self.v, self.i = v, i
@@ -55,18 +55,18 @@ class One:
 
 
 def messages(literal: Literal, m: tuple[Array, ...]) -> dict[str, Array]:
-    """What everybody says in a profile, in the layout of the project: it is that of ``said_by``."""
+    """Split a reference profile into one message per agent, in vicinal's layout."""
     return {name(i): game.message(literal, m, i) for i in range(len(m[0]))}
 
 
 def compare(
     literal: Literal, contracts: Mapping[str, Any], hears: Mapping[str, Sequence[str]], m: tuple[Array, ...]
 ) -> None:
-    """Everybody's best response and outcome at a profile, to ``NEAR`` relative to the numbers involved."""
+    """Assert that all best responses and outcomes match the reference to the relative tolerance ``NEAR``."""
     said = messages(literal, m)
     reply = literal.best_response(m)  # type: ignore[arg-type]
     x, p, t = literal.allocation(m), literal.price(m), literal.tax(m)  # type: ignore[arg-type]
-    # What an agent decodes: S_i or A_i, and Z or q, are of this size.
+    # Rounding scales with the decoded sums and echoes, which have about this size.
     size = max(1.0, game.largest(m), game.largest(reply), float(np.abs(x).max()))
     for i, me in enumerate(sorted(contracts)):
         contract = contracts[me]

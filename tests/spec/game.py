@@ -1,4 +1,4 @@
-"""A literal mechanism as a game: one agent's message and utility, fixed points, derivatives, distances."""
+"""Game-theoretic helpers for the reference mechanisms: messages, payoffs, derivatives and distances."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ P = TypeVar("P", bound=tuple[Array, ...])
 
 
 def message(mechanism: Literal, m: P, i: int) -> Array:
-    """What agent i says, one row a cell in the order of ``said_by``; shape (rows, K)."""
+    """Return agent i's message, shape (rows, K), with rows in the order of ``said_by``."""
     return np.array([m[part][row] for part, row in mechanism.said_by(i)])
 
 
 def with_message(mechanism: Literal, m: P, i: int, rows: Array) -> P:
-    """The profile in which agent i says something else."""
+    """Return a copy of the profile with agent i's message replaced."""
     result = tuple(part.copy() for part in m)
     for (part, row), values in zip(mechanism.said_by(i), rows, strict=True):
         result[part][row] = values
@@ -29,7 +29,7 @@ def with_message(mechanism: Literal, m: P, i: int, rows: Array) -> P:
 
 
 def profile(mechanism: Literal, messages: dict[int, Array]) -> tuple[Array, ...]:
-    """Inverse of ``message`` for all agents; whoever is missing says zeros."""
+    """Assemble a profile from the agents' messages. Missing messages are zero."""
     result = mechanism.zero()
     for i, rows in messages.items():
         for (part, row), values in zip(mechanism.said_by(i), rows, strict=True):
@@ -38,7 +38,7 @@ def profile(mechanism: Literal, messages: dict[int, Array]) -> tuple[Array, ...]
 
 
 def utility(mechanism: Literal, m: tuple[Array, ...], i: int) -> float:
-    """u_i(m) = v_i(x_i(m)) - t_i(m)."""
+    """Return agent i's payoff u_i(m) = v_i(x_i(m)) - t_i(m)."""
     value = mechanism.v.value(mechanism.allocation(m))[i]  # type: ignore[arg-type]
     return float(value - mechanism.tax(m)[i])  # type: ignore[arg-type]
 
@@ -48,7 +48,7 @@ def utility_of(mechanism: Literal, m: tuple[Array, ...], i: int, rows: Array) ->
 
 
 def gradient(mechanism: Literal, m: tuple[Array, ...], i: int, at: Array, step: float) -> Array:
-    """d u_i / d m_i by central differences; exact but for rounding where u_i is quadratic."""
+    """Return d u_i / d m_i by central differences, which are exact up to rounding for a quadratic u_i."""
     result = np.empty(at.shape)
     for cell in np.ndindex(at.shape):
         move = np.zeros(at.shape)
@@ -59,7 +59,7 @@ def gradient(mechanism: Literal, m: tuple[Array, ...], i: int, at: Array, step: 
 
 
 def hessian(mechanism: Literal, m: tuple[Array, ...], i: int, at: Array) -> Array:
-    """d^2 u_i / d m_i^2 for a u_i that is quadratic, by second differences over steps of 1."""
+    """Return d^2 u_i / d m_i^2 of a quadratic u_i by second differences with step 1."""
     cells = list(np.ndindex(at.shape))
 
     def moved(*which: tuple[int, ...]) -> float:
@@ -90,7 +90,7 @@ def unflat(mechanism: Literal, x: Array) -> tuple[Array, ...]:
 
 
 def jacobian(mechanism: Literal) -> Array:
-    """Of the joint best response, for quadratic utilities: it is affine."""
+    """Return the Jacobian of the joint best response, which is affine for quadratic utilities."""
     size = flat(mechanism.zero()).size
     origin = flat(mechanism.best_response(mechanism.zero()))  # type: ignore[arg-type]
     columns = [flat(mechanism.best_response(unflat(mechanism, e))) - origin for e in np.eye(size)]  # type: ignore[arg-type]
@@ -102,7 +102,7 @@ def spectral_radius(mechanism: Literal) -> float:
 
 
 def distance(one: tuple[Array, ...], other: tuple[Array, ...]) -> float:
-    """2-norm over the whole profile."""
+    """Return the 2-norm distance between two profiles."""
     return math.sqrt(sum(float(np.square(a - b).sum()) for a, b in zip(one, other, strict=True)))
 
 
@@ -117,7 +117,7 @@ def mean(*profiles: tuple[Array, ...]) -> tuple[Array, ...]:
 def rounds(
     mechanism: Literal, target: tuple[Array, ...], tolerance: float, limit: int, memory: int | str = 1
 ) -> int:
-    """Rounds of play from 0 until the profile is within ``tolerance`` of ``target`` in the 2-norm.
+    """Count the rounds of play from zero until the profile is within ``tolerance`` of ``target`` (2-norm).
 
     ``memory``: the number of rounds averaged over (1: Cournot), or "exponential" for (4.31).
     """

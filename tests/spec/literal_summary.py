@@ -1,7 +1,7 @@
-"""Section 3 of chapter 4, literally: the summary mechanism on a tree, in all its variants.
+"""Reference formulas for all variants of the summary mechanism (docs/summary.md).
 
-A profile of messages is a triple (y, n, q): y[i] of shape (N, K); n[e] = n_i^j for the directed edge
-e = (i, j) in the order of ``Tree.edges``; q[i] = q_{phi(i)}^i, said by phi(i) about i, shape (N, K).
+A message profile is a triple (y, n, q). y has shape (N, K). n[e] is n_i^j for the directed edge e = (i, j),
+in the order of ``Tree.edges``. q[i] is q_{phi(i)}^i, the echo of i's demand that phi(i) sends.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ import numpy as np
 from tests.spec.model import Array, Tree, Utilities
 
 Profile = tuple[Array, Array, Array]
-Cell = tuple[int, tuple[int, ...]]  # part of the profile, row in it
+Cell = tuple[int, tuple[int, ...]]  # (index of an array in the profile, row in that array)
 
 
 @dataclass(frozen=True)
@@ -47,19 +47,21 @@ class Summary:
         return tuple(rng.normal(0, size, part.shape) for part in self.zero())  # type: ignore[return-value]
 
     def said_by(self, i: int) -> list[Cell]:
-        """Where the profile holds what agent i says: y_i, n_i^j by j ascending, q_i^j by j ascending."""
+        """Return the profile cells of agent i's message: y_i, then n_i^j and q_i^j in ascending
+        order of j.
+        """
         edges = [(1, (self.tree.at[i, j],)) for j in self.tree.near[i]]
         return [(0, (i,)), *edges, *((2, (int(j),)) for j in np.flatnonzero(self.tree.phi == i))]
 
     def B(self, m: Profile) -> Array:
-        """B_i^j = y_j + sum over k in N(j), k != i of n_j^k, for every edge (i, j)."""
+        """Return B_i^j = y_j + sum over k in N(j), k != i of n_j^k, for every edge (i, j)."""
         y, n, _ = m
         result = y[self.tree.head].copy()
         np.add.at(result, self.tree.into, n[self.tree.out_of])
         return result
 
     def A(self, m: Profile) -> Array:
-        """A_i = sum over j in N(i) of B_i^j."""
+        """Return each agent's estimate of the others' total demand, A_i = sum over j in N(i) of B_i^j."""
         result = np.zeros_like(m[0])
         np.add.at(result, self.tree.tail, self.B(m))
         return result
@@ -74,11 +76,11 @@ class Summary:
         return (q + A) / self.delta
 
     def linear(self, m: Profile) -> Array:
-        """p_i.(x_i - c/N)."""
+        """Return the linear tax term p_i.(x_i - c/N) of every agent."""
         return (self.price(m) * (self.allocation(m) - self.c / self.size)).sum(axis=1)
 
     def squares(self, m: Profile) -> Array:
-        """sum over j in N(i) of |n_i^j - B_i^j|^2 + sum over j in I_i of |q_i^j - y_j|^2."""
+        """Return each agent's penalty: the sums over j of |n_i^j - B_i^j|^2 and |q_i^j - y_j|^2."""
         total = np.zeros(self.size)
         np.add.at(total, self.tree.tail, np.square(m[1] - self.B(m)).sum(axis=1))
         np.add.at(total, self.tree.phi, np.square(m[2] - m[0]).sum(axis=1))
@@ -88,14 +90,14 @@ class Summary:
         return self.linear(m) + self.squares(m)
 
     def demand(self, A: Array, q: Array) -> Array:
-        """y_i of the best response, to A_i and q = q_{phi(i)}^i."""
+        """Return the best-response demands, given the others' total demand A and the echo q."""
         return A / (self.size - 1) - self.c / self.size + self.v.demand(self.price_at(A, q))
 
     def best_response(self, m: Profile) -> Profile:
         return self.demand(self.A(m), m[2]), self.B(m), m[0].copy()
 
     def nash_of(self, y: Array) -> Profile:
-        """n_i^j = sum over k with n(i,k) = j of y_k, q_i^j = y_j."""
+        """Return the profile with the demands y in which all sums and echoes are accurate."""
         return y, np.array([y[behind].sum(axis=0) for behind in self.tree.behind]), y.copy()
 
     def nash(self, x: Array, multiplier: Array) -> Profile:
@@ -105,7 +107,7 @@ class Summary:
 
 @dataclass(frozen=True)
 class Weighted(Summary):
-    """Weights w of shape (N,), positive, sum 1, each below 1/2."""
+    """The weighted variant. The weights w, shape (N,), lie in (0, 1/2) and sum to 1."""
 
     w: Array = None  # type: ignore[assignment]
 
@@ -125,7 +127,7 @@ class Weighted(Summary):
 
 @dataclass(frozen=True)
 class AnchoredPrivate(Weighted):
-    """Anchored, private goods: one more tax term, (rho_i / 2)|q - y_i|^2 with rho_i = (1 - w_i)/delta."""
+    """The anchored variant for private goods, with the extra tax (1 - w_i)/(2 delta) |q - y_i|^2."""
 
     @property
     def rho(self) -> Array:
@@ -142,7 +144,7 @@ class AnchoredPrivate(Weighted):
 
 @dataclass(frozen=True)
 class AnchoredPublic(AnchoredPrivate):
-    """Anchored, public goods; c is not used (give zeros)."""
+    """The anchored variant for public goods. The capacities c are unused and should be zero."""
 
     @property
     def rho(self) -> Array:
@@ -165,7 +167,7 @@ class AnchoredPublic(AnchoredPrivate):
 
 
 def water_filling(a: Array, cap: float) -> Array:
-    """w_i = min(cap, s a_i) with s such that they sum to 1."""
+    """Return the weights w_i = min(cap, s a_i), with s chosen so that they sum to 1."""
     a = np.asarray(a, dtype=float)
     capped = np.zeros(len(a), dtype=bool)
     while True:

@@ -1,7 +1,7 @@
-"""Sections 1 and 2 of chapter 4, literally: private and public goods with full tables of proxies.
+"""Reference formulas for private and public goods with full tables of proxies (docs/mechanism.md).
 
-A profile of messages is a pair (Y, Q): Y[i] is y_i and Q[i, r] is q_i^r, agent i's proxy of y_r; shapes
-(N, K) and (N, N, K). Every method takes the whole profile and gives what all agents get.
+A message profile is a pair (Y, Q) of shapes (N, K) and (N, N, K). Y[i] is y_i, and Q[i, r] is q_i^r, agent
+i's proxy of y_r. Methods take a whole profile and return values for all agents.
 """
 
 from __future__ import annotations
@@ -14,16 +14,16 @@ import numpy as np
 from tests.spec.model import Array, Net, Utilities
 
 Profile = tuple[Array, Array]
-Cell = tuple[int, tuple[int, ...]]  # part of the profile, row in it
+Cell = tuple[int, tuple[int, ...]]  # (index of an array in the profile, row in that array)
 
 
 @dataclass(frozen=True)
 class Table:
-    """What both mechanisms share.
+    """Base class of the reference mechanisms for private and public goods.
 
     Attributes:
         net: the graph with distances, next hops n(i,r) and echoes g_i.
-        v: everybody's utility.
+        v: all agents' utilities.
         xi, delta: public constants.
         printed: take (4.16b) and (4.26) as printed, with exponent 1 instead of g_i (erratum E1).
     """
@@ -40,12 +40,12 @@ class Table:
 
     @property
     def echo(self) -> Array:
-        """The exponent of Z_i^i, shape (N,)."""
+        """The power of xi by which each agent's echoed demand is divided, shape (N,)."""
         return np.ones(self.net.size) if self.printed else self.net.g
 
     @cached_property
     def _powers(self) -> tuple[Array, Array]:
-        """xi^e(i,r), shape (N, N, 1), and xi^g_i, shape (N, 1)."""
+        """The damping of proxies, xi^e(i,r) of shape (N, N, 1), and of echoes, xi^g_i of shape (N, 1)."""
         return (self.xi**self.net.e)[:, :, None], (self.xi**self.echo)[:, None]
 
     def zero(self) -> Profile:
@@ -57,11 +57,11 @@ class Table:
         return rng.normal(0, size, Y.shape), rng.normal(0, size, Q.shape)
 
     def said_by(self, i: int) -> list[Cell]:
-        """Where the profile holds what agent i says: y_i, then q_i^r for r = 0..N-1."""
+        """Return the profile cells of agent i's message: y_i, then q_i^r for r = 0..N-1."""
         return [(0, (i,)), *((1, (i, r)) for r in range(self.net.size))]
 
     def decoded(self, Q: Array) -> tuple[Array, Array]:
-        """(Z_i^i, S_i): Z_i^r = q_{n(i,r)}^r / xi^e(i,r), Z_i^i = q_{n(i,i)}^i / xi^g_i; both (N, K)."""
+        """Return each agent's decoded echo Z_i^i and decoded sum S_i of the other demands, shapes (N, K)."""
         n = self.net.size
         Z = Q[self.net.hop, np.arange(n)] / self._powers[0]
         own = Q[self.net.hop.diagonal(), np.arange(n)] / self._powers[1]
@@ -69,7 +69,7 @@ class Table:
         return own, Z.sum(axis=1)
 
     def squares(self, i: int, Y: Array, Q: Array) -> float:
-        """The three quadratic terms of t_i."""
+        """Return the sum of the three quadratic penalties in agent i's tax."""
         total = np.square(Q[i, i] - self.xi * Y[i]).sum()
         for r in range(self.net.size):
             if r in self.net.near[i]:
@@ -79,7 +79,7 @@ class Table:
         return float(total)
 
     def demand(self, own: Array, S: Array) -> Array:
-        """y_i of the best response, to Z_i^i and S_i."""
+        """Return the best-response demands, given the echoes Z_i^i and the sums S_i."""
         raise NotImplementedError
 
     def best_response(self, m: Profile) -> Profile:
@@ -87,7 +87,7 @@ class Table:
         return new, self.proxies(*m, new)
 
     def proxies(self, Y: Array, Q: Array, new: Array) -> Array:
-        """The q part of everybody's best response, for new demands ``new``."""
+        """Return the proxies of all best responses, given the new demands."""
         n = self.net.size
         farther = Q[self.net.hop, np.arange(n)]  # q_{n(i,r)}^r
         R = np.where(self.net.listens[:, :, None], Y[None], farther)
@@ -95,14 +95,19 @@ class Table:
         return self.xi * R
 
     def nash_of(self, Y: Array) -> Profile:
-        """q_i^r = xi^d(i,r) y_r, q_i^i = xi y_i."""
+        """Return the profile with the demands Y and accurate proxies: q_i^r = xi^d(i,r) y_r, q_i^i
+        = xi y_i.
+        """
         power = self.xi ** np.where(np.eye(self.net.size, dtype=bool), 1, self.net.d)
         return Y, power[:, :, None] * Y[None]
 
 
 @dataclass(frozen=True)
 class Private(Table):
-    """Section 1; ``c`` of shape (K,). ``without_share``: y_i of (4.63) as printed, -c/N missing (E3)."""
+    """The reference mechanism for private goods, with capacities ``c`` of shape (K,).
+
+    ``without_share`` selects thesis (4.63) as printed, which lacks the term -c/N (erratum E3).
+    """
 
     c: Array = None  # type: ignore[assignment]
     without_share: bool = False
@@ -128,14 +133,14 @@ class Private(Table):
         return new if self.without_share else new - self.c / n
 
     def nash(self, x: Array, multiplier: Array) -> Profile:
-        """y_i = ((N-1)/N)(x_i* - c/N) + delta lambda*/N [E4]."""
+        """Return the Nash profile, with y_i = ((N-1)/N)(x_i* - c/N) + delta lambda*/N (erratum E4)."""
         n = self.net.size
         return self.nash_of((n - 1) / n * (x - self.c / n) + self.delta * multiplier / n)
 
 
 @dataclass(frozen=True)
 class Public(Table):
-    """Section 2."""
+    """The reference mechanism for a public good."""
 
     def allocation(self, m: Profile) -> Array:
         Y, Q = m
@@ -157,5 +162,5 @@ class Public(Table):
         return n * self.v.demand(b, n**2 * delta * xi**2) - S
 
     def nash(self, x: Array, mu: Array) -> Profile:
-        """y_i = x* + mu_i*/(delta N)."""
+        """Return the Nash profile, with y_i = x* + mu_i*/(delta N)."""
         return self.nash_of(x + mu / (self.delta * self.net.size))

@@ -1,4 +1,4 @@
-"""Section 0 of chapter 4, literally: distances, next hops, echoes; trees; utilities of a whole network.
+"""Graphs, trees and utilities for the reference mechanisms, in the notation of docs/mechanism.md.
 
 Agents are 0..N-1. The edge i -> j means "i listens to j". Arrays over agents have N rows and K columns
 (goods or features). Nothing of the project is used.
@@ -19,7 +19,7 @@ ETA = 25.0
 
 
 def hops(listens: list[list[int]], start: int) -> list[float]:
-    """d(start, r) for all r, by breadth first search along "listens to" edges."""
+    """Return the distances from ``start`` to all agents, by breadth-first search along "listens to" edges."""
     distance = [math.inf] * len(listens)
     distance[start] = 0
     queue = deque([start])
@@ -33,7 +33,7 @@ def hops(listens: list[list[int]], start: int) -> list[float]:
 
 
 class Net:
-    """Who listens to whom, with the tables of section 0; ties go to the smallest id."""
+    """A directed graph with its distances, next hops and echo delays. Ties go to the smallest id."""
 
     def __init__(self, graph: nx.Graph) -> None:
         both = nx.DiGraph(graph)
@@ -57,7 +57,7 @@ class Net:
 
 
 class Tree:
-    """A spanning tree with phi(i), a chosen neighbour, and the message entries that live on its edges.
+    """A spanning tree with an echoing neighbour phi(i) per agent, and indices for the sums on its edges.
 
     Attributes:
         edges: all (i, j) with j in N(i), sorted: the index of n_i^j.
@@ -85,13 +85,13 @@ class Tree:
 
     @property
     def diameter(self) -> int:
-        # Twice breadth first search: the farthest node from anywhere is an end of a longest path.
+        # Two breadth-first searches suffice: the node farthest from any node ends a longest path.
         far = int(np.argmax(hops(self.near, 0)))
         return int(max(hops(self.near, far)))
 
     @cached_property
     def behind(self) -> list[list[int]]:
-        """For every edge (i, j): the agents r with n(i, r) = j."""
+        """For every edge (i, j), the agents that i reaches through j."""
         result = []
         for i, j in self.edges:
             seen, stack = {i, j}, [j]
@@ -109,14 +109,14 @@ class Tree:
 
 @dataclass(frozen=True)
 class Quadratics:
-    """v_i(x) = x'H_i x / 2 + s_i.x; H of shape (N, K, K), negative definite, s of shape (N, K)."""
+    """The utilities v_i(x) = x'H_i x / 2 + s_i.x. H is negative definite of shape (N, K, K); s is (N, K)."""
 
     H: Array
     s: Array
 
     @property
     def curvature(self) -> tuple[Array, Array]:
-        """(lowest, highest) eigenvalue of -H_i, each of shape (N,)."""
+        """The lowest and highest eigenvalues of -H_i, shape (N,) each."""
         eigenvalues = np.linalg.eigvalsh(-self.H)
         return eigenvalues[:, 0], eigenvalues[:, -1]
 
@@ -127,7 +127,7 @@ class Quadratics:
         return np.einsum("ikl,il->ik", self.H, X) + self.s
 
     def demand(self, P: Array, ridge: Array | float = 0.0) -> Array:
-        """argmax v_i(x) - p_i.x - ridge_i |x|^2 / 2."""
+        """Return argmax v_i(x) - p_i.x - ridge_i |x|^2 / 2 for every agent."""
         ridge = np.broadcast_to(np.asarray(ridge, dtype=float), (len(P),))
         if P.shape[1] == 1:
             return (P - self.s) / (self.H[:, :, 0] - ridge[:, None])
@@ -137,7 +137,7 @@ class Quadratics:
 
 @dataclass(frozen=True)
 class LogCosh:
-    """v_i(x) = sum_k s x - low x^2 / 2 - (high - low) log cosh x: -v'' runs through (low, high]."""
+    """The utilities v_i(x) = sum_k s x - low x^2 / 2 - (high - low) log cosh x, with -v'' in (low, high]."""
 
     low: Array
     high: Array
@@ -155,10 +155,10 @@ class LogCosh:
         return self.s - self.low * X - (self.high - self.low) * np.tanh(X)
 
     def demand(self, P: Array, ridge: Array | float = 0.0) -> Array:
-        """By Newton inside a bracket that bisection keeps valid, until nothing moves any more."""
+        """Return all demands to full precision, by Newton's method safeguarded with bisection."""
         low = self.low + np.broadcast_to(np.asarray(ridge, dtype=float), (len(P),))[:, None]
         bend, target = self.high - self.low, self.s - P
-        # low x + bend tanh x = target, with |bend tanh x| < bend.
+        # Solve low x + bend tanh x = target. The bracket follows from |tanh x| < 1.
         left, right = (target - bend) / low, (target + bend) / low
         x = target / (low + bend)
         for _ in range(200):
@@ -178,7 +178,7 @@ Utilities = Quadratics | LogCosh
 
 
 def thesis(n: int, seed: int, goods: int = 1, eta: float = ETA) -> Quadratics:
-    """Section 5.2: v = theta x^2 + sigma x, theta in (-eta/2, -1/(2 eta)), sigma in (10, 20), uniform."""
+    """Sample utilities v = theta x^2 + sigma x with uniform parameters, as in thesis section 5.2."""
     rng = np.random.default_rng(seed)
     theta = rng.uniform(-eta / 2, -1 / (2 * eta), (n, goods))
     sigma = rng.uniform(10, 20, (n, goods))
@@ -193,7 +193,7 @@ def diagonal(theta: Array, sigma: Array) -> Quadratics:
 
 
 def rotated(n: int, goods: int, low: float, high: float, seed: int) -> Quadratics:
-    """Eigenvalues of -H_i spread over [low, high] with both ends taken, eigenvectors drawn for each agent."""
+    """Sample quadratics with random eigenvectors and curvatures evenly spaced from low to high."""
     rng = np.random.default_rng([seed, 7])
     H = np.empty((n, goods, goods))
     for i in range(n):
@@ -206,8 +206,10 @@ def rotated(n: int, goods: int, low: float, high: float, seed: int) -> Quadratic
 
 
 def private_optimum(v: Utilities, c: Array) -> tuple[Array, Array]:
-    """(x*, lambda*): grad v_i(x_i) = lambda for all i, sum x = c. Newton on lambda, excess demand's slope
-    by the Hessians; for quadratics one step."""
+    """Return (x*, lambda*) with grad v_i(x_i) = lambda for all i and sum x = c.
+
+    Newton's method on lambda needs one step for quadratic utilities.
+    """
     price = np.zeros(len(c))
     for _ in range(100):
         X = v.demand(np.tile(price, (len(v.s), 1)))
@@ -219,7 +221,7 @@ def private_optimum(v: Utilities, c: Array) -> tuple[Array, Array]:
 
 
 def _slopes(v: Utilities, X: Array) -> Array:
-    """sum_i (-Hess v_i(x_i))^-1."""
+    """Return the negative slope of total demand, sum_i (-Hess v_i(x_i))^-1."""
     if isinstance(v, Quadratics):
         return np.linalg.inv(-v.H).sum(axis=0)
     h = v.low + (v.high - v.low) * (1 - np.tanh(X) ** 2)
@@ -227,7 +229,7 @@ def _slopes(v: Utilities, X: Array) -> Array:
 
 
 def public_optimum(v: Utilities) -> tuple[Array, Array]:
-    """(x*, mu*): sum_i grad v_i(x) = 0 and mu_i = grad v_i(x). Damped Newton on the concave sum."""
+    """Return (x*, mu*) with sum_i grad v_i(x) = 0 and mu_i = grad v_i(x), by a damped Newton method."""
     n, goods = v.s.shape
     x = np.zeros(goods)
     for _ in range(200):
@@ -255,14 +257,14 @@ def binary_tree(n: int) -> nx.Graph:
 
 
 def erdos_renyi(n: int, p: float, seed: int) -> nx.Graph:
-    """The first connected one from this seed on."""
+    """Return a connected Erdős–Rényi graph, trying further seeds if necessary."""
     while not nx.is_connected(graph := nx.gnp_random_graph(n, p, seed=seed)):
         seed += 1000
     return graph
 
 
 def random_tree(n: int, seed: int) -> nx.Graph:
-    """Each agent joins an earlier one, drawn uniformly; then ids are shuffled."""
+    """Return a tree in which each agent attaches to a random earlier one, with shuffled ids."""
     rng = np.random.default_rng([n, seed])
     name = rng.permutation(n)
     graph = nx.Graph()
@@ -272,7 +274,7 @@ def random_tree(n: int, seed: int) -> nx.Graph:
 
 
 def strong_digraph(n: int, extra: float, seed: int) -> nx.DiGraph:
-    """A one-way cycle through all agents in drawn order, and further one-way edges with probability extra."""
+    """Return a random directed cycle through all agents, plus each other edge with probability ``extra``."""
     rng = np.random.default_rng([n, seed, 1])
     order = [int(i) for i in rng.permutation(n)]
     graph = nx.DiGraph()
@@ -283,7 +285,7 @@ def strong_digraph(n: int, extra: float, seed: int) -> nx.DiGraph:
 
 
 def breadth_first_tree(graph: nx.Graph) -> nx.Graph:
-    """A spanning tree of shortest paths from a centre (the smallest id of them)."""
+    """Return a shortest-path tree rooted at the graph centre with the smallest id."""
     root = min(nx.center(graph))
     tree = nx.Graph()
     tree.add_nodes_from(graph)

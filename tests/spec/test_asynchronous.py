@@ -1,4 +1,6 @@
-"""Section 5: without rounds, under delays and loss, with slow and absent agents, play ends in the same."""
+"""Tests that asynchronous play reaches the same equilibrium despite delays, loss, and slow or
+paused agents.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +32,7 @@ def summary(kind: str):
     tree, v = Tree(random_tree(40, 0)), thesis(40, 0)
     a = 1 / v.curvature[0]
     if kind == "plain":
-        # Its own rate is that of N max a / 2 at best; a tree of 12 keeps this short.
+        # The plain variant slows down as N max a / 2 grows, so use only 12 agents.
         tree, v = Tree(random_tree(12, 0)), thesis(12, 0)
         mechanism = Summary(tree, v, 1.02 * 12 * float((1 / v.curvature[0]).max()) / 2, C)
     elif kind == "weighted":
@@ -59,7 +61,7 @@ CASES = {
 @pytest.mark.parametrize("name", CASES)
 def test_play_without_rounds_ends_at_the_nash_message(name, weather):
     mechanism, nash = CASES[name]()
-    ticks(mechanism, nash, 1e-6, weather, seed=1)  # raises if it does not
+    ticks(mechanism, nash, 1e-6, weather, seed=1)  # raises unless play converges
 
 
 @pytest.mark.parametrize("name", CASES)
@@ -71,8 +73,10 @@ def test_without_delay_and_loss_a_tick_is_a_round(name):
 
 @pytest.mark.parametrize("name", ["private", "public", "anchored private", "anchored public"])
 def test_a_storm_costs_about_ten_ticks_a_round(name):
-    """Section 7: 462-509 for 53 rounds, 239-275 for 28, 168-176 for 17: a message is 15 ticks old on average
-    when it is replaced (acts in half the ticks, mean delay 10.5, 30 % lost)."""
+    """A message is about 15 ticks old when replaced (half the ticks idle, mean delay 10.5, 30 % loss).
+
+    Reference values: 462-509 ticks for 53 rounds, 239-275 for 28, and 168-176 for 17.
+    """
     mechanism, nash = CASES[name]()
     sync = game.rounds(mechanism, nash, 1e-6 * game.distance(nash, mechanism.zero()), 2000)
     taken = ticks(mechanism, nash, 1e-6, STORM, seed=2)

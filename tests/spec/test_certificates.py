@@ -1,4 +1,4 @@
-"""What the agents agree on before play, against section 4 literally and against play itself."""
+"""Tests of the agreed contraction bound against the reference formulas and against actual play."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def test_the_bound_is_that_of_section_4(name, kind, mode):
         h = float(v.curvature[0][i])
         ends = (h, h) if mode == "tuned" else (1 / ETA, ETA)
         rows += [row_y(net, i, kind, got.xi, got.delta, 1 / e if kind == "private" else e) for e in ends]
-    # S_i - (N-1) is of order 1 - xi >= 1e-5 and the literal sum rounds to 1e-16 N.
+    # S_i - (N-1) is of order 1 - xi >= 1e-5, and the reference sum has a rounding error of 1e-16 N.
     assert got.bound == pytest.approx(max(got.xi, *rows), rel=1e-9)
     assert got.bound < 1
 
@@ -95,5 +95,5 @@ def test_play_keeps_the_bound_in_the_norm_that_the_certificate_names(hears, kind
     others = set(LAWS) - {"well formed", "contraction"}
     report = check_mechanism(build(kind, certificate), hears, drawn, contraction=claim, without=others)
     report.raise_if_broken()
-    # Rows of q attain xi, which is what the bound is at the best xi.
+    # The bound is tight: it equals xi, and the proxy rows contract by exactly xi.
     assert report["contraction"].number == pytest.approx(certificate.bound, rel=1e-6)

@@ -1,4 +1,6 @@
-"""Section 3 of chapter 4 against itself: the summary mechanism, plain, weighted and anchored."""
+"""Tests that the reference formulas of the summary mechanism have the properties stated in
+docs/summary.md.
+"""
 
 from __future__ import annotations
 
@@ -37,9 +39,9 @@ TREES = {"random": random_tree(9, 1), "path": nx.path_graph(6), "star": nx.star_
 def log_cosh(
     n: int, seed: int, ratio: float, kind: str, shares: tuple[float, ...] = (), goods: int = 1
 ) -> LogCosh:
-    """k in [k_lo, k_hi] with k_hi/k_lo between 1.2 and ``ratio``; k = -1/v'' (private) or -v'' (public).
+    """Sample log-cosh utilities with k_hi/k_lo in [1.2, ratio], where k = -1/v'' (private) or -v'' (public).
 
-    ``shares``: what part of the sum of the mid values the first agents hold.
+    ``shares`` gives the first agents' fractions of the sum of all midpoints.
     """
     rng = np.random.default_rng([seed, 5])
     mid = uneven(rng.uniform(0.8, 4.0, n), shares)
@@ -52,7 +54,7 @@ def log_cosh(
 
 
 def uneven(a: Array, shares: tuple[float, ...]) -> Array:
-    """The first agents hold these shares of the sum, the others what they held among themselves."""
+    """Rescale the first entries so that they make up these fractions of the sum."""
     a, k = a.copy(), len(shares)
     if k:
         a[:k] = np.array(shares) / (1 - sum(shares)) * a[k:].sum()
@@ -60,13 +62,13 @@ def uneven(a: Array, shares: tuple[float, ...]) -> Array:
 
 
 def ranges(v: Utilities, kind: str) -> tuple[Array, Array]:
-    """[k_lo, k_hi] of every agent."""
+    """Return each agent's range of k: the curvature for public goods, its inverse for private goods."""
     low, high = v.curvature
     return (low, high) if kind == "anchored public" else (1 / high, 1 / low)
 
 
 def make(kind: str, tree: Tree, v: Utilities, cap: float = 0.45) -> Summary:
-    """The mechanism with the parameters that section 3 recommends for known [k_lo, k_hi]."""
+    """Build a reference mechanism with the default parameters from docs/summary.md."""
     low, high = ranges(v, kind)
     middle, n, c = (low + high) / 2, tree.size, C[v.s.shape[1]]
     if kind == "plain":
@@ -81,7 +83,7 @@ def make(kind: str, tree: Tree, v: Utilities, cap: float = 0.45) -> Summary:
 
 
 def solution(mechanism: Summary) -> tuple[Array, Array, tuple[Array, Array, Array]]:
-    """x* and the Nash prices, both (N, K), and the Nash message."""
+    """Return the optimal allocation and the equilibrium prices, both (N, K), and the Nash profile."""
     n, v = mechanism.size, mechanism.v
     if isinstance(mechanism, AnchoredPublic):
         x, mu = public_optimum(v)
@@ -147,7 +149,7 @@ def test_gradient_of_the_own_utility_vanishes_at_the_best_response(mechanism):
     for i in (0, mechanism.size - 1):
         own = game.message(mechanism, reply, i)
         slope = game.gradient(mechanism, m, i, own, 8.0)
-        # u_i is quadratic: only its rounding is left.
+        # Central differences of a quadratic payoff are exact up to rounding.
         assert np.abs(slope).max() <= 1e-12 * max(1.0, abs(game.utility_of(mechanism, m, i, own)))
 
 
@@ -158,7 +160,7 @@ def test_gradient_vanishes_for_a_utility_that_is_not_quadratic(kind):
     m = mechanism.random(np.random.default_rng(1), 5.0)
     reply = mechanism.best_response(m)
     for i in range(tree.size):
-        # Central differences: error of order step^2 v''' and rounding of u over the step.
+        # The tolerance covers the truncation error, step^2 v''', and the rounding of u divided by the step.
         slope = game.gradient(mechanism, m, i, game.message(mechanism, reply, i), 1e-4)
         assert np.abs(slope).max() <= 3e-7
 
@@ -237,7 +239,7 @@ def test_the_chosen_neighbour_may_be_any(kind):
 
 
 def test_equal_weights_give_back_the_plain_mechanism():
-    """With y scaled by (N-1)/N; then the price scales as well, so delta does."""
+    """The two variants agree if demands and delta are both scaled by (N-1)/N."""
     tree = Tree(TREES["random"])
     n, v = tree.size, thesis(tree.size, 3)
     weighted = Weighted(tree, v, 40.0, C[1], np.full(n, 1 / n))
@@ -254,7 +256,7 @@ def test_equal_weights_give_back_the_plain_mechanism():
 
 
 def norm_weights(mechanism: Summary, kappa: float) -> tuple[Array, Array, Array]:
-    """Of y_i, n_i^j and q_{phi(i)}^i in the weighted maximum norm of the proofs."""
+    """Return the weights of y_i, n_i^j and q_{phi(i)}^i in the weighted maximum norm."""
     n = mechanism.size
     w = mechanism.w if isinstance(mechanism, Weighted) else np.ones(n)
     tree = mechanism.tree
@@ -266,7 +268,7 @@ def norm_weights(mechanism: Summary, kappa: float) -> tuple[Array, Array, Array]
 
 
 def y_row(mechanism: Summary, i: int, k: float, kappa: float) -> float:
-    """The checkable number of agent i for curvature k (a, or h for anchored public)."""
+    """Return the weighted Jacobian row sum of y_i, for k = -1/v'' (private) or -v'' (public)."""
     n, delta = mechanism.size, mechanism.delta
     others = [r for r in range(n) if r != i]
     if not isinstance(mechanism, Weighted):
@@ -280,7 +282,7 @@ def y_row(mechanism: Summary, i: int, k: float, kappa: float) -> float:
 
 
 def limit(mechanism: Summary, i: int, k: float) -> float:
-    """What ``y_row`` tends to as kappa -> 1."""
+    """Return the limit of ``y_row`` as kappa -> 1."""
     n, delta = mechanism.size, mechanism.delta
     if not isinstance(mechanism, Weighted):
         return max(1 - (n - 2) * k / delta, n * k / delta - 1)
@@ -296,7 +298,7 @@ def limit(mechanism: Summary, i: int, k: float) -> float:
 def test_weighted_rows_of_the_jacobian_are_the_stated_expressions(kind, name):
     tree = Tree(TREES[name])
     mechanism = make(kind, tree, thesis(tree.size, 3))
-    if isinstance(mechanism, Weighted):  # off the best delta, where rows of the anchored ones would vanish
+    if isinstance(mechanism, Weighted):  # avoid the best delta, at which the anchored rows are zero
         mechanism = replace(mechanism, delta=1.3 * mechanism.delta)
     k = ranges(mechanism.v, kind)[0]
     kappa = 1.05
@@ -335,13 +337,13 @@ def test_no_step_ever_stretches_the_weighted_norm_by_more_than_the_checkable_num
             rng.choice([-1.0, 1.0], part.shape) * w[:, None] if k % 2 else rng.normal(size=part.shape)
             for part, w in zip(one, weights, strict=True)
         ]
-        if k % 4 == 1:  # all numbers in the same direction is where the rows are attained
+        if k % 4 == 1:  # moving all entries in the same direction attains the row sums
             signs = [np.abs(part) for part in signs]
         other = tuple(part + step * sign for part, sign in zip(one, signs, strict=True))
         before, after = norm(one, other), norm(mechanism.best_response(one), mechanism.best_response(other))
         worst = max(worst, after / before)
     assert worst <= bound * (1 + 1e-9)
-    assert worst > 0.5 * bound  # and the bound is not idle
+    assert worst > 0.5 * bound  # the bound is tight within a factor of 2
 
 
 @pytest.mark.parametrize(("name", "radius"), [("binary", 2.7), ("path", 2.0), ("star", 3.6)])
@@ -416,7 +418,7 @@ def test_plain_takes_the_tabled_rounds(n, r1, r2, r4):
     a = 1 / v.curvature[0]
     deltas = (1.02 * n * ETA / 2, 1.02 * n * a.max() / 2, 1.5 * a.sum())
     taken = [relative_rounds(Summary(tree, v, float(delta), C[1]), 6000) for delta in deltas]
-    # The table counts R1 and R2 in steps of five.
+    # The first two reference counts are rounded up to multiples of five.
     assert [5 * math.ceil(taken[0] / 5), 5 * math.ceil(taken[1] / 5), taken[2]] == [r1, r2, r4]
 
 
@@ -440,7 +442,7 @@ def test_weighted_takes_the_tabled_rounds_on_other_graphs(graph, rounds):
 
 @pytest.mark.parametrize(("n", "rounds", "L"), [(31, 137, 0.818), (127, 29, 0.273)])
 def test_weighted_with_the_recommended_cap_on_small_trees(n, rounds, L):
-    """The table's 73 (.69) and 43 (.27) come out for caps of 0.39 and 0.21, not for the recommended 0.45."""
+    """The reference counts 73 (L = 0.69) and 43 (L = 0.27) need caps of 0.39 and 0.21, not 0.45."""
     mechanism = make("weighted", Tree(binary_tree(n)), thesis(n, 0))
     assert max(limit(mechanism, i, 1 / mechanism.v.curvature[0][i]) for i in range(n)) == pytest.approx(
         L, abs=5e-4
@@ -455,7 +457,7 @@ def test_weighted_is_slow_where_the_cap_is_active_and_slower_near_one_half():
     a = uneven(rng.uniform(0.2, 1, 60), (0.6,))
     v = diagonal((-1 / (2 * a))[:, None], rng.uniform(10, 20, (60, 1)))
     taken = [relative_rounds(make("weighted", tree, v, cap)) for cap in (0.49, 0.45, 0.40)]
-    # Section 7: 660 / 139 / 143 on another random tree.
+    # The reference counts, measured on another random tree, are 660, 139 and 143 rounds.
     assert taken[0] == pytest.approx(660, rel=0.05)
     assert taken[1] == pytest.approx(139, rel=0.05)
     assert taken[2] < 150
@@ -497,19 +499,19 @@ def test_anchored_is_exact_after_diameter_plus_one_rounds(name, kind, share):
             (np.abs(m[0] - nash[0]).max(), np.abs(mechanism.allocation(m) - x).max(), game.distance(m, nash))
         )
     y, allocation, whole = np.array(off).T
-    # Rounding: sums over N numbers of the size of the largest.
+    # Allow for rounding in sums of N numbers as large as the largest entry.
     rounding = 1e-13 * game.largest(nash)
     assert y[0] <= 10 * rounding
     assert allocation[D - 1] <= 10 * rounding
     assert whole[D] <= 1e-12 * size
     if D > 1:
-        assert whole[D - 1] > 1e-9 * size  # not a round earlier
+        assert whole[D - 1] > 1e-9 * size  # the profile is not yet exact one round earlier
         assert allocation[D - 2] > 1e-9 * np.abs(x).max()
 
 
 @pytest.mark.parametrize("kind", VARIANTS[2:])
 def test_anchored_with_wrong_curvatures_takes_as_many_rounds_as_tabled(kind):
-    """Estimates off by 0.7 to 1.4. Section 7: 23-41 (ternary), 79-141 (path), 6-11 (star)."""
+    """With curvature estimates wrong by factors of 0.7 to 1.4, round counts stay in the reference ranges."""
     for graph, low, high in (
         (nx.balanced_tree(3, 4), 23, 41),
         (nx.path_graph(40), 79, 141),
@@ -522,7 +524,7 @@ def test_anchored_with_wrong_curvatures_takes_as_many_rounds_as_tabled(kind):
         c = 0 * C[1] if kind == "anchored public" else C[1]
         variant = AnchoredPublic if kind == "anchored public" else AnchoredPrivate
         mechanism = variant(tree, v, float(estimate.sum()), c, estimate / estimate.sum())
-        # Other draws than the table's: a tenth more or less.
+        # Allow 10 %, because the reference ranges come from other samples.
         assert 0.9 * low <= relative_rounds(mechanism) <= 1.1 * high
 
 
@@ -539,7 +541,7 @@ def test_anchored_play_of_utilities_that_are_not_quadratic(kind, seed):
 
 @pytest.mark.parametrize("kind", ["plain", "weighted"])
 def test_plain_and_weighted_play_of_utilities_that_are_not_quadratic(kind):
-    """Section 7: allocation to 1e-6 after 96 (plain) and 111 (weighted) rounds on a tree of 255."""
+    """The reference counts for an accuracy of 1e-6 are 96 rounds (plain) and 111 (weighted)."""
     tree = Tree(binary_tree(255))
     mechanism = make(kind, tree, log_cosh(255, 0, 6.0, kind))
     x, m = solution(mechanism)[0], mechanism.zero()
@@ -551,7 +553,7 @@ def test_plain_and_weighted_play_of_utilities_that_are_not_quadratic(kind):
 @pytest.mark.parametrize("kind", VARIANTS[2:])
 @pytest.mark.parametrize("seed", range(2))
 def test_anchored_play_of_two_goods_that_do_not_separate(kind, seed):
-    """K = 2, condition 4: section 7 has 50-82 rounds for D of 12-18."""
+    """For two goods and condition number 4, the reference is 50-82 rounds at diameters of 12-18."""
     tree = Tree(random_tree(30, seed))
     mechanism = make(kind, tree, rotated(30, 2, 0.5, 2.0, seed))
     x, m = solution(mechanism)[0], mechanism.zero()

@@ -1,4 +1,6 @@
-"""The summary mechanism as the project has it, against the literal one, with the agents' own parameters."""
+"""Tests of vicinal's summary contracts against the reference formulas, with the parameters that agents
+derive.
+"""
 
 from __future__ import annotations
 
@@ -39,7 +41,7 @@ def rules(kind):
 
 
 def known(v, kind, i):
-    """Bounds on k for each good: of -Hess v for public goods, of its inverse for private ones."""
+    """Return agent i's eigenvalue bounds: of -Hess v for public goods, of its inverse for private goods."""
     low, high = contracts.One(v, i).curvature
     return (low, high) if kind == "anchored public" else (1 / high, 1 / low)
 
@@ -49,7 +51,7 @@ def hears_of(graph):
 
 
 def lives(graph, v, kind):
-    """Everybody's (tree, place, contribution), by the agents' own protocols."""
+    """Run the set-up protocols and return each agent's (tree, position, contribution)."""
 
     def life(i):
         me = contracts.name(i)
@@ -62,7 +64,7 @@ def lives(graph, v, kind):
 
 
 def pair(graph, v, kind):
-    """The literal mechanism on the tree that the agents built; the project's contracts; their parameters."""
+    """Return the reference mechanism on the agents' tree, vicinal's contracts, and their parameters."""
     found = lives(graph, v, kind)
     names = sorted(found)
     n, public = len(names), kind == "anchored public"
@@ -112,7 +114,7 @@ def test_weights_price_scale_and_bound_are_those_of_the_literal_choice(instance)
         np.testing.assert_allclose(mine.weight, w[i], rtol=1e-13)
         np.testing.assert_allclose(mine.rest, 1 - w[i], rtol=1e-13)
         np.testing.assert_allclose(mine.delta, literal.delta, rtol=1e-13)
-        # A bound on L from network-wide numbers; it may be above the literal one, never below.
+        # Agents bound L from aggregates, so their value may exceed the exact one but must not be below it.
         assert mine.limit >= L - 1e-14
         assert mine.limit < 1 or L >= 1
 
@@ -126,14 +128,16 @@ def residual_of(mine, hears, said):
 
 
 def unit(literal):
-    """The project's norm over the literal one's: its plain contract has weights 1/N, and y N/(N-1) times as
-    large, where the proof in section 3 has weights 1."""
+    """Return the ratio of vicinal's norm to the reference norm.
+
+    For the plain variant the reference has weights 1, while vicinal has 1/N and rescales y by N/(N-1).
+    """
     n = literal.size
     return 1.0 if isinstance(literal, Weighted) else n**2 / (n - 1)
 
 
 def test_all_residuals_together_are_the_weighted_norm_of_response_minus_message(instance):
-    """At kappa = 1; so that each number of the profile is looked after by somebody."""
+    """The equality at kappa = 1 shows that some agent measures each entry of the profile."""
     _, hears, literal, mine, _ = instance
     weights = norm_weights(literal, 1.0)
     for seed in range(3):
@@ -147,7 +151,7 @@ def test_all_residuals_together_are_the_weighted_norm_of_response_minus_message(
 
 
 def test_the_residual_promises_the_allocation(instance):
-    """|x - x*| <= amplification times the residual: of 30 profiles, and of the worst one if all is linear."""
+    """|x - x*| <= amplification x residual for 30 random profiles and, with quadratics, in the worst case."""
     _, hears, literal, mine, agreed = instance
     x, _, nash = solution(literal)
     factor = next(iter(agreed.values())).amplification
@@ -169,7 +173,7 @@ def test_the_residual_promises_the_allocation(instance):
         weights = np.concatenate(norm_weights(literal, 1.0)) / unit(literal)
         worst = (np.abs(X @ np.linalg.inv(game.jacobian(literal) - np.eye(size))) * weights).sum(axis=1).max()
         assert worst <= factor * (1 + 1e-9)
-        assert worst > factor / 5  # and the promise is not idle
+        assert worst > factor / 5  # the bound is tight within a factor of 5
 
 
 @pytest.mark.parametrize("kind", VARIANTS[2:])
@@ -192,7 +196,7 @@ def test_the_comparison_tells_variants_apart():
 
 
 def kit(graph, v, kind):
-    """Arguments of ``check_mechanism``, with the bound that the agents' certificate promises in its norm."""
+    """Return the arguments of ``check_mechanism``, including the agents' contraction bound and its norm."""
     literal, _, agreed = pair(graph, v, kind)
     L = next(iter(agreed.values())).limit
     claim = None

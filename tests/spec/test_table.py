@@ -1,4 +1,4 @@
-"""Sections 1, 2 and 4 of chapter 4 against themselves: what the text states about its own formulas."""
+"""Tests that the reference formulas for full tables have the documented equilibria, bounds and errata."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ CASES = [(kind, name, goods) for kind in ("private", "public") for name in GRAPH
 def instance(
     kind: str, name: str, goods: int, seed: int = 3
 ) -> tuple[Table, tuple[Array, ...], Array, Array]:
-    """A mechanism in the range where it contracts, its Nash message, x* and the Nash prices, both (N, K)."""
+    """Return a mechanism that converges, its Nash profile, and the optimal allocation and prices (N, K)."""
     net = Net(GRAPHS[name])
     n, v = net.size, thesis(net.size, seed, goods)
     if kind == "private":
@@ -72,7 +72,7 @@ def test_gradient_of_the_own_utility_vanishes_at_the_best_response(case):
     for i in (0, mechanism.net.size - 1):
         own = game.message(mechanism, reply, i)
         slope = game.gradient(mechanism, m, i, own, 8.0)
-        # u_i is quadratic: only rounding of u_i, of size 1e5 with slopes over steps of 8, is left.
+        # The payoff is quadratic, so the only error is its rounding (at a size of 1e5) over the step of 8.
         scale = max(1.0, abs(game.utility_of(mechanism, m, i, own)))
         assert np.abs(slope).max() <= 1e-12 * scale
 
@@ -102,7 +102,7 @@ def test_nash_taxes_are_price_times_trade_and_sum_to_zero(case):
 
 
 def test_off_the_equilibrium_taxes_do_not_balance(case):
-    """So that the test above is not one that any formula passes."""
+    """A negative control: budget balance holds at the equilibrium but not at random profiles."""
     mechanism = case[0]
     assert abs(math.fsum(mechanism.tax(mechanism.random(np.random.default_rng(2), 3.0)))) > 0.1
 
@@ -136,7 +136,7 @@ def test_e1_exponent_one_is_wrong_where_the_echo_is_longer(kind):
     ]
     assert off[0] <= 1e-13 * game.largest(nash)
     assert off[1] > 1e-3
-    # And what play under the printed form ends in is not efficient.
+    # With the exponents as printed in the thesis, play converges to an inefficient allocation.
     ends = []
     for one in (mechanism, printed):
         m = one.zero()
@@ -189,7 +189,7 @@ def test_e4_nash_demand_without_the_equal_share_is_no_fixed_point():
 
 @pytest.mark.parametrize(("delta", "row"), [(3, 1.53), (10, 1.16), (100, 1.016)])
 def test_e9_printed_curvature_condition_does_not_bound_the_rows_for_two_goods(delta, row):
-    # (-Hess v)^-1 = [[1, .9], [.9, 1]]: a = 1, off-diagonal .9; N = 4; xi so near 1 that it does not show.
+    # Four agents have (-Hess v)^-1 = [[1, 0.9], [0.9, 1]]. xi is close enough to 1 to have no effect.
     H = -np.linalg.inv(np.array([[1.0, 0.9], [0.9, 1.0]]))
     v = Quadratics(np.tile(H, (4, 1, 1)), np.full((4, 2), 10.0))
     mechanism = Private(Net(nx.complete_graph(4)), v, 1 - 1e-9, float(delta), c=np.zeros(2))
@@ -211,7 +211,7 @@ def test_e10_two_agents_have_a_row_sum_above_one_at_every_delta(delta):
 
 
 def row_y(net: Net, i: int, kind: str, xi: float, delta: float, curvature: float) -> float:
-    """L_i(a) or L_i(h) of section 4."""
+    """Return the Jacobian row sum L_i from docs/private-goods.md or docs/public-goods.md."""
     n, g = net.size, net.g[i]
     S = sum(xi ** -net.e[i, r] for r in range(n) if r != i)
     if kind == "private":
@@ -238,7 +238,7 @@ def test_rows_of_the_jacobian_sum_to_the_formulas(kind, name):
 
 
 def block_rows(jacobian: Array, goods: int) -> Array:
-    """Row sums of the Euclidean operator norms of the K x K blocks."""
+    """Return the row sums of the Euclidean operator norms of the K x K blocks."""
     size = len(jacobian) // goods
     blocks = jacobian.reshape(size, goods, size, goods).transpose(0, 2, 1, 3)
     return np.linalg.norm(blocks, ord=2, axis=(2, 3)).sum(axis=1)
@@ -246,7 +246,7 @@ def block_rows(jacobian: Array, goods: int) -> Array:
 
 @pytest.mark.parametrize("seed", range(3))
 def test_block_norm_bounds_two_goods_where_single_rows_do_not(seed):
-    """Section 4, K > 1: y rows equal the expressions, the component rows exceed 1, the radius does not."""
+    """Block row sums match the formulas. Scalar row sums exceed 1, although the spectral radius does not."""
     n, low, high = 5, 0.8, 2.8  # a_hi / a_lo = 3.5 < N - 1
     net, v = Net(strong_digraph(n, 0.3, seed)), rotated(n, 2, low, high, seed)
     eps = 1e-4
@@ -289,7 +289,7 @@ def test_private_play_does_not_depend_on_xi_in_the_variables_q_over_xi_to_the_d(
 
 
 def proof(net: Net, kind: str) -> tuple[float, float]:
-    """(eps, delta) of the procedure in section 4, with exact fractions."""
+    """Return (eps, delta) by the procedure of the convergence proof, in exact fractions."""
     n, eta = net.size, Fraction(ETA)
     eps = Fraction(0.75) if kind == "private" else Fraction(0.99 * (1 - math.sqrt((n - 1) / n)))
     while True:
@@ -318,7 +318,7 @@ def test_the_procedure_of_the_proof_gives_the_printed_parameters_of_the_tree():
 
 @pytest.mark.parametrize("seed", range(2))
 def test_on_random_graphs_of_the_same_kind_it_gives_the_printed_xi(seed):
-    """Table 1's second row: 1 - xi = 7.324e-4 and 1e-3; its delta belongs to a graph that is not printed."""
+    """1 - xi matches Table 1 of the thesis. delta matches only roughly, because its graph is unpublished."""
     net = Net(erdos_renyi(31, 0.3, seed))
     private, public = proof(net, "private"), proof(net, "public")
     assert f"{private[0]:.3e} {public[0]:.0e}" == "7.324e-04 1e-03"
@@ -335,7 +335,7 @@ def test_the_proofs_parameters_contract(kind):
     assert 1 - eps < 1
 
 
-# Rounds of play, table of section 7 (capacity 0; the draws of ``thesis`` are the ones of the table) ---------
+# Reference round counts, for capacity 0 and utilities sampled by ``thesis`` --------------------------------
 
 
 def table_instance(kind: str, graph: str, seed: int) -> tuple[Table, tuple[Array, ...], float]:
@@ -376,7 +376,7 @@ def test_public_goods_take_the_tabled_rounds(graph, memory, median):
     assert np.median(taken) == median
 
 
-# The instance whose number is the median of the table's five; all five take a quarter of a minute and more.
+# Only the seed with the median round count runs, because all five would take over 15 seconds.
 @pytest.mark.parametrize(
     ("graph", "memory", "median"), [("tree", 1, 10269), ("er", 1, 3650), ("er", "exponential", 5481)]
 )

@@ -1,4 +1,4 @@
-"""Private and public goods as the project has them, against the literal mechanisms, on random profiles."""
+"""Tests of vicinal's contracts for private and public goods against the reference formulas."""
 
 from __future__ import annotations
 
