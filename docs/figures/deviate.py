@@ -22,10 +22,10 @@ CORN = (0.4, 0.5, 0.6, 0.7, 0.8, 0.9, 1.0, 1.1, 1.25, 1.5, 2.0)
 PUBLIC = (0.2, 0.4, 0.6, 0.8, 1.0, 1.2, 1.4, 1.6, 1.8, 2.0)
 # Free-riding experiments: (scenario, overrides, deviating agent, description).
 RIDES = (
-    ("star-9", (), "a00", "the hub repeats 10 % too little"),
-    ("star-9", (), "a02", "a leaf repeats 10 % too little"),
+    ("star-9", (), "a00", "the hub forwards proxies 10 % too low"),
+    ("star-9", (), "a02", "a leaf forwards proxies 10 % too low"),
     ("summary-tree-31", (), "a01", "sums and echoes 10 % too small"),
-    ("public-tree-31", (), "a07", "claims 90 % of its worth"),
+    ("public-tree-31", (), "a07", "claims 90 % of its utility"),
     ("network-corn-5", (), "a3", "quotes 90 % of the price"),
 )
 
@@ -45,7 +45,7 @@ def main() -> None:
         report = tried(source, overrides, agent, "free-ride", (0.0, 0.1))
         point = report.points[1]
         say(
-            f"{source} {agent} ({words}): held {point.held[agent]:+.3g}, "
+            f"{source} {agent} ({words}): fixed {point.held[agent]:+.3g}, "
             f"learning {report.total(point.gains):+.3g}, "
             f"others {report.total(point.gains, deviators=False):+.3g}; {point.learning.how}"
         )
@@ -76,7 +76,7 @@ def most(source: str, mechanism: str, agents: int) -> str:
     report = tried(source, tuple(overrides), "a01", "shift", sizes)
     best = max(report.points, key=lambda p: p.gains["a01"])
     return (
-        f"size {best.size:+.3g} gains {best.gains['a01']:.3g} of {report.honest.payoffs['a01']:.4g} (held: "
+        f"size {best.size:+.3g} gains {best.gains['a01']:.3g} of {report.honest.payoffs['a01']:.4g} (fixed: "
         f"{best.held['a01']:+.3g}), welfare lost {report.honest.welfare - (best.learning.welfare or 0.0):.2g}"
     )
 
@@ -85,7 +85,7 @@ def show(report: DeviationReport) -> None:
     """Print a report as a Markdown table."""
     naive = " no mechanism |" if report.naive else ""
     say(f"\n{report.scenario}, {report.strategy}; honest {report.honest.payoffs[report.agents[0]]:.6g}")
-    say(f"| size | others held | others learn |{naive} all others | welfare |")
+    say(f"| size | others fixed | others learn |{naive} all others | welfare |")
     for p in report.points:
         (i,) = report.agents
         middle = f" {p.naive[i]:+.3g} |" if report.naive else ""
