@@ -357,7 +357,7 @@ def test_a_neighbour_that_invents_agents_ends_the_survey_before_it_fills_the_mem
 
     for k in range(9):
         protocol.send(invented(k))
-    with pytest.raises(ValueError, match=r"neighbour c tells of 100 more agents in round 11: .* than 1000"):
+    with pytest.raises(ValueError, match=r"neighbour c reports 100 more agents in round 11: .* than 1000"):
         protocol.send(invented(9))
 
 
