@@ -1,4 +1,4 @@
-"""One instance of a full-table contract: what is under test, and the same written down literally."""
+"""A test instance of a goods contract with full routing tables, and its literal reference implementation."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ from vicinal.mechanisms.goods.private_goods import PrivateGoods
 from vicinal.mechanisms.goods.public_goods import PublicGoods
 from vicinal.node.utilities import build
 
-# Sums of at most N = 8 decoded proxies, each over xi^e with xi^-e <= 4.
+# The rounding tolerance for sums of at most N = 8 decoded proxies, each scaled by xi^-e <= 4.
 ROUNDING = 1e-13
 XI = 0.875
 CAPACITIES = [5.0, -3.0, 2.0]
 
 
 class Setting:
-    """One instance: the contracts under test, and the literal ones in floats and in fractions."""
+    """The contracts under test for one instance, with reference versions in floats and in exact fractions."""
 
     def __init__(self, kind, graph, goods, separable, seed=0, xi=XI):
         self.kind, self.graph, self.goods, self.xi = kind, graph, goods, xi
@@ -29,7 +29,7 @@ class Setting:
         self.c = CAPACITIES[:goods] if kind == "private" else [0.0] * goods
         self.routes, self.hears = routes(graph), hears(graph)
         if kind == "private":
-            # Beyond N a / 2, where plain best response contracts, for the largest of the curvatures a = 1/h.
+            # Plain best response contracts if delta exceeds N a / 2, where a = 1/h is the largest curvature.
             largest = float((-1 / (2 * self.utilities.theta)).max()) if separable else 2.0
             self.delta = 1.02 * n * largest / 2
             self.contracts = {
@@ -66,11 +66,11 @@ class Setting:
         return self.contracts[i].outcome(messages[i], self.view(i, messages))
 
     def price_size(self, size):
-        """How large prices may be where messages, decoded, are of a size: they are demands times a factor."""
+        """Return the scale of the prices when the decoded demands have magnitude ``size``."""
         return size * (len(self.agents) * self.delta if self.kind == "public" else 1.0 / self.delta)
 
     def optimum(self):
-        """x_i* and p_i* of all agents, shape (N, K) each."""
+        """Return the optimal allocations x_i* and prices p_i* of all agents, each of shape (N, K)."""
         if self.kind == "private":
             x, multiplier = self.utilities.optimum(self.c)
             return x, np.broadcast_to(multiplier, x.shape)
@@ -82,7 +82,7 @@ class Setting:
         return self.literal.nash(x, p[0]) if self.kind == "private" else self.literal.nash(x[0], p)
 
     def many(self, i, own, messages):
-        """u_i for many own messages at once, shape (M, N+1, K), the others' as they are."""
+        """Return agent i's payoff for M alternative messages of shape (M, N+1, K), with the others fixed."""
         m, lit = self.literal.read(messages), self.literal
         s, z, p = (np.array(v) for v in (lit.others(i, m), lit.decoded(i, i, m), lit.price(i, m)))
         n, xi = len(self.agents), self.xi
@@ -104,7 +104,9 @@ class Setting:
 
 
 def deviations(shape, count, seed=0):
-    """Random deviations of y, of single proxies and of everything, of sizes 1e-3 to 30."""
+    """Generate random deviations of size 1e-3 to 30 in the demand y, in one proxy, or in the whole
+    message.
+    """
     rng = np.random.default_rng([seed, 2])
     for k in range(count):
         step = rng.normal(size=shape) * 10 ** rng.uniform(-3, math.log10(30))

@@ -1,4 +1,4 @@
-"""Extremum flooding, stopping by counters, and the snapshot rule (spec 10: 2.1, 4.1; protocol interface)."""
+"""Tests of extremum flooding, the counter stopping rule, and resuming from snapshots."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def test_flooding_gives_everybody_the_extremum_in_the_given_rounds(data, graph, 
 @LAWS
 @given(data=st.data(), graph=graphs)
 def test_flooding_gives_everybody_the_same_bits(data, graph):
-    """Also where two doubles are equal and their bits are not."""
+    """The agents must agree even on values that compare equal but differ in their bits, like 0.0 and -0.0."""
     one = st.one_of(numbers, st.sampled_from([0.0, -0.0, 5e-324, -5e-324]))
     values = {i: (data.draw(one),) for i in sorted(graph)}
     for flood in (minimum, maximum):
@@ -71,7 +71,7 @@ def test_zero_and_minus_zero_end_up_with_the_same_bits_everywhere():
 
 
 def test_flooding_for_fewer_rounds_than_the_diameter_is_not_exact():
-    """The bound on the rounds is tight, so the tests above can fail."""
+    """Flooding needs as many rounds as the diameter; with one round fewer, the agents disagree."""
     graph = one_way_ring(6)
     values = {i: (float(k),) for k, i in enumerate(sorted(graph))}
     got = run({i: minimum(values[i], 4) for i in graph}, hears(graph)).results
@@ -90,7 +90,7 @@ def test_flooding_does_not_accept_malformed_bodies():
 
 
 def scripted(schedule):
-    """A main protocol that is satisfied as the schedule says, and for ever after its end."""
+    """Report convergence according to a schedule, and in every round after the schedule ends."""
     k = 0
     while True:
         heard = yield Say(k, kind="scripted", report=schedule[k] if k < len(schedule) else True, snapshot=k)
@@ -100,7 +100,9 @@ def scripted(schedule):
 
 
 def stops(graph, schedules, bound):
-    """Run it: (round of the stop, counted from 0; the verdicts), the same at all agents."""
+    """Run the stopping rule, and return the stopping round (from 0) and the decision that all
+    agents share.
+    """
     log = step(
         {
             i: together(lambda r, i=i: scripted(schedules[i]), lambda r: counters(bound, r))
@@ -119,7 +121,10 @@ def satisfied(schedules, k):
 
 
 def first_detection(graph, schedules, bound):
-    """Unrolled definition: count_i >= h+1 in round k iff every r was satisfied in rounds k-h .. k-d(i,r)."""
+    """Compute the first round in which an agent detects global convergence, directly from the definition.
+
+    In round k, count_i >= h+1 if and only if every agent r had converged in rounds k-h to k-d(i,r).
+    """
     d = dict(nx.all_pairs_shortest_path_length(graph))
     k = bound
     while True:
@@ -140,7 +145,7 @@ schedule = st.lists(st.booleans(), max_size=12)
 @given(data=st.data(), graph=graphs, factor=st.sampled_from([1, 2]))
 def test_all_stop_in_the_round_that_the_definition_gives(data, graph, factor):
     bound = factor * diameter(graph)
-    # Mostly satisfied, so that early stretches of satisfaction come up, too.
+    # Bias the schedules towards convergence, so that temporary global convergence also occurs.
     likely = st.lists(st.integers(0, 5).map(bool), max_size=12)
     schedules = {i: data.draw(st.one_of(schedule, likely)) for i in sorted(graph)}
     k, verdict = stops(graph, schedules, bound)
@@ -165,7 +170,7 @@ def test_stop_comes_2d_rounds_after_all_stay_satisfied_unless_it_came_earlier(da
     last = max([k for s in schedules.values() for k, happy in enumerate(s) if not happy], default=-1)
     k, _ = stops(graph, schedules, bound)
     assert k <= last + 1 + 2 * bound
-    if k < last + 1 + 2 * bound:  # only after another round in which all were satisfied
+    if k < last + 1 + 2 * bound:  # an early stop requires an earlier round in which all had converged
         assert any(satisfied(schedules, t) for t in range(last + 1))
 
 
@@ -179,16 +184,16 @@ def test_stop_comes_exactly_2d_rounds_after_the_last_is_satisfied(data, graph, f
 
 
 def test_satisfaction_lost_after_the_announcement_does_not_reopen_the_run():
-    """Spec 4.1: an agent that loses its residual after STOP still stops."""
+    """An agent whose residual grows again after the stop was announced still stops."""
     graph = tree(7)
     d = diameter(graph)
-    # Satisfied up to round d, in which somebody counts to D + 1; then never again.
+    # All agents report convergence up to round d, when a counter reaches d + 1, and never afterwards.
     schedules = {i: [True] * (d + 1) + [False] * 100 for i in sorted(graph)}
     assert stops(graph, schedules, d) == (2 * d, 2 * d)
 
 
 def test_a_bound_below_the_diameter_breaks_the_guarantee():
-    """So that the tests above can fail: the ends of a one-way ring of six are five apart."""
+    """With a bound of 2 on a directed ring of diameter 5, some agents stop before all have converged."""
     graph = one_way_ring(6)
     log = step(
         {
@@ -202,7 +207,7 @@ def test_a_bound_below_the_diameter_breaks_the_guarantee():
     assert min(log.left.values()) < 40
 
 
-# The side protocol by hand -----------------------------------------------------------------------------
+# The stopping rule with scripted messages
 
 
 def test_counters_report_nothing_until_the_stop_round_and_then_that_round():
@@ -212,7 +217,7 @@ def test_counters_report_nothing_until_the_stop_round_and_then_that_round():
     for _ in range(4):
         say = side.send(Heard({"b": say.body}, report=True))
         reports.append(say.report)
-    # Satisfied from round 0 on: count 2 in round 1, stop round 2; the report is there after round 2 is heard.
+    # The count reaches 2 in round 1, which sets the stop for round 2. The report appears after that round.
     assert reports == [None, None, None, 2, 2]
 
 
@@ -293,7 +298,7 @@ def transcript(factories, graph):
 
 
 def snapshots(log):
-    """(agent, index of the Say) wherever a Say had a snapshot."""
+    """Return (agent, message index) for every message that carries a snapshot."""
     return [(i, k) for i in log.said for k, say in enumerate(log.said[i]) if say.snapshot is not None]
 
 
@@ -308,11 +313,11 @@ def check_first_say(factories, log):
 
 
 def check_rest(factories, log):
-    """Replay what was heard from a snapshot on: the same to the end, as if it had never been killed."""
+    """Resume from snapshots, replay the received messages, and compare with the uninterrupted run."""
     for i, k in snapshots(log):
         says, ears = log.said[i], log.heard[i]
         if k % 7 and k < len(says) - 3:
-            continue  # a sample, and the last three
+            continue  # check only every seventh snapshot and the last three
         again = factories[i](copy.deepcopy(says[k].snapshot))
         next(again)
         for later in range(k, len(says) - 1):
@@ -341,7 +346,7 @@ def test_play_with_counters_resumes_with_the_same_say_from_every_snapshot(played
 
 
 def test_play_with_counters_ends_the_same_if_it_was_killed(played):
-    """Spec 10, 7: a killed agent must come back with the same answer as one that was never killed."""
+    """An agent that resumes from a snapshot gets the same result as an uninterrupted agent."""
     check_rest(*played)
 
 
@@ -370,7 +375,7 @@ def test_counters_resume_from_every_snapshot_around_the_stop():
 
 
 def test_a_latched_report_survives_a_restart():
-    """Main reports once; the side must go on hearing it after a restart from the combined snapshot."""
+    """A report that the main protocol made once must still reach the side protocol after a restart."""
     heard = []
 
     def main(resume):
@@ -437,7 +442,7 @@ def echo(resume=None):
         total += sum(heard.said.values()) + 1
 
 
-# Play --------------------------------------------------------------------------------------------------
+# Best-response iteration
 
 
 def test_play_leaves_after_max_rounds_without_being_satisfied():
@@ -465,7 +470,7 @@ def test_play_reports_whether_the_last_step_was_within_the_threshold():
     for i, g in lone.items():
         halves = [Heard({j: body[0] for j, body in heard.said.items()}) for heard in log.heard[i][:-1]]
         says = [next(g), *(g.send(half) for half in halves)]
-        assert not says[0].report  # nothing has been compared yet
+        assert not says[0].report  # the first round has no previous message to compare with
         for before, now in itertools.pairwise(says):
             assert now.report is bool(np.abs(now.body - before.body).max() <= small)
 

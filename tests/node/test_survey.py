@@ -1,4 +1,4 @@
-"""The survey against networkx, and the rule of spec 10, 4.3 that needs less flooding."""
+"""Compare network discovery with networkx, and test a termination rule that needs less flooding."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ def test_echo_is_the_shortest_way_back_to_oneself(surveys):
             back = {j: d[j][i] for j in graph.successors(i)}
             assert got.echo == min(back.values())
             assert back[got.hop[i]] == got.echo
-            # Ties deterministic, the smallest id (section 0).
+            # Ties are broken by the smallest id.
             assert got.hop[i] == min(j for j in back if back[j] == got.echo)
 
 
@@ -112,7 +112,7 @@ def test_order_of_stepping_does_not_matter(graph):
 
 @pytest.mark.parametrize("directed", [False, True])
 def test_every_id_is_said_by_every_agent_exactly_once(directed):
-    """So that a survey costs N ids a link, whatever the diameter."""
+    """Discovery sends N ids per link, independently of the diameter."""
     graph = random_graph(9, 1, directed)
     for says in surveyed(graph).said.values():
         ids = [word for say in says for word in flatten(say.body) if isinstance(word, str)]
@@ -131,11 +131,13 @@ def flatten(body):
         yield body
 
 
-# The rule of spec 10, 4.3 ------------------------------------------------------------------------------
+# Termination by flooding the largest eccentricity
 
 
 def by_maximum(me, margin=2):
-    """Flood ids and the largest eccentricity M known; leave at the end of round 2M + margin, D := M."""
+    """Flood the ids and the largest known eccentricity M. After round 2M + margin, return M as the
+    diameter.
+    """
     known, fresh, own, largest, k = {me}, (me,), None, -1, 0
     while True:
         heard = yield Say((fresh, largest), kind="maximum")
@@ -170,12 +172,12 @@ def test_flooding_the_largest_eccentricity_is_enough_on_undirected_graphs():
 
 
 def test_flooding_the_largest_eccentricity_is_enough_on_directed_graphs_too():
-    """No counter-example exists; this is the exhaustive part for three agents and random graphs beyond.
+    """Check the termination rule on all directed graphs of three agents and on larger random graphs.
 
-    j listening to i gives ecc(j) <= ecc(i) + 1. So along the agents that (indirectly) listen to i, from i up
-    to one with eccentricity D, no value in between is skipped: if i holds M with ecc(i) <= M < D, some agent
-    r has ecc(r) = M + 1. It knows so at the end of round M + 2, and i hears it d(i,r) <= ecc(i) <= M rounds
-    later, at the end of round 2M + 2 at the latest, which is when i would have left.
+    The rule holds in general. If j listens to i, then ecc(j) <= ecc(i) + 1, so no eccentricity between ecc(i)
+    and the diameter D is skipped. If i holds M with ecc(i) <= M < D, some agent r therefore has ecc(r) = M +
+    1. Agent r knows this after round M + 2, and the value reaches i within d(i,r) <= ecc(i) <= M more rounds.
+    It thus arrives by the end of round 2M + 2, when i would otherwise have stopped.
     """
     assert all(exact_by_maximum(graph) for graph in strongly_connected(3))
     assert all(exact_by_maximum(random_graph(n, seed, directed=True)) for n in SIZES for seed in range(20))
@@ -189,7 +191,7 @@ def test_flooding_the_largest_eccentricity_is_enough_on_every_directed_graph_of_
 
 
 def test_one_round_less_would_break_on_a_path_of_three():
-    """The margin of two is needed, so the test above can fail."""
+    """Stopping after round 2M + 1 instead of 2M + 2 gives a wrong diameter, so the margin is tight."""
     path = named(nx.path_graph(3))
     log = step({i: by_maximum(i, margin=1) for i in sorted(path)}, hears(path), sorted(path), rounds=50)
     assert log.left == {"n00": 5, "n01": 3, "n02": 5}
