@@ -13,13 +13,15 @@ import sys
 
 import numpy as np
 
+from vicinal.mechanisms.network.contracts.contract import gather
 from vicinal.mechanisms.network.contracts.links import LinkConstraint
 from vicinal.mechanisms.network.contracts.multicast import MulticastContract, ring
 from vicinal.mechanisms.network.contracts.unicast import UnicastContract, limit
 from vicinal.mechanisms.network.contracts.valuations import AlphaFair, Exponential, Log, SquareRoot
-from vicinal.mechanisms.network.judging import best_response, checks
-from vicinal.mechanisms.network.judging.in_one_place import gather, play
+from vicinal.mechanisms.network.judging import checks
+from vicinal.mechanisms.network.judging.in_one_place import play
 from vicinal.mechanisms.network.judging.optimum import program, solve
+from vicinal.mechanisms.network.prices import best_response
 from vicinal.mechanisms.network.prices.row_price import Dynamics
 from vicinal.mechanisms.network.prices.takers import taker
 

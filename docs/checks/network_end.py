@@ -26,8 +26,8 @@ from vicinal.mechanisms.network.agent import protocol
 from vicinal.mechanisms.network.agent.protocol import _CORNER_PATIENCE
 from vicinal.mechanisms.network.contracts.contract import Share
 from vicinal.mechanisms.network.judging import checks
+from vicinal.mechanisms.network.judging._contracts import contracts_of
 from vicinal.mechanisms.network.judging.in_one_place import play
-from vicinal.mechanisms.network.judging.judge import contracts_of
 from vicinal.mechanisms.network.judging.optimum import program, solve
 from vicinal.mechanisms.network.judging.record import last_step, to_outcome
 from vicinal.mechanisms.network.prices.row_price import Dynamics

@@ -14,9 +14,11 @@ import itertools
 import sys
 
 from vicinal.mechanisms.network.agent.protocol import own_of
-from vicinal.mechanisms.network.judging import best_response, checks, naive_prices
-from vicinal.mechanisms.network.judging.in_one_place import Step, gather, play
+from vicinal.mechanisms.network.contracts.contract import gather
+from vicinal.mechanisms.network.judging import checks, naive_prices
+from vicinal.mechanisms.network.judging.in_one_place import Step, play
 from vicinal.mechanisms.network.judging.optimum import NetworkOptimum, program, solve
+from vicinal.mechanisms.network.prices import best_response
 from vicinal.mechanisms.network.prices.row_price import Dynamics
 from vicinal.mechanisms.network.prices.takers import taker
 from vicinal.topologies import load_scenario

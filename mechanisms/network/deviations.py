@@ -9,10 +9,10 @@ import numpy as np
 from vicinal.interface.deviations import DeviationModel
 from vicinal.interface.strategies import STRATEGIES
 from vicinal.interface.strategies.strategy import StrategyContext, checked
+from vicinal.mechanisms.network.contracts.contract import gather
 from vicinal.mechanisms.network.contracts.valuations import demand
-from vicinal.mechanisms.network.judging import best_response
-from vicinal.mechanisms.network.judging.in_one_place import gather
-from vicinal.mechanisms.network.judging.judge import contracts_of
+from vicinal.mechanisms.network.judging._contracts import contracts_of
+from vicinal.mechanisms.network.prices import best_response
 from vicinal.mechanisms.network.strategies import ReportedValuation, prices_in
 
 if TYPE_CHECKING:

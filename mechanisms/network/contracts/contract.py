@@ -15,17 +15,12 @@ from typing import TYPE_CHECKING, Protocol
 from vicinal.node.protocol.part import AgentId
 
 if TYPE_CHECKING:
-    from vicinal.mechanisms.network.contracts.link_sums import LinkSums
-    from vicinal.mechanisms.network.contracts.row_sums import RowSums
     from vicinal.mechanisms.network.contracts.valuations import Valuation
 
 Quote = tuple[float, ...]
 Quotes = Mapping[str, Quote]  # one agent's quote on each channel
 Table = Mapping[AgentId, Quote]  # sorted by agent id
 Tables = Mapping[str, Table]  # channel -> table
-# A contract's input for each channel: the table of quotes, or its sums if those suffice.
-Seen = Mapping[str, "Table | LinkSums"]
-SeenRows = Mapping[str, "Table | RowSums"]
 
 # Stands for "no limit". The value is finite because messages cannot contain infinity.
 FREE = 1e300
@@ -130,3 +125,12 @@ class NetworkContract(Protocol):
         No new agreement is needed, because the settled demands are either unchanged or already scaled.
         """
         ...
+
+
+def gather(quotes: Mapping[AgentId, Quotes]) -> dict[str, Table]:
+    """Regroup the agents' quotes into one table per channel, sorted by id."""
+    tables: dict[str, dict[AgentId, tuple[float, ...]]] = {}
+    for i in sorted(quotes):
+        for name, quote in quotes[i].items():
+            tables.setdefault(name, {})[i] = quote
+    return {name: tables[name] for name in sorted(tables)}

@@ -23,9 +23,9 @@ from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.network.contracts import balance, row_sums
 from vicinal.mechanisms.network.contracts._scales import ScaledContract
-from vicinal.mechanisms.network.contracts.contract import Quote, Quotes, SeenRows, Share, Table, Tables
+from vicinal.mechanisms.network.contracts.contract import Quote, Quotes, Share, Table, Tables
 from vicinal.mechanisms.network.contracts.links import GUARD
-from vicinal.mechanisms.network.contracts.row_sums import RowSums
+from vicinal.mechanisms.network.contracts.row_sums import RowSums, SeenRows
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -7,6 +7,7 @@ they give the same bits.
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -59,6 +60,10 @@ class LinkSums:
     alone: float
     limit: float
     price: float
+
+
+# A unicast contract's input: each link's table of quotes, or its sums.
+Seen = Mapping[str, "Table | LinkSums"]
 
 
 def of_table(link: LinkConstraint, me: AgentId, table: Table) -> LinkSums:

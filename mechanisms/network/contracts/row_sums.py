@@ -7,6 +7,7 @@ individual quotes, so their members flood a separate table.
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -68,6 +69,10 @@ class RowSums:
     def others(self, term: int) -> float:
         """Return the sum of a term over the other agents, rounded only once to avoid cancellation."""
         return math.fsum((*self.parts[term], -self.mine[term]))
+
+
+# A linear contract's input: each channel's table of quotes or, for a row, its sums.
+SeenRows = Mapping[str, "Table | RowSums"]
 
 
 def of_table(row: RowConstraint, me: AgentId, table: Table, more: bool) -> RowSums:

@@ -23,8 +23,8 @@ import math
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.network.contracts import link_sums as link_sums
-from vicinal.mechanisms.network.contracts.contract import FREE, Quote, Quotes, Seen, Share, Tables
-from vicinal.mechanisms.network.contracts.link_sums import LinkSums
+from vicinal.mechanisms.network.contracts.contract import FREE, Quote, Quotes, Share, Tables
+from vicinal.mechanisms.network.contracts.link_sums import LinkSums, Seen
 from vicinal.mechanisms.network.contracts.links import LinkContract
 
 if TYPE_CHECKING:

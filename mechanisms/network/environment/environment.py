@@ -62,7 +62,7 @@ class SharedLinks(Environment):
 
     def optimum(self, game: Game) -> Amounts:
         """Return the central planner's optimal allocation."""
-        from vicinal.mechanisms.network.judging.judge import contracts_of
+        from vicinal.mechanisms.network.judging._contracts import contracts_of
         from vicinal.mechanisms.network.judging.optimum import program, solve
 
         contracts = contracts_of(game)

@@ -12,7 +12,7 @@ from vicinal.mechanisms.network.contracts.contract import FREE
 from vicinal.mechanisms.network.contracts.linear import LinearContract
 from vicinal.mechanisms.network.contracts.multicast import Q1, Q2, MulticastContract, ring
 from vicinal.mechanisms.network.contracts.unicast import UnicastContract
-from vicinal.mechanisms.network.judging import best_response
+from vicinal.mechanisms.network.prices import best_response
 from vicinal.mechanisms.network.prices.best_responder import responder
 from vicinal.mechanisms.network.prices.row_price import Dynamics
 

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from numpy.typing import NDArray
 
     from vicinal.mechanisms.network.contracts.valuations import Valuation
-    from vicinal.mechanisms.network.judging.optimum import WelfareProgram
+    from vicinal.mechanisms.network.judging._program import WelfareProgram
     from vicinal.node.protocol.numbers import Vector
 
 

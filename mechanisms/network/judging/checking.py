@@ -19,15 +19,15 @@ from vicinal.interface.checks import (
     measured,
 )
 from vicinal.mechanisms.goods.checking import planner
-from vicinal.mechanisms.network.contracts.contract import Share
-from vicinal.mechanisms.network.judging import _convex, best_response, checks
+from vicinal.mechanisms.network.contracts.contract import Share, gather
+from vicinal.mechanisms.network.judging import _convex, checks
 from vicinal.mechanisms.network.judging._accounts import check_accounts
 from vicinal.mechanisms.network.judging._assumptions import find_monopolists, find_waivers
-from vicinal.mechanisms.network.judging.in_one_place import gather
+from vicinal.mechanisms.network.judging._contracts import contracts_of
 from vicinal.mechanisms.network.judging.incentives import NEGLIGIBLE, stakes, standings
-from vicinal.mechanisms.network.judging.judge import contracts_of
 from vicinal.mechanisms.network.judging.optimum import program, solve
 from vicinal.mechanisms.network.judging.record import overshoot_of
+from vicinal.mechanisms.network.prices import best_response
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:

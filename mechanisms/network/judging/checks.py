@@ -15,7 +15,7 @@ from vicinal.mechanisms.network.contracts.linear import LinearContract
 from vicinal.mechanisms.network.contracts.links import LinkConstraint
 from vicinal.mechanisms.network.contracts.multicast import MulticastContract, group_loads
 from vicinal.mechanisms.network.contracts.unicast import UnicastContract
-from vicinal.mechanisms.network.judging import best_response
+from vicinal.mechanisms.network.prices import best_response
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

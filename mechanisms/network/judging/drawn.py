@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.mechanisms.network.judging import checks
-from vicinal.mechanisms.network.judging.judge import contracts_of
+from vicinal.mechanisms.network.judging._contracts import contracts_of
 
 if TYPE_CHECKING:
     from vicinal.interface.game import Game

@@ -11,8 +11,8 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.errors import Problem
+from vicinal.mechanisms.network.judging._contracts import contracts_of
 from vicinal.mechanisms.network.judging.checks import _amount_scale
-from vicinal.mechanisms.network.judging.judge import contracts_of
 from vicinal.mechanisms.network.judging.largest_weights import excess
 from vicinal.mechanisms.network.judging.optimum import NotSolved, program, solve
 from vicinal.mechanisms.network.judging.provable import least

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from vicinal.mechanisms.network.contracts.contract import FREE, Share
+from vicinal.mechanisms.network.contracts.contract import FREE, Share, gather
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -37,15 +37,6 @@ class Step:
     gap: float
     claims: Mapping[AgentId, GapContribution]
     residual: float
-
-
-def gather(quotes: Mapping[AgentId, Quotes]) -> Profile:
-    """Regroup the agents' quotes into one table per channel, sorted by id."""
-    tables: dict[str, dict[AgentId, tuple[float, ...]]] = {}
-    for i in sorted(quotes):
-        for name, quote in quotes[i].items():
-            tables.setdefault(name, {})[i] = quote
-    return {name: tables[name] for name in sorted(tables)}
 
 
 def play(takers: Mapping[AgentId, Taker], moves: int = 1, fallback: Fallback | None = None) -> Iterator[Step]:

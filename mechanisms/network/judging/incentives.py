@@ -36,8 +36,8 @@ from vicinal.mechanisms.network.contracts.linear import (
 from vicinal.mechanisms.network.contracts.multicast import Q1, Q2, MulticastContract, ring
 from vicinal.mechanisms.network.contracts.unicast import UnicastContract
 from vicinal.mechanisms.network.contracts.valuations import demand
-from vicinal.mechanisms.network.judging import best_response
 from vicinal.mechanisms.network.judging.checks import _worth
+from vicinal.mechanisms.network.prices import best_response
 
 if TYPE_CHECKING:
     from collections.abc import Container, Iterable, Mapping

@@ -7,19 +7,17 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface._comparison import relative
-from vicinal.mechanisms.network.agent.facts import contract_of
-from vicinal.mechanisms.network.agent.restriction import among
-from vicinal.mechanisms.network.contracts.contract import Share
+from vicinal.mechanisms.network.contracts.contract import Share, gather
 from vicinal.mechanisms.network.contracts.linear import LinearContract
 from vicinal.mechanisms.network.judging import checks
 from vicinal.mechanisms.network.judging._assumptions import ZERO, find_monopolists, find_waivers
-from vicinal.mechanisms.network.judging.in_one_place import gather
+from vicinal.mechanisms.network.judging._contracts import contracts_of
 from vicinal.mechanisms.network.judging.incentives import AgentIncentives, standings
 from vicinal.mechanisms.network.judging.optimum import program, solve
 from vicinal.mechanisms.network.judging.record import with_record
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping
+    from collections.abc import Mapping
 
     from vicinal.interface.game import FinishedRun, Game
     from vicinal.mechanisms.network.contracts.contract import NetworkContract
@@ -27,29 +25,6 @@ if TYPE_CHECKING:
 
 # The maximum number of agents whose best response is searched after a run, at about 1 ms each.
 SEARCHES = 1000
-
-
-def contracts_of(game: Game, agents: Collection[str] | None = None) -> dict[str, NetworkContract]:
-    """Build the contracts of all participating agents.
-
-    Args:
-        game: the game with all agents.
-        agents: the participants, to which the links are restricted; by default all agents.
-    Raises:
-        ValueError: if the restricted problem is invalid.
-    """
-    there = frozenset(game.private if agents is None else agents)
-    contracts = {
-        i: contract_of(i, game.rules, among(i, game.rules, own, there))
-        for i, own in game.private.items()
-        if i in there
-    }
-    if game.rules.get("corners"):
-        proposals = [c.propose_scales() for c in contracts.values()]
-        agreed = [max(column) for column in zip(*proposals, strict=True)]
-        for c in contracts.values():
-            c.adopt_scales(agreed, game.rules["relative"])
-    return dict(contracts)
 
 
 def judge(run: FinishedRun) -> dict[str, Any]:

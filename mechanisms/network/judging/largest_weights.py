@@ -17,11 +17,11 @@ import sys
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from vicinal.mechanisms.network.contracts.contract import gather
 from vicinal.mechanisms.network.contracts.multicast import MulticastContract
-from vicinal.mechanisms.network.judging import best_response
 from vicinal.mechanisms.network.judging._assumptions import find_monopolists
-from vicinal.mechanisms.network.judging.in_one_place import gather
 from vicinal.mechanisms.network.judging.incentives import NEGLIGIBLE, REGAINED, claimed, standings
+from vicinal.mechanisms.network.prices import best_response
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.network.contracts.unicast import UnicastContract, limit
 from vicinal.mechanisms.network.contracts.valuations import demand
-from vicinal.mechanisms.network.judging.judge import contracts_of
+from vicinal.mechanisms.network.judging._contracts import contracts_of
 from vicinal.mechanisms.network.strategies import ReportedValuation
 from vicinal.runner.errors import RunFailed
 

@@ -17,6 +17,7 @@ import numpy as np
 from vicinal.mechanisms.network.contracts.linear import LinearContract
 from vicinal.mechanisms.network.contracts.multicast import MulticastContract
 from vicinal.mechanisms.network.contracts.unicast import UnicastContract
+from vicinal.mechanisms.network.judging._program import WelfareProgram
 from vicinal.mechanisms.network.judging._rescaling import rescale, restrict_to_saturated
 
 if TYPE_CHECKING:
@@ -42,27 +43,6 @@ FALL, END, STEPS = 0.1, 1e-16, 60
 
 class NotSolved(Exception):
     """The planner's problem could not be solved accurately enough to verify a run."""
-
-
-@dataclass(frozen=True, slots=True)
-class WelfareProgram:
-    """The problem of maximising the sum of utilities subject to rows @ x <= limits and x >= 0.
-
-    Attributes:
-        sharing: for each variable, the agents that get this amount; empty for an auxiliary variable.
-        rows: the constraint matrix, shape (rows, variables).
-        limits: the right-hand side, shape (rows,).
-        names: each row's channel; empty for an auxiliary row.
-        start: a strictly feasible point, shape (variables,).
-        ties: the link and receiver of each multicast row a x <= m, by row index.
-    """
-
-    sharing: tuple[tuple[AgentId, ...], ...]
-    rows: Matrix
-    limits: Vector
-    names: tuple[str, ...]
-    start: Vector
-    ties: Mapping[int, tuple[str, AgentId]] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,7 +9,9 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.mechanisms.network.judging import best_response, checks
+from vicinal.mechanisms.network.judging import checks
+from vicinal.mechanisms.network.judging._contracts import contracts_of
+from vicinal.mechanisms.network.prices import best_response
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping
@@ -29,8 +31,6 @@ def with_record(run: FinishedRun, found: Mapping[str, Any]) -> dict[str, Any]:
     ``overshoot`` covers all epochs. ``errors`` and ``regrets`` cover each step in the last epoch of the
     largest component that has a result.
     """
-    from vicinal.mechanisms.network.judging.judge import contracts_of  # which asks for this
-
     assert run.record is not None
     record, parts, everybody = run.record, run.finished_components, contracts_of(run.game)
     sides = [

@@ -32,14 +32,14 @@ from vicinal.mechanisms.network.contracts.linear import (
 )
 from vicinal.mechanisms.network.contracts.multicast import Q1, MulticastContract, group_loads
 from vicinal.mechanisms.network.contracts.valuations import demand
-from vicinal.mechanisms.network.judging import best_response
-from vicinal.mechanisms.network.prices import linear_taker, multicast_taker, unicast_taker
+from vicinal.mechanisms.network.prices import best_response, linear_taker, multicast_taker, unicast_taker
 from vicinal.mechanisms.network.prices.taker import GapContribution, Taker
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from vicinal.mechanisms.network.contracts.contract import NetworkContract, Quote, Seen, Tables
+    from vicinal.mechanisms.network.contracts.contract import NetworkContract, Quote, Tables
+    from vicinal.mechanisms.network.contracts.link_sums import Seen
     from vicinal.mechanisms.network.contracts.unicast import UnicastContract
     from vicinal.mechanisms.network.prices.row_price import Dynamics
     from vicinal.node.protocol.part import AgentId

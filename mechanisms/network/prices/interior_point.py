@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.network.prices.active_set import solve
@@ -10,7 +11,7 @@ from vicinal.mechanisms.network.prices.active_set import solve
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from vicinal.mechanisms.network.prices.ring_model import Pairs, ValueCurvature
+    from vicinal.node.protocol.part import AgentId
 
 # ACCURACY is the target for ``Interior.missed``. Below ROUGH, a step that does not reduce the error is
 # undone, because the equations become singular near the optimum.
@@ -21,6 +22,46 @@ SHORT = 0.995
 
 # The solver's variables, in the order x, m, u, mu, t, lambda; see ``Interior``.
 Unknowns = tuple[list[float], list[float], list[float], list[float], list[float], list[float]]
+
+
+@dataclass(frozen=True, slots=True)
+class ValueCurvature:
+    """A quadratic model of a receiver's surplus in its price: value(P + d) = value - y d + s d^2 / 2.
+
+    Attributes:
+        price: P.
+        demand: y.
+        spread: s > 0.
+    """
+
+    price: float
+    demand: float
+    spread: float
+
+
+@dataclass(slots=True)
+class Pairs:
+    """Index tables for receivers, links, groups on links, and (receiver, link) pairs.
+
+    Attributes:
+        agents: the receivers' ids.
+        capacities: the links' capacities.
+        who, group, a: each pair's receiver, group and coefficient.
+        link: each group's link.
+        of: each receiver's pairs.
+        members: each group's pairs.
+        groups: each link's groups.
+    """
+
+    agents: list[AgentId]
+    capacities: list[float]
+    who: list[int] = field(default_factory=list)
+    group: list[int] = field(default_factory=list)
+    a: list[float] = field(default_factory=list)
+    link: list[int] = field(default_factory=list)
+    of: list[list[int]] = field(default_factory=list)
+    members: list[list[int]] = field(default_factory=list)
+    groups: list[list[int]] = field(default_factory=list)
 
 
 class Interior:

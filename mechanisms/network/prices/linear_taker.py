@@ -21,7 +21,8 @@ from vicinal.mechanisms.network.prices.taker import Taker
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from vicinal.mechanisms.network.contracts.contract import Quote, SeenRows, Tables
+    from vicinal.mechanisms.network.contracts.contract import Quote, Tables
+    from vicinal.mechanisms.network.contracts.row_sums import SeenRows
     from vicinal.mechanisms.network.prices.taker import Replica
 
 

@@ -27,9 +27,10 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from vicinal.mechanisms.network.contracts.multicast import ring
+from vicinal.mechanisms.network.prices.interior_point import ValueCurvature
 from vicinal.mechanisms.network.prices.multicast_taker import left_idle
 from vicinal.mechanisms.network.prices.newton import NewtonPath
-from vicinal.mechanisms.network.prices.ring_model import Capacity, ValueCurvature, minimise
+from vicinal.mechanisms.network.prices.ring_model import Capacity, minimise
 from vicinal.mechanisms.network.prices.taker import Taker
 from vicinal.node.protocol.shapes import AMOUNT, POSITIVE, TEXT, many, row
 

@@ -16,11 +16,11 @@ As in ``active_set``, Python floats are used in a fixed order so that all agents
 from __future__ import annotations
 
 import math
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.network.prices.active_set import solve_any
-from vicinal.mechanisms.network.prices.interior_point import Interior
+from vicinal.mechanisms.network.prices.interior_point import Interior, Pairs, ValueCurvature
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -34,21 +34,6 @@ CLOSE = 1e-5
 
 
 @dataclass(frozen=True, slots=True)
-class ValueCurvature:
-    """A quadratic model of a receiver's surplus in its price: value(P + d) = value - y d + s d^2 / 2.
-
-    Attributes:
-        price: P.
-        demand: y.
-        spread: s > 0.
-    """
-
-    price: float
-    demand: float
-    spread: float
-
-
-@dataclass(frozen=True, slots=True)
 class Capacity:
     """A multicast link's capacity and its receivers.
 
@@ -59,31 +44,6 @@ class Capacity:
 
     amount: float
     groups: Mapping[str, Mapping[AgentId, float]]
-
-
-@dataclass(slots=True)
-class Pairs:
-    """Index tables for receivers, links, groups on links, and (receiver, link) pairs.
-
-    Attributes:
-        agents: the receivers' ids.
-        capacities: the links' capacities.
-        who, group, a: each pair's receiver, group and coefficient.
-        link: each group's link.
-        of: each receiver's pairs.
-        members: each group's pairs.
-        groups: each link's groups.
-    """
-
-    agents: list[AgentId]
-    capacities: list[float]
-    who: list[int] = field(default_factory=list)
-    group: list[int] = field(default_factory=list)
-    a: list[float] = field(default_factory=list)
-    link: list[int] = field(default_factory=list)
-    of: list[list[int]] = field(default_factory=list)
-    members: list[list[int]] = field(default_factory=list)
-    groups: list[list[int]] = field(default_factory=list)
 
 
 def numbered(agents: list[AgentId], links: Mapping[str, Capacity]) -> Pairs:

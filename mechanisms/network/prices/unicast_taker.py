@@ -11,8 +11,8 @@ from vicinal.mechanisms.network.prices.taker import Taker
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from vicinal.mechanisms.network.contracts.contract import Quote, Seen, Tables
-    from vicinal.mechanisms.network.contracts.link_sums import LinkSums
+    from vicinal.mechanisms.network.contracts.contract import Quote, Tables
+    from vicinal.mechanisms.network.contracts.link_sums import LinkSums, Seen
     from vicinal.mechanisms.network.contracts.unicast import UnicastContract
     from vicinal.mechanisms.network.prices.taker import Replica
 

@@ -10,7 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from tests.mechanisms.network import instances
-from vicinal.mechanisms.network.contracts.contract import FREE
+from vicinal.mechanisms.network.contracts.contract import FREE, gather
 from vicinal.mechanisms.network.contracts.linear import LinearContract
 from vicinal.mechanisms.network.contracts.links import GUARD, LinkConstraint
 from vicinal.mechanisms.network.contracts.multicast import MulticastContract
@@ -18,8 +18,7 @@ from vicinal.mechanisms.network.contracts.rows import Group, RowConstraint
 from vicinal.mechanisms.network.contracts.unicast import UnicastContract, limit
 from vicinal.mechanisms.network.contracts.valuations import Log, Quadratic
 from vicinal.mechanisms.network.judging import checks
-from vicinal.mechanisms.network.judging.best_response import factor_of, limits, payoff, with_demand
-from vicinal.mechanisms.network.judging.in_one_place import gather
+from vicinal.mechanisms.network.prices.best_response import factor_of, limits, payoff, with_demand
 
 THREE = ("a", "b", "c")
 

@@ -7,11 +7,11 @@ import itertools
 import pytest
 
 from tests.mechanisms.network import instances
-from vicinal.mechanisms.network.contracts.contract import FREE
+from vicinal.mechanisms.network.contracts.contract import FREE, gather
 from vicinal.mechanisms.network.judging import checks, naive_prices
-from vicinal.mechanisms.network.judging.best_response import payoff, with_demand
-from vicinal.mechanisms.network.judging.in_one_place import gather, play
+from vicinal.mechanisms.network.judging.in_one_place import play
 from vicinal.mechanisms.network.judging.optimum import program, solve
+from vicinal.mechanisms.network.prices.best_response import payoff, with_demand
 from vicinal.mechanisms.network.prices.row_price import Dynamics
 from vicinal.mechanisms.network.prices.takers import taker
 

@@ -9,10 +9,11 @@ import pytest
 
 from tests.mechanisms.network import instances
 from tests.mechanisms.network.test_dynamics import error, optimum_of, run
-from vicinal.mechanisms.network.contracts.contract import FREE
+from vicinal.mechanisms.network.contracts.contract import FREE, gather
 from vicinal.mechanisms.network.contracts.multicast import ring
 from vicinal.mechanisms.network.judging import checks, naive_prices
-from vicinal.mechanisms.network.judging.best_response import (
+from vicinal.mechanisms.network.judging.in_one_place import play
+from vicinal.mechanisms.network.prices.best_response import (
     limits,
     payoff,
     play_best_responses,
@@ -20,7 +21,6 @@ from vicinal.mechanisms.network.judging.best_response import (
     rest_of,
     with_demand,
 )
-from vicinal.mechanisms.network.judging.in_one_place import gather, play
 from vicinal.mechanisms.network.prices.row_price import Dynamics
 from vicinal.mechanisms.network.prices.takers import taker
 

@@ -20,8 +20,9 @@ from vicinal.mechanisms.network.judging.in_one_place import play, settle
 from vicinal.mechanisms.network.judging.optimum import program, solve
 from vicinal.mechanisms.network.prices import multicast_newton
 from vicinal.mechanisms.network.prices.active_set import solve_any
+from vicinal.mechanisms.network.prices.interior_point import ValueCurvature
 from vicinal.mechanisms.network.prices.multicast_newton import MulticastLinkReport
-from vicinal.mechanisms.network.prices.ring_model import Capacity, ValueCurvature, minimise
+from vicinal.mechanisms.network.prices.ring_model import Capacity, minimise
 from vicinal.mechanisms.network.prices.row_price import Dynamics
 from vicinal.mechanisms.network.prices.takers import taker
 from vicinal.node.protocol import lockstep

@@ -12,10 +12,11 @@ from tests.mechanisms.network.test_protocol import STORM
 from vicinal.mechanisms.network.agent.protocol import network, own_of
 from vicinal.mechanisms.network.contracts.contract import FREE
 from vicinal.mechanisms.network.contracts.multicast import Q1
-from vicinal.mechanisms.network.judging import best_response, checks
+from vicinal.mechanisms.network.judging import checks
 from vicinal.mechanisms.network.judging.capacity_in_use import CapacityInUse
 from vicinal.mechanisms.network.judging.in_one_place import play, settle
 from vicinal.mechanisms.network.judging.optimum import program, solve
+from vicinal.mechanisms.network.prices import best_response
 from vicinal.mechanisms.network.prices.best_responder import MOST_PRICE
 from vicinal.mechanisms.network.prices.row_price import Dynamics
 from vicinal.mechanisms.network.prices.takers import taker

@@ -8,10 +8,10 @@ import numpy as np
 import pytest
 
 from tests.mechanisms.network import instances
-from vicinal.mechanisms.network.judging import best_response
 from vicinal.mechanisms.network.judging.in_one_place import play
-from vicinal.mechanisms.network.judging.scan import payoffs
+from vicinal.mechanisms.network.prices import best_response
 from vicinal.mechanisms.network.prices.row_price import Dynamics
+from vicinal.mechanisms.network.prices.scan import payoffs
 from vicinal.mechanisms.network.prices.takers import taker
 
 BALANCES = {

@@ -11,9 +11,10 @@ import pytest
 
 from tests.mechanisms.network import instances
 from vicinal.mechanisms.network.agent.protocol import UNSETTLED, network
-from vicinal.mechanisms.network.contracts.contract import Share
-from vicinal.mechanisms.network.judging import best_response, checks, judge
-from vicinal.mechanisms.network.judging.in_one_place import gather, play, settle
+from vicinal.mechanisms.network.contracts.contract import Share, gather
+from vicinal.mechanisms.network.judging import checks, judge
+from vicinal.mechanisms.network.judging.in_one_place import play, settle
+from vicinal.mechanisms.network.prices import best_response
 from vicinal.mechanisms.network.prices.row_price import Dynamics
 from vicinal.mechanisms.network.prices.takers import taker
 from vicinal.node.protocol import lockstep

@@ -17,10 +17,9 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.mechanisms.network.contracts.contract import FREE
+from vicinal.mechanisms.network.contracts.contract import FREE, gather
 from vicinal.mechanisms.network.contracts.linear import LinearContract
-from vicinal.mechanisms.network.judging.in_one_place import gather
-from vicinal.mechanisms.network.judging.scan import payoffs
+from vicinal.mechanisms.network.prices.scan import payoffs
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping

@@ -1,0 +1,37 @@
+"""Build the contracts of all agents of a network game."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from vicinal.mechanisms.network.agent.facts import contract_of
+from vicinal.mechanisms.network.agent.restriction import among
+
+if TYPE_CHECKING:
+    from collections.abc import Collection
+
+    from vicinal.interface.game import Game
+    from vicinal.mechanisms.network.contracts.contract import NetworkContract
+
+
+def contracts_of(game: Game, agents: Collection[str] | None = None) -> dict[str, NetworkContract]:
+    """Build the contracts of all participating agents.
+
+    Args:
+        game: the game with all agents.
+        agents: the participants, to which the links are restricted; by default all agents.
+    Raises:
+        ValueError: if the restricted problem is invalid.
+    """
+    there = frozenset(game.private if agents is None else agents)
+    contracts = {
+        i: contract_of(i, game.rules, among(i, game.rules, own, there))
+        for i, own in game.private.items()
+        if i in there
+    }
+    if game.rules.get("corners"):
+        proposals = [c.propose_scales() for c in contracts.values()]
+        agreed = [max(column) for column in zip(*proposals, strict=True)]
+        for c in contracts.values():
+            c.adopt_scales(agreed, game.rules["relative"])
+    return dict(contracts)
