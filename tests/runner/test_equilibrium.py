@@ -64,8 +64,8 @@ def test_multicast_refuses_weights_that_are_too_large_and_names_those_to_blame(o
 def test_an_absolute_eta_is_refused_in_a_smaller_unit_of_money_and_the_one_named_is_good():
     assert equilibrium.found(load_scenario(ABILENE, [valued(1e3)])) is None
     said = refused(ABILENE, valued(1e3), "mechanism.eta=0.02")
-    assert re.search(r"mechanism.eta: is 0.02, with which agent f\d\d gains 1.36e\+04 by leaving", said)
-    largest = float(re.search(r"expected at most ([0-9.e-]+), by a search", said)[1])
+    assert re.search(r"mechanism.eta: is 0.02, with which agent f\d\d gains 1.36e\+04 by deviating", said)
+    largest = float(re.search(r"expected at most ([0-9.e-]+), found by a search", said)[1])
     assert equilibrium.found(load_scenario(ABILENE, [valued(1e3), f"mechanism.eta={largest}"])) is None
     assert "gains" in refused(ABILENE, valued(1e3), f"mechanism.eta={1.2 * largest}")
 
@@ -93,7 +93,7 @@ def test_on_one_link_every_eta_is_good():
 
 
 def test_show_says_whether_there_is_an_equilibrium():
-    assert "[forecast]  of 9 agents none is found" in describe(load_scenario("network-multicast-9"))
+    assert "[forecast]  none of the 9 agents was found" in describe(load_scenario("network-multicast-9"))
     bad = load_scenario("network-multicast-9", ["mechanism.xi=50.0"])
     assert "[forecast]  none to play: mechanism.xi: is 50.0" in describe(bad)
 
@@ -139,7 +139,7 @@ def test_what_is_left_to_gain_after_an_early_stop_is_explained_by_the_distance(t
 
 def test_an_accuracy_below_what_rounding_leaves_to_be_proved_is_refused_with_the_least():
     said = refused("network-corn-5", "stopping.tolerance=1e-30")
-    assert "stopping.tolerance: is 1e-30, which rounding keeps from being proved of agent a3's share" in said
+    assert "stopping.tolerance: is 1e-30, which rounding error makes unprovable for agent a3's share" in said
     least = float(re.search(r"expected at least ([0-9.e-]+), or", said)[1])
     assert 1e-8 < least < 1e-6
     # A tolerance just above the minimum is provable. With a round limit or the observed rule, any is

@@ -85,7 +85,7 @@ def test_a_run_that_is_cut_short_breaks_its_promise(tmp_path):
     assert not result.passed
     assert not result.proved
     assert result.stopped_unsatisfied == 18
-    assert "18 agents stopped unsatisfied" in result.verdict
+    assert "18 agents did not converge" in result.verdict
     text = io.StringIO()
     print_result(result, Console(file=text, width=200))
     assert re.search(r"accuracy +not reached", text.getvalue())

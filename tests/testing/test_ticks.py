@@ -50,8 +50,8 @@ FAULTY_RULES = {
     "apex-matching": ("apex.place_menu.Menu.certificate", understate),
     "dynamic-game": ("dynamic.reach.split", swap_actions),
     "maxmin": ("maxmin.judge.amounts", reward_long_reports),
-    "unicast": ("network.contracts.unicast.Unicast.share", overcharge),
-    "multicast": ("network.contracts.multicast.Multicast.share", overcharge),
+    "unicast": ("network.contracts.unicast.UnicastContract.share", overcharge),
+    "multicast": ("network.contracts.multicast.MulticastContract.share", overcharge),
 }
 
 
