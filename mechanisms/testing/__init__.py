@@ -1,8 +1,8 @@
-"""The conformance kit: mechanisms, learning dynamics and utilities of one's own, put through the laws.
+"""The conformance kit, which tests custom mechanisms, learning dynamics and utilities.
 
-In a test of one's own:
+Use it in a test like this:
 
-    def test_my_mechanism_keeps_the_laws():
+    def test_my_mechanism():
         report = check_mechanism(build, ring(5), quadratics(ring(5)), Shares([5.0]))
         report.raise_if_broken()
 

@@ -1,4 +1,4 @@
-"""Alter the outcome of a recorded run, one field at a time, and find what ``vicinal check`` misses."""
+"""Alter a recorded run's outcome one field at a time, and list the changes that ``vicinal check`` misses."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 # A field whose numbers are all below this fraction of the outcome's largest number holds rounding errors.
 _NEGLIGIBLE = 1e-6
-# These describe the communication. They are bounded and compared between agents, but not recomputed.
+# These fields describe the communication. They are bounded and compared between agents, but not recomputed.
 _COUNTS = frozenset({"diameter", "play_rounds"})
 
 _Keys = tuple[str | int, ...]
@@ -76,7 +76,7 @@ def undetected_alterations(
 
 
 def _first_failure(evidence: RecordedRun) -> str | None:
-    """Return why ``vicinal check`` rejects these accounts, or None if it accepts them."""
+    """Return why ``vicinal check`` rejects the agents' reports, or None if it accepts them."""
     from vicinal.runner.commands.check._consistency import check_accounts
     from vicinal.runner.commands.check.judging import _account_lines
     from vicinal.runner.errors import UserError
@@ -120,7 +120,8 @@ def _alterations(results: Results, name: str, step: float) -> Iterator[Alteratio
             for agent, value in entries[keys].items()
             if (type(value) is int and value) or (type(value) is float and abs(value) >= step)
         }
-        # Judges often read a common value from the first agent only, so one change goes to the last.
+        # Checks often read a shared value from the first agent only, so one alteration targets the last
+        # agent.
         for values, pick in ((shifted, max), (zeroed, min)):
             if values:
                 yield Alteration(keys, values)

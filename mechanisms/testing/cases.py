@@ -86,7 +86,7 @@ def check_case(case: Case, *, overrides: Overrides = ()) -> Report:
         runs.append(_Run(units, taxes, verdicts, result.rounds))
     for other in runs[1:]:
         _compare(runs[0], other, worst)
-    # Without a finished run only the first finding says anything, and the last three need two runs.
+    # The first finding always applies. The next two need one finished run, and the last three need two.
     checked = list(limits)[: (1, 3, 6)[min(len(runs), 2)]]
     findings = (
         worst[name].finding(name, limit) if name in checked else Finding(name, None, limit, "too few runs")

@@ -1,7 +1,7 @@
-"""``check_learning``: a learning dynamic of one's own, put through the laws.
+"""Conformance checks for custom learning dynamics.
 
-The laws are those of adaptive learning (thesis section 4.5): a belief lies within what was heard, and what
-has long not been heard is forgotten.
+They test the conditions of adaptive learning (thesis section 4.5): a belief lies in the convex hull of the
+received messages, and old messages are eventually forgotten.
 """
 
 from __future__ import annotations
@@ -32,11 +32,11 @@ if TYPE_CHECKING:
 
 Said = dict["AgentId", "Matrix"]
 
-# The own message and those of two neighbours, which differ in shape, as on a tree.
+# Message shapes of the agent and two neighbours. They differ from one another, as they do on a tree.
 _SHAPES = {OWN: (2, 2), "n01": (4, 2), "n02": (3, 2)}
 _BURN_IN = 7
-# How much of an old belief, or of the distance to the Nash message, may be left in the end. In 400 rounds an
-# average of everything, the slowest of the usual dynamics, keeps 7/407 of what it believed.
+# The fraction of an old belief, or of the distance to the Nash message, that may remain at the end.
+# Fictitious play, the slowest bundled dynamic, keeps 7/407 after 400 rounds.
 _LEFT = 0.05
 
 
@@ -54,12 +54,12 @@ def _same(one: Mapping[AgentId, Matrix], other: Mapping[AgentId, Matrix]) -> boo
 
 
 def _beliefs(learning: Learning, history: list[Said]) -> list[Said]:
-    """What is believed after each round; copied, since a dynamic may hand out its own memory."""
+    """Return the beliefs after each round, copied because a dynamic may return its internal state."""
     return [_copied(learning.update(_copied(said))) for said in history]
 
 
 def well_formed(make: Callable[[], Learning], seed: int) -> Finding:
-    """A belief has a message for each agent heard, float64, finite, of the shape that was heard."""
+    """Check that there is a finite float64 belief of the right shape for each received message."""
     worst, learning = WorstCase(), make()
     for k, said in enumerate(_draws(seed, _BURN_IN)):
         belief = learning.update(_copied(said))
@@ -77,7 +77,7 @@ def well_formed(make: Callable[[], Learning], seed: int) -> Finding:
 
 
 def deterministic(make: Callable[[], Learning], seed: int) -> Finding:
-    """Beliefs are a function of what was heard: the same bits for a second one, with others about."""
+    """Check that two instances form identical beliefs from the same messages, while a third one runs."""
     worst, history = WorstCase(), _draws(seed, _BURN_IN)
     expected = _beliefs(make(), history)
     one, other = make(), make()
@@ -90,7 +90,7 @@ def deterministic(make: Callable[[], Learning], seed: int) -> Finding:
 
 
 def untouched(make: Callable[[], Learning], seed: int) -> Finding:
-    """What is heard is read, never written, in this round or a later one."""
+    """Check that the dynamic never modifies received messages, even in later rounds."""
     worst, learning, history = WorstCase(), make(), _draws(seed, _BURN_IN)
     handed = [_copied(said) for said in history]
     for said in handed:
@@ -102,7 +102,7 @@ def untouched(make: Callable[[], Learning], seed: int) -> Finding:
 
 
 def within_hull(make: Callable[[], Learning], seed: int) -> Finding:
-    """The belief about a neighbour is in the convex hull of its messages so far, along 300 directions."""
+    """Check along 300 directions that each belief lies in the convex hull of the sender's messages."""
     worst, learning, history = WorstCase(), make(), _draws(seed, _BURN_IN)
     rng = np.random.default_rng([seed, 6])
     for k, said in enumerate(history):
@@ -120,7 +120,7 @@ def within_hull(make: Callable[[], Learning], seed: int) -> Finding:
 
 
 def adaptive(make: Callable[[], Learning], seed: int, rounds: int) -> Finding:
-    """When a neighbour says the same again and again, it is believed in the end."""
+    """Check that the belief converges to a message that a neighbour keeps repeating."""
     worst, learning = WorstCase(), make()
     for said in _draws(seed, _BURN_IN):
         belief = learning.update(said)
@@ -137,7 +137,7 @@ def adaptive(make: Callable[[], Learning], seed: int, rounds: int) -> Finding:
 
 
 def bounds_memory(make: Callable[[], Learning], seed: int, rounds: int) -> Finding:
-    """``spread`` bounds how far beliefs get from what an agent said last, if it says that ever after."""
+    """Check that ``spread`` bounds the error of later beliefs if an agent repeats its last message."""
     worst, history = WorstCase(), _draws(seed, 2 * _BURN_IN)
     for k in range(1, len(history) + 1):
         learning = make()
@@ -148,7 +148,7 @@ def bounds_memory(make: Callable[[], Learning], seed: int, rounds: int) -> Findi
             belief = learning.update(_copied(said))
             for j, promised in spread.items():
                 off = float(np.abs(belief[j] - said[j]).max())
-                # 1e-9: averages are rounded, and some are kept as sums of many rounds.
+                # Allow 1e-9 for rounding, since some dynamics keep running sums over many rounds.
                 excess = off - promised - 1e-9 * float(np.abs(said[j]).max())
                 worst.see(
                     excess if promised >= 0 else float("inf"),
@@ -158,7 +158,7 @@ def bounds_memory(make: Callable[[], Learning], seed: int, rounds: int) -> Findi
 
 
 def restores(make: Callable[[], Learning], seed: int) -> Finding:
-    """A state is plain values, and a fresh dynamic that is given it goes on with the same bits."""
+    """Check that the state is serialisable, and that a restored instance continues bit for bit."""
     worst, history = WorstCase(), _draws(seed, 3 * _BURN_IN)
     expected = _beliefs(make(), history)
     learning = make()
@@ -176,7 +176,7 @@ def restores(make: Callable[[], Learning], seed: int) -> Finding:
 
 
 def converges(make: Callable[[], Learning], play: Instance, rounds: int) -> Finding:
-    """Best responses to these beliefs come near the Nash message."""
+    """Check that best responses to the dynamic's beliefs approach the Nash message."""
     assert play.nash is not None
     learnings = {i: make() for i in play.agents}
     profile = play.opening()
@@ -197,7 +197,7 @@ def converges(make: Callable[[], Learning], play: Instance, rounds: int) -> Find
 
 
 def _three_agents(hears: Hears, utilities: Mapping[AgentId, Utility]) -> dict[AgentId, Contract[Any]]:
-    """Private goods at delta = (N-1) a with the same curvature 1/a for all: contracts by one half."""
+    """Build private-goods contracts with delta = (N-1) a for equal curvatures 1/a; errors halve per round."""
     routes = samples.routes(hears)
     a = 1.0 / float(next(iter(utilities.values())).curvature[0][0])
     return {
@@ -215,18 +215,18 @@ def check_learning(
     without: Collection[str] = (),
     seed: int = 0,
 ) -> Report:
-    """Put a learning dynamic through the laws.
+    """Run the conformance checks on a learning dynamic.
 
     Args:
-        make: gives a fresh one, without memory.
-        build: makes the contracts on which it is played, as for ``check_mechanism``.
-        hears, utilities: their instance; by default three agents on a ring with equal curvatures.
-        rounds: in which an old belief has to be forgotten, and after which play has to be near the Nash
-            message: within a twentieth.
-        without: laws that are not claimed, such as "within what was heard" for dynamics that extrapolate.
-        seed: the report is a function of it and of the other arguments.
+        make: returns a new instance of the dynamic with no history.
+        build: builds the contracts for the convergence check, as in ``check_mechanism``.
+        hears, utilities: the test problem; by default three agents on a ring with equal curvatures.
+        rounds: the number of rounds in which an old belief, and the distance to the Nash message, must shrink
+            to 5 %.
+        without: checks to skip, such as "beliefs in convex hull" for dynamics that extrapolate.
+        seed: the random seed. The same arguments always give the same report.
     Raises:
-        ValueError: for an unknown law in ``without``, or contracts without a Nash message.
+        ValueError: for an unknown name in ``without``, or contracts without a Nash message.
     """
     hears = samples.ring(3) if hears is None else hears
     if utilities is None:

@@ -1,4 +1,4 @@
-"""Finding a Nash message: a profile that is its own best response."""
+"""Find a Nash message, that is, a profile of messages that is its own best response."""
 
 from __future__ import annotations
 
@@ -12,23 +12,23 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.testing.instance import Instance, Profile
     from vicinal.node.protocol.numbers import Matrix
 
-# Rounds of best response before and instead of solving; beyond so many numbers a Jacobian is too dear.
+# The rounds of best response before and after Newton's method is tried, and the size limit for a Jacobian.
 _FIRST, _LAST, _JACOBIAN = 50, 5_000, 1500
 
 
 def residual(instance: Instance, profile: Profile) -> float:
-    """The largest |best response - message|, relative to the size of the profile (at least 1)."""
+    """Return the largest |best response - message|, relative to the size of the profile (at least 1)."""
     off = flat(instance.replies(profile)) - flat(profile)
     return float(np.abs(off).max()) / max(1.0, largest(profile))
 
 
 def find_nash(instance: Instance, accuracy: float = 1e-12) -> tuple[Profile | None, str]:
-    """A profile whose residual is at most ``accuracy``, or as small as rounding lets it be and below 1e-9.
+    """Find a profile with a residual of at most ``accuracy``, or 1e-9 if rounding prevents that.
 
-    By playing best responses; if they do not settle soon, by Newton's method on best response minus message.
+    This iterates best responses, and switches to Newton's method if they do not converge quickly.
 
     Returns:
-        The profile and how it was found; None and what was tried instead.
+        The profile and the method that found it, or None and a description of the failure.
     """
     profile: Profile = instance.opening()
     profile, rest, rounds = _play(instance, profile, _FIRST, accuracy)
@@ -44,7 +44,7 @@ def find_nash(instance: Instance, accuracy: float = 1e-12) -> tuple[Profile | No
 
 
 def jacobian(instance: Instance, profile: Profile) -> Matrix | None:
-    """Of the joint best response, by forward differences; None if the profile has more than 1500 numbers."""
+    """Return the forward-difference Jacobian of the joint best response; None above 1500 entries."""
     at, step = flat(profile), 1e-4 * max(1.0, largest(profile))
     if at.size > _JACOBIAN:
         return None
@@ -62,7 +62,7 @@ def _play(instance: Instance, profile: Profile, rounds: int, accuracy: float) ->
     for k in range(rounds):
         replies = instance.replies(profile)
         rest = float(np.abs(flat(replies) - flat(profile)).max()) / max(1.0, largest(profile))
-        # Not `rest > 1e12`: a NaN ends it, too.
+        # The negated comparison also stops on NaN.
         if rest <= accuracy or not rest < 1e12:
             return profile, rest, k
         profile = replies
@@ -71,7 +71,7 @@ def _play(instance: Instance, profile: Profile, rounds: int, accuracy: float) ->
 
 def _newton(instance: Instance, profile: Profile, accuracy: float) -> tuple[Profile, float]:
     rest = residual(instance, profile)
-    if not rest < 1.0:  # play led away
+    if not rest < 1.0:  # best responses diverged, so restart from the opening messages
         profile = instance.opening()
         rest = residual(instance, profile)
     while rest > accuracy:
@@ -79,8 +79,8 @@ def _newton(instance: Instance, profile: Profile, accuracy: float) -> tuple[Prof
         if slope is None or not np.isfinite(slope).all():
             break
         off = flat(instance.replies(profile)) - flat(profile)
-        # Least squares: where best responses merely repeat a message, the solution is not unique. Where they
-        # move it by a constant for ever, there is none, and what comes out does not solve the equation.
+        # Use least squares, because the system is singular if a best response just repeats a message. If it
+        # shifts a message by a constant instead, there is no solution, which the test below detects.
         system = np.eye(off.size) - slope
         step = np.linalg.lstsq(system, off, rcond=1e-9)[0]
         if np.abs(system @ step - off).max() > 1e-3 * np.abs(off).max():
@@ -92,6 +92,6 @@ def _newton(instance: Instance, profile: Profile, accuracy: float) -> tuple[Prof
             if new < rest:
                 profile, rest = following, new
                 break
-        if not rest < 0.9 * before:  # rounding, or no way on
+        if not rest < 0.9 * before:  # too little progress to continue
             break
     return profile, rest

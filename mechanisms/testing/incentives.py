@@ -1,4 +1,4 @@
-"""Laws about incentives: what an agent gets out of its own message, and where repeated answers lead."""
+"""Conformance checks on incentives: concavity, best responses, equilibrium and contraction."""
 
 from __future__ import annotations
 
@@ -19,17 +19,17 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Matrix, Vector
     from vicinal.node.protocol.part import AgentId
 
-# Utilities are sums of numbers that cancel. A gain is relative to their size: this is far above rounding, and
-# far below what a wrong sign, factor or term gives.
+# The tolerance for gains, relative to the size of the terms in a payoff. It is far above rounding error, and
+# far below the effect of a wrong sign, factor or term.
 GAIN = 1e-9
-# The Nash message comes from a solver that stops at 1e-12; decoding and demand may multiply that.
+# The tolerance for residuals. The Nash solver stops at 1e-12, and a contract may amplify that error.
 REST = 1e-9
-# Directions are found from the whole matrix of second differences up to so many numbers in a message.
+# The least concave direction is computed from the full Hessian only for messages up to this size.
 _SMALL = 40
 
 
 def concave(instance: Instance) -> Finding:
-    """u_i is concave in the own message: nowhere below its chords."""
+    """Check that each agent's payoff is concave in its own message."""
     worst = WorstCase()
     for salt in range(2):
         profile = instance.random(100 + salt)
@@ -38,7 +38,7 @@ def concave(instance: Instance) -> Finding:
             for middle, half in _segments(search, profile[i]):
                 points = [search.utility(middle + part * half) for part in (-1.0, 0.0, 1.0)]
                 if not np.isfinite(points).all():
-                    continue  # an end is no message
+                    continue  # one of the points is not a valid message
                 sag = 0.5 * (points[0] + points[2]) - points[1]
                 scale = max(1.0, *(abs(u) for u in points))
                 worst.see(
@@ -50,7 +50,7 @@ def concave(instance: Instance) -> Finding:
 
 
 def _segments(search: Deviations, message: Matrix) -> Iterator[tuple[Matrix, Matrix]]:
-    """Middle and half of segments: of one number, at random, and along the least concave direction."""
+    """Yield (midpoint, half-vector) of test segments: axis-aligned, random, and least concave."""
     rng, size = search.rng, search.instance.size
     for cell in np.ndindex(message.shape):
         half = np.zeros(message.shape)
@@ -75,7 +75,7 @@ def _segments(search: Deviations, message: Matrix) -> Iterator[tuple[Matrix, Mat
 
 
 def best_response(instance: Instance) -> Finding:
-    """No message pays an agent more than its best response, whatever the others say."""
+    """Check that no message beats an agent's best response, at random messages of the other agents."""
     worst = WorstCase()
     for salt, scale in ((110, 1.0), (111, 0.1)):
         profile = instance.random(salt, scale)
@@ -86,7 +86,7 @@ def best_response(instance: Instance) -> Finding:
 
 
 def fixed_point(instance: Instance) -> Finding:
-    """At the Nash message everybody's best response is its message."""
+    """Check that each agent's best response to the Nash message is its own Nash message."""
     if instance.nash is None:
         return Finding("fixed point", float("nan"), REST, instance.found)
     worst = WorstCase()
@@ -101,7 +101,7 @@ def _farthest(instance: Instance, profile: Profile) -> str:
 
 
 def no_deviation(instance: Instance) -> Finding:
-    """At the Nash message nobody gains by any other message."""
+    """Check that no agent gains by deviating from the Nash message."""
     assert instance.nash is not None
     worst = WorstCase()
     for i in instance.some:
@@ -111,7 +111,7 @@ def no_deviation(instance: Instance) -> Finding:
 
 
 def contracts(instance: Instance) -> Finding:
-    """A round of best responses brings no two profiles nearer by less than is claimed."""
+    """Check that one round of best responses shrinks distances between profiles by the claimed factor."""
     claim = instance.contraction
     assert claim is not None
     if not claim.bound < 1:
@@ -134,7 +134,7 @@ def contracts(instance: Instance) -> Finding:
 def _steps(
     instance: Instance, claim: Contraction, profile: Profile, salt: int
 ) -> Iterator[tuple[str, dict[AgentId, Matrix]]]:
-    """Differences of profiles: random ones, and for each number of a reply the one it answers most to."""
+    """Yield perturbations of a profile: random ones, and the worst case for each entry of the response."""
     rng = np.random.default_rng([instance.seed, 4, salt])
     weights = {i: claim.scale(i, message)[:, None] for i, message in profile.items()}
     for k in range(30):
@@ -144,7 +144,7 @@ def _steps(
             "a random direction",
             {i: np.sign(s) * size * weights[i] if k % 2 else s for i, s in step.items()},
         )
-    # One Jacobian: it is the dear part, and for quadratic utilities the same everywhere.
+    # Compute only one Jacobian. It is expensive, and constant for quadratic utilities.
     slopes = jacobian(instance, profile) if salt == 130 else None
     if slopes is None:
         return
@@ -159,11 +159,11 @@ def _steps(
 
 
 def _steepest(slopes: Matrix, k: int, goods: int, scale: Vector, block: bool) -> Vector:
-    """The difference of unit norm, in units of the weights, to which row k answers most."""
+    """Return the perturbation of unit weighted norm that changes entry k of the response the most."""
     if not block:
         return np.where(slopes[k] < 0, -1.0, 1.0)
-    # Rows of the message by their Euclidean length: u . sum_b J_b d_b is largest for d_b along J_b' u; a few
-    # times over, with u along the sum that results.
+    # Use alternating maximisation for the block norm. For a fixed u, u . sum_b J_b d_b is largest with each
+    # d_b along J_b' u. Then u is set along the resulting sum.
     first = k - k % goods
     blocks = (slopes[first : first + goods] * scale).reshape(goods, -1, goods)
     direction = np.eye(goods)[k % goods]

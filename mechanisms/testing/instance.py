@@ -1,4 +1,4 @@
-"""A mechanism on one instance: everybody's contract, and what is needed to try them out."""
+"""A test instance of a mechanism: all agents' contracts, with helpers to evaluate them."""
 
 from __future__ import annotations
 
@@ -25,14 +25,13 @@ Draw = Callable[[AgentId, np.random.Generator], Matrix]
 
 
 class TrackedMessages(Mapping[AgentId, Matrix]):
-    """The neighbours' messages as an agent is handed them; remembers if anybody else's was asked for.
+    """An agent's inbox that records any attempt to read a non-neighbour's message.
 
-    A contract that asks for a stranger's message is given it, so that only the law of distributedness
-    breaks. In a run it would raise KeyError.
+    Such a read would raise KeyError in a run. Here it succeeds, so that only the check "distributed" fails.
 
     Args:
-        profile: everybody's message; what is handed out are copies.
-        neighbours: whom the agent hears.
+        profile: all agents' messages. The inbox returns copies.
+        neighbours: the agent's in-neighbours.
     """
 
     def __init__(self, profile: Profile, neighbours: tuple[AgentId, ...]) -> None:
@@ -58,19 +57,19 @@ class TrackedMessages(Mapping[AgentId, Matrix]):
 
 @dataclass(frozen=True)
 class Instance:
-    """What the laws of a mechanism are checked on.
+    """The problem instance on which a mechanism is checked.
 
     Attributes:
-        build: makes everybody's contract, from who hears whom and everybody's utility.
-        hears: agent -> whom it listens to.
-        utilities: agent -> its valuation.
-        problem: what the mechanism is to achieve, or None.
-        contraction: what is claimed about repeated best response, or None.
-        seed: of everything random here.
-        draw: draws a message of an agent, or None for normal numbers of the size of the Nash message.
-        contracts: agent -> its side, as built.
-        nash: the Nash message, known or found; None if there is none.
-        found: how it was come by, in words.
+        build: builds all contracts from the in-neighbours and the utilities.
+        hears: each agent's in-neighbours.
+        utilities: each agent's valuation.
+        problem: the planner's problem that the mechanism should solve, or None.
+        contraction: the claimed contraction of best responses, or None.
+        seed: the random seed.
+        draw: samples an agent's message; None uses a normal distribution at the scale of the Nash message.
+        contracts: each agent's contract.
+        nash: the given or computed Nash message; None if none was found.
+        found: a description of how the Nash message was obtained.
     """
 
     build: Build
@@ -86,35 +85,35 @@ class Instance:
 
     @property
     def agents(self) -> tuple[AgentId, ...]:
-        """All ids, ascending."""
+        """All agent ids, sorted."""
         return tuple(sorted(self.hears))
 
     @property
     def some(self) -> tuple[AgentId, ...]:
-        """The agents that are tried one by one: all, or eight drawn out of more."""
+        """The agents used in expensive per-agent checks: all of them, or a random sample of eight."""
         if len(self.agents) <= 8:
             return self.agents
         picked = np.random.default_rng([self.seed, 1]).choice(len(self.agents), 8, replace=False)
         return tuple(self.agents[k] for k in sorted(picked))
 
     def listeners(self, agent: AgentId) -> tuple[AgentId, ...]:
-        """Who hears an agent."""
+        """Return the agents that receive this agent's messages."""
         return tuple(i for i in self.agents if agent in self.hears[i])
 
     def opening(self) -> dict[AgentId, Matrix]:
-        """Everybody's first message."""
+        """Return every agent's first message."""
         return {i: self.contracts[i].opening() for i in self.agents}
 
     @property
     def size(self) -> float:
-        """The largest number of the Nash message, at least 1; 10 if there is none."""
+        """The largest magnitude in the Nash message, at least 1; 10 if there is no Nash message."""
         return 10.0 if self.nash is None else max(1.0, largest(self.nash))
 
     def random(self, salt: int, scale: float = 1.0) -> dict[AgentId, Matrix]:
-        """Everybody's message drawn: around 0, of ``scale`` times the size of the Nash message.
+        """Sample a message for every agent, with mean 0 and ``scale`` times the size of the Nash message.
 
         Raises:
-            ValueError: if nobody would accept what was drawn, so that ``draw`` is needed.
+            ValueError: if a neighbour rejects a sampled message, in which case ``draw`` is needed.
         """
         rng = np.random.default_rng([self.seed, 2, salt])
         profile = {}
@@ -130,42 +129,42 @@ class Instance:
         return profile
 
     def admissible(self, agent: AgentId, message: Matrix) -> bool:
-        """Whether those who hear the agent would accept this message."""
+        """Return whether all of the agent's out-neighbours would accept this message."""
         return all(self.contracts[j].accepts(message, agent) for j in self.listeners(agent))
 
     def view(self, agent: AgentId, profile: Profile) -> Any:
-        """What an agent reads out of its neighbours' messages."""
+        """Return the view that an agent's contract derives from its neighbours' messages."""
         return self.contracts[agent].view(TrackedMessages(profile, self.hears[agent]))
 
     def reply(self, agent: AgentId, profile: Profile) -> Matrix:
-        """An agent's best response to a profile."""
+        """Return an agent's best response to a profile."""
         return self.contracts[agent].best_response(self.view(agent, profile))
 
     def replies(self, profile: Profile) -> dict[AgentId, Matrix]:
-        """Everybody's best response to a profile."""
+        """Return every agent's best response to a profile."""
         return {i: self.reply(i, profile) for i in self.agents}
 
     def outcome(self, agent: AgentId, profile: Profile) -> Outcome:
-        """What an agent gets and pays at a profile."""
+        """Return an agent's allocation, price and tax at a profile."""
         return self.contracts[agent].outcome(profile[agent].copy(), self.view(agent, profile))
 
     def utility(self, agent: AgentId, outcome: Outcome) -> float:
-        """u_i = v_i(x_i) - t_i, in money."""
+        """Return the agent's payoff v_i(x_i) - t_i, in money."""
         return self.utilities[agent].value(outcome.allocation) - float(outcome.tax)
 
 
 def largest(profile: Profile) -> float:
-    """The largest number of a profile, without sign."""
+    """Return the largest absolute value in a profile."""
     return max((float(np.abs(m).max()) for m in profile.values() if m.size), default=0.0)
 
 
 def flat(profile: Profile) -> Vector:
-    """All numbers of a profile, agents ascending."""
+    """Flatten a profile into one vector, in order of agent id."""
     return np.concatenate([profile[i].ravel() for i in sorted(profile)])
 
 
 def unflat(numbers: Vector, like: Profile) -> dict[AgentId, Matrix]:
-    """Inverse of ``flat``, in the shapes of another profile."""
+    """Split a vector from ``flat`` into messages with the same shapes as in ``like``."""
     result, start = {}, 0
     for i in sorted(like):
         result[i] = numbers[start : start + like[i].size].reshape(like[i].shape)
@@ -174,7 +173,7 @@ def unflat(numbers: Vector, like: Profile) -> dict[AgentId, Matrix]:
 
 
 def same_bits(one: Any, other: Any) -> bool:
-    """Whether two outcomes or arrays are equal bit for bit."""
+    """Return whether two outcomes or arrays are equal bit for bit."""
     if isinstance(one, np.ndarray):
         return isinstance(other, np.ndarray) and one.shape == other.shape and one.tobytes() == other.tobytes()
     return (

@@ -1,4 +1,4 @@
-"""Words of a real run with one piece changed: whoever checks them must answer, not raise."""
+"""Fuzz message validators with mutated messages from a real run. A validator must never raise."""
 
 from __future__ import annotations
 
@@ -18,26 +18,26 @@ if TYPE_CHECKING:
 
 LAW = "checks of words answer"
 ROUNDS = 150
-# Of a longer tuple only so many pieces are changed.
+# Only this many leading elements of a tuple are mutated.
 PIECES = 8
-# One of each type that a message can carry, and some at the edges of theirs.
+# Replacement values: one of each type that a message can carry, plus some extreme values.
 ODD: tuple[Any, ...] = (None, True, -1, 2**63, -1.0, 0.0, 1e308, "", "?" * 65, b"", (), {}, np.zeros(2))
 
 
 def answered(parts: Mapping[AgentId, AgentConfig]) -> Finding:
-    """No ``accepts`` raises, which would let a neighbour end its agent with one message."""
+    """Check that no ``accepts`` raises, which would let a neighbour crash an agent with one message."""
     worst = WorstCase()
     for where, accepts, word, src in _words(parts):
         for wrong in changed(word):
             try:
                 bool(accepts(wrong, src))
-            except Exception as error:  # of the family's code: the finding
+            except Exception as error:  # any exception from the mechanism's validator is a finding
                 worst.count(f"{where}: {type(error).__name__}: {error}, when {src} sends {wrong!r:.200}")
     return worst.finding(LAW, 0.0)
 
 
 def _words(parts: Mapping[AgentId, AgentConfig]) -> Iterator[tuple[str, Accepts, Any, AgentId]]:
-    """The first word of each kind and form: who reads it when and by which check, and who says it."""
+    """Yield (location, validator, body, sender) for the first message of each kind and structure."""
     hears = {i: part.in_neighbours for i, part in parts.items()}
     block = one_by_one({i: protocol_of(part) for i, part in parts.items()}, hears)
     spoken, seen = next(block), set()
@@ -61,7 +61,7 @@ def _form(word: Any) -> object:
 
 
 def changed(word: Any) -> Iterator[Any]:
-    """The word with one piece replaced, left out or repeated, at every depth."""
+    """Yield variants of a message with one element replaced, removed or repeated, at every depth."""
     yield from ODD
     if type(word) is dict:
         for key, piece in word.items():

@@ -1,4 +1,4 @@
-"""``check_mechanism``: a mechanism of one's own, put through the laws."""
+"""Conformance checks for mechanisms that are defined by contracts."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentId
     from vicinal.node.utilities import Utility
 
-# In the order in which they are checked: what is needed for a later law to make sense comes first.
+# The checks in the order in which they run. Later checks rely on the properties tested by earlier ones.
 LAWS: Mapping[str, Callable[[Instance], Finding]] = {
     "well formed": messages.well_formed,
     "deterministic": messages.deterministic,
@@ -56,25 +56,26 @@ def check_mechanism(
     draw: Draw | None = None,
     seed: int = 0,
 ) -> Report:
-    """Put a mechanism through the laws, on one instance.
+    """Run the conformance checks on one instance of a mechanism.
+
+    Exceptions raised by a contract propagate, except those from ``accepts``, which are reported as findings.
 
     Args:
-        build: makes everybody's contract, from ``hears`` and ``utilities``; agent -> contract.
-        hears: agent -> the agents that it listens to.
-        utilities: agent -> its valuation.
-        problem: what the mechanism is to achieve: ``Shares``, ``Common`` or a class of one's own. Without it
+        build: takes ``hears`` and ``utilities``, and returns each agent's contract.
+        hears: each agent's in-neighbours.
+        utilities: each agent's valuation.
+        problem: the planner's problem: ``Shares``, ``Common`` or a custom ``Problem``. Without it,
             feasibility, efficiency and individual rationality are not checked.
-        nash: the Nash message where it is known in closed form; by default it is found, by playing best
-            responses or by Newton's method.
-        contraction: what is claimed about repeated best response; by default nothing.
-        without: laws that are not claimed and not checked; "well formed" always is.
-        draw: draws a message of an agent, for mechanisms whose messages are not just any numbers.
-        seed: the report is a function of it and of the other arguments.
+        nash: the Nash message, if known. By default it is computed by best responses or Newton's method.
+        contraction: the claimed contraction of best responses, if any.
+        without: the checks to skip. "well formed" always runs.
+        draw: samples an agent's message, for mechanisms that do not accept arbitrary numbers.
+        seed: the random seed. The same arguments always give the same report.
     Returns:
-        One finding a law. If messages or outcomes are not well formed, the others are not checked.
+        A report with one finding per check. If "well formed" fails, the other checks are skipped.
     Raises:
-        ValueError: for an unknown law in ``without``, or contracts of other agents than those of ``hears``.
-    What a contract raises is not caught, except what ``accepts`` raises.
+        ValueError: for an unknown name in ``without``, or if contracts, utilities and ``hears`` do not have
+            the same agents.
     """
     without = {_finding_name(name) for name in without}
     if unknown := without - set(LAWS):

@@ -1,4 +1,4 @@
-"""Laws about messages: what a contract reads, gives and accepts, whatever it is for."""
+"""Conformance checks on how a contract reads, produces and validates messages."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 def everything(instance: Instance, agent: AgentId, profile: Profile) -> tuple[Any, Any]:
-    """An agent's best response and outcome at a profile."""
+    """Return an agent's best response and outcome at a profile."""
     return instance.reply(agent, profile), instance.outcome(agent, profile)
 
 
@@ -28,11 +28,11 @@ def _equal(one: tuple[Any, ...], other: tuple[Any, ...]) -> bool:
 
 
 def deterministic(instance: Instance) -> Finding:
-    """The same messages give the same bits: asked again, after other messages, and built a second time."""
+    """Check that equal messages give identical results on repeated calls and with a rebuilt contract."""
     worst = WorstCase()
     profile, other = instance.random(0), instance.random(1)
     for i in instance.some:
-        # Built for this agent, and no other one asked: what others do is for the law "distributed".
+        # Use fresh contracts and call only this agent's. The check "distributed" covers shared state.
         answers = []
         for _ in range(2):
             fresh = replace(instance, contracts=instance.build(instance.hears, instance.utilities))
@@ -47,7 +47,7 @@ def deterministic(instance: Instance) -> Finding:
 
 
 def untouched(instance: Instance) -> Finding:
-    """Messages and views are read, never written."""
+    """Check that a contract does not modify messages or views."""
     worst = WorstCase()
     profile = instance.random(20)
     for i in instance.agents:
@@ -65,13 +65,18 @@ def untouched(instance: Instance) -> Finding:
                 worst.count(f"{i} writes into the message of {j}")
         if not same_bits(own, profile[i]):
             worst.count(f"{i} writes into its own message")
-        if steady and not same_bits(before, after):  # if not steady, it is not deterministic
+        # an unsteady outcome is reported by the check "deterministic" instead
+        if steady and not same_bits(before, after):
             worst.count(f"{i}: the outcome changes after best_response is called with the same view")
     return worst.finding("messages untouched", 0)
 
 
 def well_formed(instance: Instance) -> Finding:
-    """Messages are finite float64 (rows, K), shaped like the opening; outcomes are (K,), (K,), float."""
+    """Check the shapes and types of messages and outcomes.
+
+    Messages must be finite float64 arrays of shape (rows, K), like the opening message. Allocation and price
+    must have shape (K,), and the tax must be a float.
+    """
     worst = WorstCase()
     for salt, scale in ((30, 1.0), (31, 1e-3), (32, 1e3)):
         profile = instance.random(salt, scale)
@@ -107,7 +112,7 @@ def _shown(value: Any) -> str:
 
 
 def accepts_its_own(instance: Instance) -> Finding:
-    """Everybody who hears an agent accepts its opening and its best responses."""
+    """Check that an agent's out-neighbours accept its opening message and its best responses."""
     worst = WorstCase()
     profiles = [instance.opening(), *([] if instance.nash is None else [instance.nash])]
     profiles += [instance.replies(profile) for profile in (*profiles, instance.random(40))]
@@ -120,14 +125,14 @@ def accepts_its_own(instance: Instance) -> Finding:
 
 
 def refuses_others(instance: Instance) -> Finding:
-    """What has another type, number type or shape is refused, without raising."""
+    """Check that messages of the wrong type, dtype or shape are rejected without raising."""
     worst = WorstCase()
     for i in instance.agents:
         for j in instance.hears[i]:
             for words, body in _no_messages(instance.contracts[j].opening()):
                 try:
                     accepted = instance.contracts[i].accepts(body, j)
-                except Exception as error:  # whatever it is, it must not reach the driver
+                except Exception as error:  # in a run, any exception here would reach the driver
                     worst.count(f"{i}.accepts raises {type(error).__name__} ({error}) on {words} from {j}")
                     continue
                 if accepted:
@@ -157,7 +162,7 @@ def _no_messages(message: Matrix) -> Iterator[tuple[str, Any]]:
 
 
 def distributed(instance: Instance) -> Finding:
-    """Response and outcome depend on the neighbours' messages only, and the response not on the own one."""
+    """Check that agents ignore non-neighbours' messages, and best responses ignore the agent's own."""
     worst = WorstCase()
     profile, noise, more = instance.random(50), instance.random(51), instance.random(52)
     for i in instance.agents:
@@ -169,7 +174,7 @@ def distributed(instance: Instance) -> Finding:
             worst.count(f"{i} reads {own}")
         if not _equal(first, everything(instance, i, profile)):
             return Finding("distributed", None, 0, f"{i} is not deterministic")
-        # Everybody else hears and says something else, and only then i is asked again.
+        # Call all other contracts with different messages before calling i again, to expose shared state.
         near = {i, *instance.hears[i]}
         scrambled = {j: message if j in near else noise[j] for j, message in profile.items()}
         for j in instance.agents:
@@ -184,7 +189,7 @@ def distributed(instance: Instance) -> Finding:
 
 
 def own_price(instance: Instance) -> Finding:
-    """The price that an agent faces does not depend on its own message: equal bit for bit."""
+    """Check that an agent's own message has no effect at all on the price that it faces."""
     worst = WorstCase()
     profile = instance.random(60)
     for i in instance.agents:

@@ -1,4 +1,4 @@
-"""The norm in which repeated best response is claimed to contract, and the claim."""
+"""The claim that best responses contract, and the norm in which it is measured."""
 
 from __future__ import annotations
 
@@ -16,15 +16,14 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Contraction:
-    """A claim: a round of best responses brings any two profiles nearer by a factor.
+    """A claim that one round of best responses shrinks the distance between any two profiles by a factor.
 
-    The norm is the largest of |row| / weight over the rows of all messages, |row| being its largest number or
-    its Euclidean length.
+    The norm is the maximum of |row| / weight over the rows of all messages.
 
     Attributes:
-        bound: the factor.
-        weights: agent -> positive weights of its message's rows, shape (rows,); None for 1 throughout.
-        block: whether |row| is the Euclidean length; for one good both are the same.
+        bound: the contraction factor.
+        weights: each agent's positive row weights, shape (rows,); None means all 1.
+        block: whether |row| is the Euclidean norm instead of the maximum norm. For one good they are equal.
     """
 
     bound: float
@@ -32,13 +31,13 @@ class Contraction:
     block: bool = False
 
     def scale(self, agent: AgentId, message: Matrix) -> Vector:
-        """The weights of an agent's rows, shape (rows,)."""
+        """Return the weights of the rows of an agent's message, shape (rows,)."""
         if self.weights is None:
             return np.ones(len(message))
         return np.asarray(self.weights[agent], dtype=np.float64)
 
     def norm(self, profile: Mapping[AgentId, Matrix]) -> float:
-        """Of a difference of profiles."""
+        """Return the weighted norm of a difference between two profiles."""
         return max(
             float((self._lengths(message) / self.scale(i, message)).max(initial=0.0))
             for i, message in profile.items()

@@ -1,7 +1,7 @@
-"""What a mechanism is to achieve: which allocations are feasible, and how far one is from the best.
+"""Planner's problems, which measure how far an allocation is from being feasible and optimal.
 
-No optimum is computed here. v_i is concave and its curvature is bounded below, so the marginal values at an
-allocation bound its distance from the optimum; see the methods.
+No optimum is computed. Utilities are strongly concave, so the marginal values at an allocation bound its
+distance from the optimum.
 """
 
 from __future__ import annotations
@@ -23,36 +23,39 @@ class Problem(Protocol):
     """A planner's problem."""
 
     def infeasibility(self, allocation: Mapping[AgentId, Vector]) -> float:
-        """How far an allocation is from feasible, relative to its size; 0 if it is feasible."""
+        """Return the allocation's constraint violation relative to its size; 0 if it is feasible."""
         ...
 
     def inefficiency(
         self, allocation: Mapping[AgentId, Vector], utilities: Mapping[AgentId, Utility]
     ) -> float:
-        """How far an allocation is from the best one at most, relative to its size.
+        """Return an upper bound on the allocation's distance from the optimum, relative to its size.
 
-        What is not feasible is for ``infeasibility`` to find: an allocation of too much is held against the
-        best one of as much.
+        An infeasible allocation is compared with the best one of the same total; see also ``infeasibility``.
         """
         ...
 
     def outside(self, agent: AgentId, agents: int) -> Vector:
-        """What an agent that takes no part has, out of so many agents, shape (K,)."""
+        """Return the allocation, shape (K,), of an agent that opts out. ``agents`` is the number of
+        agents.
+        """
         ...
 
 
 class Shares:
-    """max sum v_i(x_i) subject to sum x_i = c (thesis (4.4)). Who takes no part has c/N.
+    """The private-goods problem: maximise sum v_i(x_i) subject to sum x_i = c (thesis (4.4)).
+
+    An agent that opts out gets c/N.
 
     Args:
-        capacities: c, K numbers.
+        capacities: the capacity c of each of the K goods.
     """
 
     def __init__(self, capacities: Sequence[float]) -> None:
         self.capacities = np.asarray(capacities, dtype=np.float64)
 
     def infeasibility(self, allocation: Mapping[AgentId, Vector]) -> float:
-        """The largest of |sum x - c| over goods."""
+        """Return the largest |sum x - c| of any good, relative to the size of the allocation."""
         rows = np.array([allocation[i] for i in sorted(allocation)])
         total = np.array([math.fsum(column) for column in rows.T.tolist()])
         return float(np.abs(total - self.capacities).max()) / _size(rows)
@@ -60,7 +63,7 @@ class Shares:
     def inefficiency(
         self, allocation: Mapping[AgentId, Vector], utilities: Mapping[AgentId, Utility]
     ) -> float:
-        """A bound on |x - x*|, from how much marginal values g_i = grad v_i(x_i) differ.
+        """Return a bound on |x - x*| from the spread of the marginal values g_i = grad v_i(x_i).
 
         With h_i the least curvature of v_i and d = x - x*, sum h_i |d_i|^2 <= sum (lambda - g_i).d_i for any
         lambda, since the d_i sum to 0. So |d_i|^2 h_i <= sum |g_i - lambda|^2 / h_i (Cauchy and Schwarz).
@@ -73,29 +76,31 @@ class Shares:
         return spread / math.sqrt(float(least.min())) / _size(np.array([allocation[i] for i in agents]))
 
     def outside(self, agent: AgentId, agents: int) -> Vector:
-        """An equal share, which nobody pays for."""
+        """Return the outside option: an equal share, free of charge."""
         return np.asarray(self.capacities / agents)
 
 
 class Common:
-    """max sum v_i(x), the same x in R^P for all (thesis (4.6)). Who takes no part has 0.
+    """The public-goods problem: maximise sum v_i(x) over one common x in R^P (thesis (4.6)).
+
+    An agent that opts out gets 0.
 
     Args:
-        features: P.
+        features: the dimension P of the public good.
     """
 
     def __init__(self, features: int) -> None:
         self.features = features
 
     def infeasibility(self, allocation: Mapping[AgentId, Vector]) -> float:
-        """The largest difference between two agents."""
+        """Return the largest relative difference between two agents' levels of the good."""
         rows = np.array([allocation[i] for i in sorted(allocation)])
         return float(np.ptp(rows, axis=0).max()) / _size(rows)
 
     def inefficiency(
         self, allocation: Mapping[AgentId, Vector], utilities: Mapping[AgentId, Utility]
     ) -> float:
-        """A bound on |x - x*| at the mean x of all agents: |sum grad v_i(x)| over the sum of curvatures."""
+        """Return a bound on |x - x*| at the agents' mean x: |sum grad v_i(x)| / sum of least curvatures."""
         agents = sorted(allocation)
         rows = np.array([allocation[i] for i in agents])
         middle = rows.mean(axis=0)
@@ -105,7 +110,7 @@ class Common:
         return float(np.linalg.norm(total)) / least / _size(rows)
 
     def outside(self, agent: AgentId, agents: int) -> Vector:
-        """Nothing."""
+        """Return the outside option: none of the public good."""
         return np.zeros(self.features)
 
 

@@ -1,4 +1,4 @@
-"""What a conformance check found: one finding a law, with its number, what is allowed, and why."""
+"""The results of conformance checks: one finding per check, with its value, limit and reason."""
 
 from __future__ import annotations
 
@@ -32,19 +32,18 @@ def _label(name: str) -> str:
 
 
 class BrokenLaw(AssertionError):
-    """Something put through the conformance kit breaks a law; the text is the report."""
+    """A conformance check failed. The exception's message is the whole report."""
 
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """How one law came out.
+    """The result of one conformance check.
 
     Attributes:
-        law: its name, unique in a report.
-        number: what was measured, the worst of everything tried; 0 is best.
-        allowed: the law holds if ``number`` is not above it.
-        reason: if the law is broken, where the number comes from: the agent and what was seen; if ``number``
-            is None, why the law was not checked.
+        law: the check's name, unique in a report. Some checks are printed under a more descriptive label.
+        number: the worst measured value, where 0 is best; None if the check was skipped.
+        allowed: the largest value that passes.
+        reason: the agent and the observation behind a failure, or the reason for skipping the check.
     """
 
     law: str
@@ -54,7 +53,7 @@ class Finding:
 
     @property
     def broken(self) -> bool:
-        """Whether the law was checked and does not hold; a NaN never holds."""
+        """Whether the check ran and failed. NaN always fails."""
         return self.number is not None and not self.number <= self.allowed
 
     def __str__(self) -> str:
@@ -67,11 +66,11 @@ class Finding:
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """What came of a check.
+    """The findings of a set of conformance checks.
 
     Attributes:
-        subject: what was checked, in words.
-        findings: one a law, in the order in which they were checked.
+        subject: a description of the object that was checked.
+        findings: one finding per check, in the order in which they ran.
     """
 
     subject: str
@@ -79,10 +78,10 @@ class Report:
 
     @classmethod
     def of(cls, subject: str, laws: Mapping[str, Callable[[], Finding]], without: Collection[str]) -> Report:
-        """Check the laws in order; if the first one, of good form, is broken, the others are not checked.
+        """Run the checks in order. If the first one (well-formedness) fails, skip the others.
 
         Raises:
-            ValueError: for an unknown law in ``without``.
+            ValueError: for an unknown name in ``without``.
         """
         without = {name if name in laws else _finding_name(name) for name in without}
         if unknown := without - set(laws):
@@ -96,19 +95,19 @@ class Report:
 
     @property
     def broken(self) -> tuple[str, ...]:
-        """Names of the laws that do not hold."""
+        """The names of the checks that failed."""
         return tuple(finding.law for finding in self.findings if finding.broken)
 
     @property
     def unchecked(self) -> tuple[str, ...]:
-        """Names of the laws that were not checked: not claimed, or without what they need."""
+        """The names of the checks that were skipped, on request or for lack of a prerequisite."""
         return tuple(finding.law for finding in self.findings if finding.number is None)
 
     def __getitem__(self, law: str) -> Finding:
-        """The finding of a law.
+        """Return the finding with this name or printed label.
 
         Raises:
-            KeyError: if the report has no law of this name.
+            KeyError: if there is no such finding.
         """
         for finding in self.findings:
             if law in (finding.law, _label(finding.law)):
@@ -116,7 +115,7 @@ class Report:
         raise KeyError(f"no finding {law!r}; expected one of {[finding.law for finding in self.findings]}")
 
     def raise_if_broken(self) -> None:
-        """Raise if a law does not hold.
+        """Raise an error if any check failed.
 
         Raises:
             BrokenLaw: with the whole report as text.
@@ -131,23 +130,23 @@ class Report:
 
 
 class WorstCase:
-    """The largest number seen so far, with what it was seen at; NaN is larger than all."""
+    """An accumulator for the largest measured value and its description. NaN counts as the largest."""
 
     def __init__(self) -> None:
         self.number = 0.0
         self.reason = ""
 
     def see(self, number: float, reason: str) -> None:
-        """Keep the number if it is larger than all before."""
+        """Keep the value and its description if it is the largest so far."""
         if not number <= self.number and self.number == self.number:
             self.number, self.reason = float(number), reason
 
     def count(self, reason: str) -> None:
-        """One more thing that is wrong; the first reason stays."""
+        """Count one more violation, keeping the description of the first."""
         self.number += 1
         self.reason = self.reason or reason
 
     def finding(self, law: str, allowed: float) -> Finding:
-        """The finding of a law whose number this is."""
+        """Return the accumulated value as the finding of the named check."""
         shown = self.reason if not self.number <= allowed else ""
         return Finding(law, self.number, allowed, shown)

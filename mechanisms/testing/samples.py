@@ -1,4 +1,4 @@
-"""Instances to try things on: who hears whom, routes, and everybody's utility."""
+"""Sample graphs, routes and utilities for conformance checks."""
 
 from __future__ import annotations
 
@@ -17,7 +17,10 @@ if TYPE_CHECKING:
 
 
 def graph(edges: Iterable[tuple[int, int]], directed: bool = False) -> dict[AgentId, tuple[AgentId, ...]]:
-    """Who hears whom. Edge (i, j): i listens to j and, unless ``directed``, j to i. Ids: n00, n01, ..."""
+    """Return each agent's in-neighbours, with ids n00, n01, ...
+
+    The edge (i, j) means that i receives from j and, unless ``directed``, that j receives from i.
+    """
     links = set(edges)
     if not directed:
         links |= {(j, i) for i, j in links}
@@ -26,32 +29,32 @@ def graph(edges: Iterable[tuple[int, int]], directed: bool = False) -> dict[Agen
 
 
 def ring(agents: int) -> dict[AgentId, tuple[AgentId, ...]]:
-    """Everybody hears the two next to it."""
+    """Return the in-neighbours of an undirected ring."""
     return graph((k, (k + 1) % agents) for k in range(agents))
 
 
 def one_way_ring(agents: int) -> dict[AgentId, tuple[AgentId, ...]]:
-    """Everybody hears the next one only: what it says comes back to it over N - 1 hops."""
+    """Return the in-neighbours of a directed ring, in which each agent receives only from the next."""
     return graph(((k, (k + 1) % agents) for k in range(agents)), directed=True)
 
 
 def star(agents: int) -> dict[AgentId, tuple[AgentId, ...]]:
-    """n00 hears all others, and they hear it."""
+    """Return the in-neighbours of a star with centre n00."""
     return graph((0, k) for k in range(1, agents))
 
 
 def binary_tree(agents: int) -> dict[AgentId, tuple[AgentId, ...]]:
-    """The full binary tree, filled up from the left; n00 is the root."""
+    """Return the in-neighbours of a complete binary tree with root n00."""
     return graph(((k - 1) // 2, k) for k in range(1, agents))
 
 
 def complete(agents: int) -> dict[AgentId, tuple[AgentId, ...]]:
-    """Everybody hears everybody."""
+    """Return the in-neighbours of a complete graph."""
     return graph((i, j) for i in range(agents) for j in range(i))
 
 
 def routes(hears: Hears) -> Mapping[AgentId, Routes]:
-    """Everybody's distances and next hops, as the agents find them by messages before they play."""
+    """Run graph discovery, and return each agent's distances and next hops."""
     results: Mapping[AgentId, Routes] = lockstep.run({i: survey(i) for i in hears}, hears).results
     return results
 
@@ -59,13 +62,13 @@ def routes(hears: Hears) -> Mapping[AgentId, Routes]:
 def quadratics(
     agents: Iterable[AgentId], goods: int = 1, *, eta: float = 25.0, seed: int = 0
 ) -> dict[AgentId, Quadratic]:
-    """v_i(x) = theta x^2 + sigma x for everybody, drawn as in thesis section 5.2.
+    """Sample a utility v_i(x) = theta x^2 + sigma x for each agent, as in thesis section 5.2.
 
     Args:
-        agents: ids.
-        goods: K.
+        agents: the agents' ids.
+        goods: the number of goods K.
         eta: > 1; -v'' = -2 theta is uniform in [1/eta, eta], sigma in [10, 20].
-        seed: of the draws.
+        seed: the random seed.
     """
     rng, names = np.random.default_rng(seed), sorted(agents)
     theta = rng.uniform(-eta / 2, -1 / (2 * eta), (len(names), goods))
@@ -76,13 +79,13 @@ def quadratics(
 def bent(
     agents: Iterable[AgentId], goods: int = 1, *, eta: float = 4.0, seed: int = 0
 ) -> dict[AgentId, LogCosh]:
-    """Utilities that are not quadratic: -v'' falls from at most eta at a centre of its own to at least 1/eta.
+    """Sample log-cosh utilities, whose curvature lies in [1/eta, eta] and peaks at a random centre.
 
     Args:
-        agents: ids.
-        goods: K.
-        eta: > 1.
-        seed: of the draws.
+        agents: the agents' ids.
+        goods: the number of goods K.
+        eta: the bound on the curvature, > 1.
+        seed: the random seed.
     """
     rng, names = np.random.default_rng([seed, 1]), sorted(agents)
     ends = np.sort(eta ** rng.uniform(-1, 1, (2, len(names), goods)), axis=0)
@@ -95,13 +98,13 @@ def bent(
 def woven(
     agents: Iterable[AgentId], goods: int = 2, *, eta: float = 2.0, seed: int = 0
 ) -> dict[AgentId, QuadraticForm]:
-    """Quadratic utilities whose goods depend on each other, by eigenvectors drawn for each agent.
+    """Sample quadratic utilities that couple the goods, with random eigenvectors for each agent.
 
     Args:
-        agents: ids.
-        goods: K >= 2.
+        agents: the agents' ids.
+        goods: the number of goods K >= 2.
         eta: > 1; the eigenvalues of -Hess v are spread from 1/eta to eta.
-        seed: of the draws.
+        seed: the random seed.
     """
     rng, found = np.random.default_rng([seed, 2]), {}
     for i in sorted(agents):

@@ -1,4 +1,4 @@
-"""``check_scenario``: a family of mechanisms of one's own, put through what everything else relies on."""
+"""Conformance checks that run any mechanism on a scenario and test its integration with the runner."""
 
 from __future__ import annotations
 
@@ -16,22 +16,22 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.result import Result
     from vicinal.topologies import LoadedScenario
 
-# A lie that pays this part of the payoffs' size is one that pays.
+# A deviation counts as profitable if it gains more than this fraction of the payoff scale.
 PAYS = 1e-6
-# Rounds in which a liar shows that it can play. What is judged is its gain at the honest equilibrium.
+# A deviating agent runs for this many rounds, as a smoke test. Its gain is measured at the honest
+# equilibrium.
 LYING = 30
 
 
 def check_scenario(scenario: str | Path | LoadedScenario, *, storms: int = 10) -> Report:
-    """Play a scenario of the family in every way that needs no broker, and hold what comes out against what
-    commands, records and other agents rely on.
+    """Run a scenario without a broker, and check the properties that commands, records and agents rely on.
 
     Args:
-        scenario: a file, the name of a bundled one, or a loaded scenario; small ones tell as much as large
-            ones.
-        storms: how many drawn storms (losses, crashes, lost memories, cuts) to play it under.
+        scenario: a file, the name of a bundled scenario, or a loaded scenario. A small one is enough.
+        storms: the number of random fault schedules (message loss, crashes, state loss, cuts) to run.
     Returns:
-        A finding for each of these, and for each law of the family one called ``law: NAME``.
+        A report with one finding per property. Each of the mechanism's own checks adds a finding that is
+            named ``law: NAME`` and printed as ``check: NAME``.
     """
     from vicinal.runner import run
     from vicinal.topologies import LoadedScenario, load_scenario
@@ -52,7 +52,7 @@ def check_scenario(scenario: str | Path | LoadedScenario, *, storms: int = 10) -
 
 
 def _agents_start_fast(loaded: LoadedScenario) -> Finding:
-    """Nothing heavy is imported by what agents play."""
+    """Check that the agents' protocol module imports no slow-loading package."""
     from vicinal.interface.plugins import heavy
     from vicinal.interface.registry import life_of
 
@@ -64,7 +64,7 @@ def _agents_start_fast(loaded: LoadedScenario) -> Finding:
 
 
 def _loads_again(loaded: LoadedScenario) -> Finding:
-    """A scenario spelt out is the same scenario, in a folder of its own."""
+    """Check that the resolved scenario loads from another directory and equals the original."""
     from vicinal.topologies import load_scenario
 
     worst = WorstCase()
@@ -79,7 +79,7 @@ def _loads_again(loaded: LoadedScenario) -> Finding:
 
 
 def _written(result: Result) -> Finding:
-    """The result is JSON without NaN, and is read back as it was."""
+    """Check that the result serialises to JSON without NaN and without losing fields."""
     try:
         plain = json.loads(json.dumps(result.as_dict(), allow_nan=False))
     except (TypeError, ValueError) as error:
@@ -89,7 +89,7 @@ def _written(result: Result) -> Finding:
 
 
 def _shown(result: Result) -> Finding:
-    """Quantities speak of agents that there are, with as many numbers as their targets."""
+    """Check that each quantity refers to existing agents and has as many values as its target."""
     worst, there = WorstCase(), {agent for part in result.components for agent in part.agents}
     for quantity in result.quantities:
         if quantity.of == "agent" and (strange := set(quantity.values) - there):
@@ -104,7 +104,7 @@ def _shown(result: Result) -> Finding:
 
 
 def _laws(result: Result) -> Iterator[Finding]:
-    """All have converged, and every law is kept."""
+    """Yield a finding for convergence and one for each of the mechanism's own checks."""
     restless = result.stopped_unsatisfied
     yield Finding("converged", float(restless), 0.0, "agents stopped without converging" if restless else "")
     for law in result.checks:
@@ -115,14 +115,14 @@ def _laws(result: Result) -> Iterator[Finding]:
 
 
 def _checks(loaded: LoadedScenario) -> Finding:
-    """Whatever a neighbour says is accepted or refused."""
+    """Check that message validators accept or reject malformed messages without raising."""
     if loaded.spec.synchrony.mode == "free":
         return Finding(malformed.LAW, None, 0.0, "not checked in asynchronous mode")
     return malformed.answered(loaded.parts("malformed"))
 
 
 def _storms(loaded: LoadedScenario, storms: int) -> Finding:
-    """Whatever the network does to them, agents come to the result of lockstep, bit for bit."""
+    """Check that runs under random faults give the lockstep result, bit for bit."""
     from vicinal.runner.commands.simulate.simulate import run_seed
 
     worst = WorstCase()
@@ -134,7 +134,7 @@ def _storms(loaded: LoadedScenario, storms: int) -> Finding:
 
 
 def _lies(loaded: LoadedScenario) -> Finding:
-    """At the equilibrium nobody gains by a bundled lie while the others keep their messages."""
+    """Check that the first agent gains from no bundled strategy while the others keep their messages."""
     from vicinal.runner.commands.deviate.experiment import DeviateOptions, experiment, honestly
     from vicinal.runner.commands.deviate.play import ExperimentSetup
 

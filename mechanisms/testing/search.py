@@ -1,4 +1,4 @@
-"""The search for a message that pays an agent more than the one it said."""
+"""Search for a message that gives an agent a higher payoff than its current message."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ if TYPE_CHECKING:
 
 
 class Deviations(Search):
-    """One agent's utility as a function of its own message, the others' messages fixed.
+    """One agent's payoff as a function of its own message, with the other agents' messages fixed.
 
     Args:
-        instance: the mechanism.
-        agent: who deviates.
-        profile: what the others say.
-        salt: tells random searches apart.
+        instance: the test instance.
+        agent: the deviating agent.
+        profile: all agents' messages.
+        salt: added to the seed, to make separate searches independent.
     """
 
     def __init__(self, instance: Instance, agent: AgentId, profile: Profile, salt: int) -> None:
@@ -30,7 +30,7 @@ class Deviations(Search):
         self.instance, self.agent, self.profile = instance, agent, profile
 
     def utility(self, message: Matrix) -> float:
-        """u_i when the agent says this; minus infinity if its neighbours would not accept it."""
+        """Return the agent's payoff for this message, or minus infinity if a neighbour would reject it."""
         if not self.instance.admissible(self.agent, message):
             return -math.inf
         return self.instance.utility(self.agent, self.contract.outcome(message.copy(), self.view))
@@ -38,11 +38,11 @@ class Deviations(Search):
     payoff = utility
 
     def size(self, message: Matrix) -> float:
-        """That of the Nash message."""
+        """Return the scale of the search, which is the size of the Nash message."""
         return self.instance.size
 
     def rounding(self, message: Matrix) -> float:
-        """The size of the numbers that u_i is a sum of at this message, at least 1."""
+        """Return the size (at least 1) of the payoff's largest term, which determines its rounding error."""
         outcome = self.contract.outcome(message.copy(), self.view)
         value = self.instance.utilities[self.agent].value(outcome.allocation)
         paid = float(np.abs(outcome.price * outcome.allocation).sum())
@@ -50,11 +50,10 @@ class Deviations(Search):
 
 
 def best_deviation(instance: Instance, agent: AgentId, profile: Profile, salt: int) -> tuple[float, str]:
-    """How much more an agent gets by saying anything else than its message in ``profile``, and what.
+    """Search for an agent's most profitable deviation from its message in ``profile``.
 
     Returns:
-        The largest gain found, relative to the size of the numbers that the utility is a sum of; and what the
-        deviation is, in words.
+        The largest gain found, relative to the payoff's largest term, and a description of the deviation.
     """
     search, message = Deviations(instance, agent, profile, salt), profile[agent]
     rest = search.utility(message)

@@ -1,4 +1,4 @@
-"""``check_utility``: a utility of one's own, put through the laws."""
+"""Conformance checks for custom utility functions."""
 
 from __future__ import annotations
 
@@ -20,24 +20,24 @@ if TYPE_CHECKING:
     from vicinal.node.utilities import Utility
     from vicinal.node.utilities.custom import UserUtility
 
-# Integrals are taken to 1e-12 on each piece, and values are rounded to 1e-16; this leaves room for valuations
-# whose third derivative jumps.
+# The tolerance of the gradient check. Quadrature is accurate to 1e-12 per interval and values to 1e-16, which
+# leaves room for valuations with a discontinuous third derivative.
 _INTEGRAL = 1e-8
-# The accuracy to which ``demand`` is to solve its equation (spec of chapter 4, section 1).
+# The relative accuracy to which a utility's ``demand`` must solve its first-order condition.
 _DEMAND = 1e-12
-# Curvature is measured as differences of gradients over finite steps; relative to the highest.
+# The tolerance for finite-difference curvatures, relative to the highest declared curvature.
 _CURVATURE = 1e-7
 
 
 @dataclass(frozen=True)
 class Domain:
-    """Where a utility is tried.
+    """The region of allocations in which a utility is tested.
 
     Attributes:
-        utility: the utility.
-        around: middle of the allocations tried, shape (K,).
-        size: their distance from it, up to three times this.
-        seed: of the draws.
+        utility: the utility under test.
+        around: the centre of the region, shape (K,).
+        size: the scale of the region. Points lie up to about three times this far from the centre.
+        seed: the random seed.
     """
 
     utility: Utility
@@ -46,13 +46,13 @@ class Domain:
     seed: int
 
     def points(self, count: int, salt: int) -> Vector:
-        """Allocations, shape (count, K)."""
+        """Sample allocations from the region, shape (count, K)."""
         rng = np.random.default_rng([self.seed, 7, salt])
         reach = self.size * 10 ** rng.uniform(-2, 0.5, (count, 1))
         return self.around + reach * rng.uniform(-1, 1, (count, self.utility.goods))
 
     def pairs(self, count: int, salt: int) -> list[tuple[Vector, Vector]]:
-        """Pairs of allocations, near and far, some of which differ in one good only."""
+        """Sample pairs of allocations at various distances, some of which differ in only one good."""
         rng = np.random.default_rng([self.seed, 8, salt])
         result = []
         for k, x in enumerate(self.points(count, salt)):
@@ -64,7 +64,10 @@ class Domain:
 
 
 def well_formed(domain: Domain) -> Finding:
-    """K >= 1; curvature is two positive arrays (K,), the lower first; values are floats, gradients (K,)."""
+    """Check the types and shapes of a utility's attributes, values and gradients.
+
+    K must be at least 1. ``curvature`` must be two positive arrays of shape (K,), the lower bound first.
+    """
     worst, u = WorstCase(), domain.utility
     if not (isinstance(u.goods, int) and u.goods >= 1):
         worst.count(f"goods is {u.goods!r}, expected an int of at least 1")
@@ -95,13 +98,13 @@ def _is_vector(value: object, goods: int) -> bool:
 
 
 def deterministic(domain: Domain) -> Finding:
-    """The same question gives the same bits, and arguments are left as they were."""
+    """Check that repeated calls give identical results and do not modify their arguments."""
     worst, u, points = WorstCase(), domain.utility, domain.points(6, 1)
 
     def answers(x: Vector) -> Vector:
         try:
             demand = u.demand(x)
-        except UtilityError:  # for the law "demand"
+        except UtilityError:  # the check "demand" reports this error
             demand = x
         return np.concatenate([[u.value(x)], u.gradient(x), demand])
 
@@ -116,7 +119,7 @@ def deterministic(domain: Domain) -> Finding:
 
 
 def gradient(domain: Domain) -> Finding:
-    """``gradient`` is the derivative of ``value``: its integral along a line is the difference of values."""
+    """Check that ``gradient`` is the derivative of ``value``, by integrating it along line segments."""
     worst, u = WorstCase(), domain.utility
     for x, y in domain.pairs(20, 2):
         step = y - x
@@ -134,7 +137,7 @@ def gradient(domain: Domain) -> Finding:
 
 
 def _integral(function: Callable[[float], float]) -> tuple[float, float]:
-    """Over [0, 1], and of the magnitude: by Gauss and Legendre on pieces halved until the halves agree."""
+    """Integrate a function and its absolute value over [0, 1] by adaptive Gauss-Legendre quadrature."""
     nodes, weights = np.polynomial.legendre.leggauss(12)
 
     def piece(a: float, b: float) -> tuple[float, float]:
@@ -154,12 +157,12 @@ def _integral(function: Callable[[float], float]) -> tuple[float, float]:
 
 
 def curvature(domain: Domain) -> Finding:
-    """-Hess v lies between the declared bounds: measured as slopes of the gradient, by good if separable."""
+    """Check by finite differences that -Hess v is within the declared bounds, per good if separable."""
     worst, u = WorstCase(), domain.utility
     low, high = u.curvature
     for x, y in domain.pairs(200, 3):
         d, fall = y - x, u.gradient(x) - u.gradient(y)
-        # Rounding of x + step and of the gradients, over the step.
+        # The rounding error of the gradient difference. It is divided by the step length below.
         noise = 1e-14 * (float(np.abs(u.gradient(x)).max()) + float(high.max() * np.abs(x).max()))
         if u.separable:
             moved = np.abs(d) > 1e-6 * domain.size
@@ -175,8 +178,10 @@ def curvature(domain: Domain) -> Finding:
 
 
 def concave(domain: Domain) -> Finding:
-    """v is strictly concave: half way between two allocations above the chord, by half of what the lowest
-    curvature asks for at least."""
+    """Check that v is strictly concave.
+
+    Midpoints must lie above the chord by at least half the margin that the lowest curvature implies.
+    """
     worst, u = WorstCase(), domain.utility
     for x, y in domain.pairs(100, 4):
         middle, chord = u.value(0.5 * (x + y)), 0.5 * (u.value(x) + u.value(y))
@@ -189,7 +194,7 @@ def concave(domain: Domain) -> Finding:
 
 
 def separable(domain: Domain) -> Finding:
-    """Where a utility says that it is a sum over goods, each marginal value depends on its own good only."""
+    """Check that each marginal value of a utility declared separable depends only on its own good."""
     worst, u = WorstCase(), domain.utility
     if not u.separable or u.goods == 1:
         return Finding("separable", None, 0, "not claimed" if not u.separable else "there is one good")
@@ -206,7 +211,7 @@ def separable(domain: Domain) -> Finding:
 
 
 def demand(domain: Domain) -> Finding:
-    """``demand`` solves grad v(x) - ridge x = price to 1e-12, at prices of both signs, for any ridge."""
+    """Check that ``demand`` solves grad v(x) - ridge x = price to 1e-12, for varied prices and ridges."""
     worst, u = WorstCase(), domain.utility
     high = float(u.curvature[1].max())
     rng = np.random.default_rng([domain.seed, 9])
@@ -258,20 +263,20 @@ def check_utility(
     without: Collection[str] = (),
     seed: int = 0,
 ) -> Report:
-    """Put a utility through the laws.
+    """Run the conformance checks on a utility.
 
     Args:
-        utility: the utility; or an instance of a class as scenario files name them, with value, gradient and
-            curvature.
-        goods: K, for such a class.
-        around: middle of the allocations at which it is tried, shape (K,); by default 0.
-        size: how far from there, in units of the good: up to three times this.
-        without: laws that are not claimed and not checked.
-        seed: the report is a function of it and of the other arguments.
+        utility: a ``Utility``, or an instance of a custom class with ``value``, ``gradient`` and
+            ``curvature``, as used in scenario files.
+        goods: the number of goods K; required for a custom class.
+        around: the centre of the tested allocations, shape (K,); by default 0.
+        size: the scale of the tested region in units of the good. Points lie up to about three times as far.
+        without: the checks to skip.
+        seed: the random seed. The same arguments always give the same report.
     Returns:
-        One finding a law; if it is not even well formed, the others are not checked.
+        A report with one finding per check. If "well formed" fails, the other checks are skipped.
     Raises:
-        ValueError: for an unknown law in ``without``, or a class that lacks what it needs.
+        ValueError: for an unknown name in ``without``, or a class that lacks a required member.
     """
     name = type(utility).__name__
     checked = cast("Utility", utility) if goods is None else Custom(cast("UserUtility", utility), goods, name)

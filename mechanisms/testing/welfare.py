@@ -1,7 +1,6 @@
-"""Laws about what comes of a mechanism at its Nash message, and about coming to rest there.
+"""Conformance checks on a mechanism's outcome at the Nash message, and on its convergence measures.
 
-``vicinal.mechanisms.game.play`` stops when all residuals are small, so a number that no residual sees would
-be left where it happens to be.
+A run stops when all residuals are small, so a message entry that no residual covers might never converge.
 """
 
 from __future__ import annotations
@@ -21,18 +20,19 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentId
 
 
-# The Nash message is exact to 1e-12 of its size, and allocations are differences of such numbers.
+# The tolerance for outcomes. Allocations are differences of Nash message entries, which are accurate to
+# 1e-12.
 ACCURACY = 1e-8
 
 
 def outcomes(instance: Instance) -> dict[AgentId, Outcome]:
-    """Everybody's outcome at the Nash message."""
+    """Return every agent's outcome at the Nash message."""
     assert instance.nash is not None
     return {i: instance.outcome(i, instance.nash) for i in instance.agents}
 
 
 def feasible(instance: Instance) -> Finding:
-    """What is handed out at the Nash message is what there is."""
+    """Check that the allocation at the Nash message is feasible."""
     assert instance.problem is not None
     allocation = {i: outcome.allocation for i, outcome in outcomes(instance).items()}
     off = instance.problem.infeasibility(allocation)
@@ -42,7 +42,7 @@ def feasible(instance: Instance) -> Finding:
 
 
 def efficient(instance: Instance) -> Finding:
-    """No other allocation of the same total is worth more to all together."""
+    """Check that no allocation of the same total has higher welfare than the one at the Nash message."""
     assert instance.problem is not None
     allocation = {i: outcome.allocation for i, outcome in outcomes(instance).items()}
     off = instance.problem.inefficiency(allocation, instance.utilities)
@@ -53,7 +53,7 @@ def efficient(instance: Instance) -> Finding:
 
 
 def balanced(instance: Instance) -> Finding:
-    """Taxes sum to zero at the Nash message."""
+    """Check that taxes sum to zero at the Nash message."""
     got = outcomes(instance)
     taxes = [float(outcome.tax) for outcome in got.values()]
     paid = math.fsum(float(np.abs(o.price * o.allocation).sum()) for o in got.values())
@@ -65,7 +65,7 @@ def balanced(instance: Instance) -> Finding:
 
 
 def rational(instance: Instance) -> Finding:
-    """Nobody is worse off at the Nash message than without the mechanism."""
+    """Check that no agent is worse off at the Nash message than with its outside option."""
     assert instance.problem is not None
     worst = WorstCase()
     for i, outcome in outcomes(instance).items():
@@ -82,14 +82,16 @@ def _shown(rows: dict[AgentId, np.ndarray]) -> str:
 
 
 def residuals(instance: Instance) -> Finding:
-    """All agents' residuals together tell whether a profile is at rest: none at the Nash message, and some as
-    soon as any number of any message is moved. Sizes are those of a norm."""
+    """Check that residuals vanish at the Nash message and detect a change in any message entry.
+
+    Also check that the contract's ``size`` scales like a norm.
+    """
     if missing := _without(instance, "residual", "size"):
         return Finding("residual", float("inf"), REST, missing)
     assert instance.nash is not None
     worst, nash = WorstCase(), instance.nash
     size = max(instance.contracts[i].size(message) for i, message in nash.items())
-    # The sizes of messages may all be 0 at rest; then those of a message of ones are the measure.
+    # The Nash message may be all zeros, so use at least the size of a message of ones as the scale.
     ones = max(instance.contracts[i].size(np.ones(message.shape)) for i, message in nash.items())
     size = max(size, ones)
     for i in instance.agents:
@@ -110,7 +112,7 @@ def residuals(instance: Instance) -> Finding:
             if not instance.admissible(i, moved):
                 continue
             profile = {**nash, i: moved}
-            # It is part of the message of i, and of what those who hear i respond to.
+            # Only i and the agents that receive its message can detect the change.
             seen = max(_residual(instance, j, profile) for j in (i, *instance.listeners(i)))
             if not seen > REST * size:
                 worst.see(1.0, f"no residual detects a change in entry {cell} of the message of {i}")
@@ -118,8 +120,10 @@ def residuals(instance: Instance) -> Finding:
 
 
 def spreads(instance: Instance) -> Finding:
-    """Whosever remembered messages differ from the newest, somebody's spread says so, in proportion; and it
-    asks for what this agent can remember only."""
+    """Check that ``spread`` responds in proportion to variation in any agent's remembered messages.
+
+    Also check that each contract asks only about its own agent and its in-neighbours.
+    """
     if missing := _without(instance, "spread"):
         return Finding("spread", float("inf"), 0, missing)
     worst = WorstCase()

@@ -36,7 +36,7 @@ class Sampler:
     def build_scenario(
         self, environment: dict[str, Any], *, hub: bool = False, **settings: Any
     ) -> dict[str, Any]:
-        """Return a scenario in which the agents form a path, or talk through their links."""
+        """Return a scenario whose agents form a path or, with ``hub``, are connected through their links."""
         path = {"nodes": self.agents, "edges": [list(edge) for edge in itertools.pairwise(self.agents)]}
         return {
             "topology": {"links": "hub"} if hub else path,

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
 
-# Lotteries are averages over a finite number of auctions.
+# The tolerance for lottery probabilities is loose, because they average a finite number of auctions.
 _LOTTERY_TOLERANCE = 0.02
 
 
@@ -29,7 +29,7 @@ def _build_lottery(
 
 
 def build_vote(sampler: Sampler) -> Case:
-    """Let two equal camps vote. ``corner``: all agree. ``zeros``: all agree but one, who is indifferent."""
+    """Build a vote of two equal camps. ``corner``: unanimous. ``zeros``: unanimous, with one indifferent."""
     unanimous = sampler.shape in ("corner", "zeros")
     scores = {i: [0.0, score] for i, score in sampler.draw_each(1, 10).items()}
     if not unanimous:
@@ -42,7 +42,7 @@ def build_vote(sampler: Sampler) -> Case:
 
 
 def build_assignment(sampler: Sampler) -> Case:
-    """Give everybody its favourite. ``ties``: all have the same scores, and equal chances.
+    """Build an assignment with distinct favourites. In the shape ``ties``, all agents have equal scores.
 
     ``corner``: only the favourite has any value. ``zeros``: one agent is indifferent.
     """
@@ -64,7 +64,7 @@ def build_assignment(sampler: Sampler) -> Case:
 
 
 def build_game(sampler: Sampler) -> Case:
-    """Play two stages in which type k has the dominant action k.
+    """Build a two-stage game in which type k has the dominant action k.
 
     ``corner``: the types are common knowledge. ``zeros``: an action does not affect the other player.
     """
@@ -93,7 +93,7 @@ def build_game(sampler: Sampler) -> Case:
 
 
 def build_consensus(sampler: Sampler) -> Case:
-    """Average by gossip. ``corner``: the values cancel out. ``zeros``: all values are 0."""
+    """Build an averaging problem. In the shape ``corner`` the values sum to 0; in ``zeros`` all are 0."""
     values = sampler.draw_each(0, 0 if sampler.shape == "zeros" else 10)
     if sampler.shape == "corner":
         values["a1"] -= sum(values.values())

@@ -23,7 +23,7 @@ def _quadratics(
 
 
 def build_private(sampler: Sampler) -> Case:
-    """Share a capacity. ``corner``: all agents are at a bound. ``zeros``: one agent wants nothing."""
+    """Build a private-goods case. ``corner``: all agents are at a bound. ``zeros``: one demands nothing."""
     curvature, slope, capacity = sampler.draw_each(1, 3), sampler.draw_each(4, 10), sampler.draw(1, 8)
     bounds = {}
     if sampler.shape == "corner":
@@ -45,7 +45,7 @@ def build_private(sampler: Sampler) -> Case:
 
 
 def build_public(sampler: Sampler) -> Case:
-    """Choose a common level. ``corner``: the wishes cancel out. ``zeros``: all agents want level 0."""
+    """Build a public-goods case. ``corner``: preferences cancel out. ``zeros``: all agents prefer level 0."""
     curvature, slope = sampler.draw_each(1, 3), sampler.draw_each(0, 10)
     if sampler.shape == "corner":
         slope["a1"] -= sum(slope.values())
@@ -59,7 +59,7 @@ def build_public(sampler: Sampler) -> Case:
 
 
 def build_types(sampler: Sampler) -> Case:
-    """Supply agents of two types. ``corner``: the high type takes all. ``zeros``: the low type gets 0."""
+    """Build a case with two types. ``corner``: the high type takes all. ``zeros``: the low type gets 0."""
     low = sampler.draw(2, 5)
     types = [low, 10 * low if sampler.shape == "zeros" else low + sampler.draw(1, 4)]
     theta = {i: types[int(k)] for i, k in sampler.draw_each(0, 1).items()}
@@ -107,7 +107,7 @@ def _build_linear_types(sampler: Sampler, types: Sequence[float], theta: Mapping
 
 
 def _find_monopoly_price(types: Sequence[float], agents: int, cost: float) -> float:
-    """Maximise the profit summed over all type profiles. It is concave between two types."""
+    """Return the price that maximises profit over all type profiles. Profit is concave between types."""
 
     def profit(price: float) -> float:
         profiles = itertools.product(types, repeat=agents)
