@@ -1,9 +1,9 @@
-"""What the embedded nats-server keeps on its disk for the last words of agents.
+"""Measure the disk space that the embedded nats-server uses for agents' retained status messages.
 
     python docs/checks/broker_store.py
 
-A client publishes a retained status of 200 bytes for each of 1,023 agents, and again 20 times. The store's
-size is that of its files, after the first time and the largest seen after.
+A client publishes a retained status of 200 bytes for each of 1,023 agents, and repeats this 20 times. The
+script prints the size of the store's files after the first pass, and the largest size seen.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ AGENTS, BYTES, AGAIN = 1023, 200, 20
 
 
 def size_of(folder: Path) -> int:
-    """Bytes in the store of the broker below a folder; files that go away meanwhile do not count."""
+    """Return the size in bytes of the broker's store below a folder, ignoring files deleted meanwhile."""
     total = 0
     for file in folder.glob("*/jetstream/**/*"):
         try:
@@ -39,7 +39,7 @@ def size_of(folder: Path) -> int:
 
 
 async def measure(folder: Path, out: Callable[[str], object]) -> None:
-    """Publish, to a broker that keeps its files in this folder, and look."""
+    """Publish the statuses to a broker that stores its files in ``folder``, and report the store's size."""
     place.MEMORY = folder
     names = [topics.status("store", f"a{k:04}") for k in range(AGENTS)]
     grant = access.Grant("speaker", access.new_password(), tuple(names), tuple(names[-1:]))
@@ -56,7 +56,7 @@ async def measure(folder: Path, out: Callable[[str], object]) -> None:
             payload = k.to_bytes(2, "big") * (BYTES // 2)
             for name in names:
                 client.publish(name, payload, retain=True)
-            while await heard.get() != payload:  # the last one has passed, so all have
+            while await heard.get() != payload:  # messages are ordered, so wait only for the last one
                 pass
             size = size_of(folder)
             largest = max(largest, size)

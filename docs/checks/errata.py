@@ -1,11 +1,10 @@
-"""The figures of docs/errata.md: printed and corrected formulas, side by side, on small instances.
+"""Compare printed and corrected formulas on small instances, for the figures in docs/errata.md.
 
     python docs/checks/errata.py
 
-Nothing but numpy and networkx is used, so that this is a second account of the formulas and not a run of
-the code under ``node/``. The edge i -> j means that i listens to j. E1 to E4, E7, E8 and E14: seven agents
-on a one-way ring with two chords, one good, capacity 5, quadratic utilities. The others say what they are
-about.
+The script uses only numpy and networkx, so it is independent of vicinal's implementation. The edge i -> j
+means that i receives from j. E1 to E4, E7, E8 and E14 use seven agents on a directed ring with two chords,
+one good of capacity 5, and quadratic utilities. The other errata define their own instances.
 """
 
 from __future__ import annotations
@@ -16,7 +15,7 @@ import networkx as nx
 import numpy as np
 
 N, C, XI = 7, 5.0, 0.95
-PRIVATE, PUBLIC = 40.0, 0.35  # delta
+PRIVATE, PUBLIC = 40.0, 0.35  # the price scale delta of each mechanism
 GRAPH = nx.DiGraph([*((i, (i + 1) % N) for i in range(N)), (0, 3), (4, 1)])
 RNG = np.random.default_rng(1)
 THETA, SIGMA = RNG.uniform(-2.0, -0.5, N), RNG.uniform(10.0, 20.0, N)
@@ -30,44 +29,44 @@ for me in range(N):
 ECHO = {i: D[HOP[i][i]][i] for i in range(N)}
 ONE = dict.fromkeys(ECHO, 1)  # the exponent as printed
 
-# The planner of private goods: 2 theta_i x_i + sigma_i = lambda for all i, sum x = c.
+# The optimum for private goods solves 2 theta_i x_i + sigma_i = lambda for all i, with sum x = c.
 A = -0.5 / THETA
 LAMBDA = ((A * SIGMA).sum() - C) / A.sum()
 X = A * (SIGMA - LAMBDA)
-# The planner of a public good: sum of 2 theta_i x + sigma_i = 0.
+# The optimum for a public good solves sum of (2 theta_i x + sigma_i) = 0.
 LEVEL = -SIGMA.sum() / (2 * THETA.sum())
 MU = 2 * THETA * LEVEL + SIGMA
 
 
 def proxies(y: np.ndarray) -> np.ndarray:
-    """q of (4.44), (4.55)."""
+    """Return the equilibrium proxies q of thesis (4.44) and (4.55)."""
     return np.array([[XI ** (1 if r == i else D[i][r]) * y[r] for r in range(N)] for i in range(N)])
 
 
 def private_nash(c: float) -> np.ndarray:
-    """y of (4.48); c = 0 is (4.48) as printed."""
+    """Return the equilibrium demands y of thesis (4.48). Passing c = 0 gives the printed formula."""
     return np.asarray((N - 1) / N * (X - c / N) + PRIVATE * LAMBDA / N)
 
 
 def public_nash() -> np.ndarray:
-    """y of (4.59)."""
+    """Return the public-goods equilibrium demands y of thesis (4.59)."""
     return np.asarray(LEVEL + MU / (PUBLIC * N))
 
 
 def decoded(i: int, q: np.ndarray, echo: dict[int, int]) -> tuple[float, float]:
-    """(Z_i^i, S_i) from the neighbours' proxies."""
+    """Decode agent i's own demand Z_i^i and the others' total S_i from its neighbours' proxies."""
     s = sum(q[HOP[i][r]][r] / XI ** max(1, D[i][r] - 1) for r in OTHERS[i])
     return q[HOP[i][i]][i] / XI ** echo[i], s
 
 
 def private_response(i: int, q: np.ndarray, c: float, echo: dict[int, int]) -> float:
-    """y_i of (4.63); c = 0 is (4.63) as printed."""
+    """Return the best response y_i of thesis (4.63). Passing c = 0 gives the printed formula."""
     z, s = decoded(i, q, echo)
     return float(s / (N - 1) - c / N + ((z + s) / PRIVATE - SIGMA[i]) / (2 * THETA[i]))
 
 
 def public_response(i: int, q: np.ndarray, echo: dict[int, int]) -> float:
-    """The solution y_i of (4.74b)."""
+    """Return the public-goods best response y_i, which solves thesis (4.74b)."""
     z, s = decoded(i, q, echo)
     p = PUBLIC * ((N - 1) * z - s)
     # (2 theta (y + s)/N + sigma - p)/N + delta xi^2 (z - y) = 0
@@ -78,7 +77,7 @@ def public_response(i: int, q: np.ndarray, echo: dict[int, int]) -> float:
 
 
 def at_rest(response, echo: dict[int, int]) -> np.ndarray:
-    """The allocation where everybody's response is what it says; responses are affine in y."""
+    """Return the allocation at the fixed point of a response function that is affine in y."""
     origin = np.array([response(i, proxies(np.zeros(N)), echo) for i in range(N)])
     slopes = np.array([[response(i, proxies(e), echo) for i in range(N)] - origin for e in np.eye(N)]).T
     y = np.linalg.solve(np.eye(N) - slopes, origin)
@@ -91,13 +90,13 @@ def _private(i: int, q: np.ndarray, echo: dict[int, int]) -> float:
 
 
 def squares(i: int, y: np.ndarray, q: np.ndarray, last: list[int]) -> float:
-    """The three quadratic terms of (4.16a); ``last`` is what the last sum runs over."""
+    """Return the three quadratic tax terms of thesis (4.16a). ``last`` is the index set of the last sum."""
     first = (q[i][i] - XI * y[i]) ** 2 + sum((q[i][r] - XI * y[r]) ** 2 for r in HEARS[i])
     return float(first + sum((q[i][r] - XI * q[HOP[i][r]][r]) ** 2 for r in last))
 
 
 def errata_of_the_contracts() -> None:
-    """E1 to E4: what should be 0, printed and corrected, worst agent each."""
+    """Print the worst agent's error under the printed and the corrected formulas, for errata E1 to E4."""
     y, public = private_nash(C), public_nash()
     q = proxies(y)
     far = {i: [r for r in OTHERS[i] if r not in HEARS[i]] for i in range(N)}
@@ -150,7 +149,7 @@ def errata_of_the_contracts() -> None:
 
 
 def errata_of_the_summary_mechanism() -> None:
-    """E5, E6 on a random tree; E12 on a binary tree, a path and a star of 31."""
+    """Print errata E5 and E6 on a random tree, and E12 on a binary tree, a path and a star of 31 agents."""
     tree = nx.random_labeled_tree(12, seed=3)
     y = RNG.normal(size=12)
     hop = {
@@ -178,7 +177,7 @@ def errata_of_the_summary_mechanism() -> None:
 
 
 def summary_radius(graph: nx.Graph, a: np.ndarray, delta: float) -> float:
-    """Spectral radius of best response of the mechanism of section 3.2, with price scale delta."""
+    """Return the spectral radius of best responses in the summary mechanism (section 3.2) for this delta."""
     n = len(graph)
     chosen = {i: min(graph[i]) for i in graph}  # phi(i)
     cells = [("y", i) for i in graph] + [("n", i, j) for i in graph for j in graph[i]]
@@ -203,7 +202,7 @@ def summary_radius(graph: nx.Graph, a: np.ndarray, delta: float) -> float:
 
 
 def errata_of_the_proofs() -> None:
-    """E7 to E10, E13, E14."""
+    """Print the figures for the errata in the proofs: E7 to E10, E13 and E14."""
     i, delta, n = 0, 60.0, N
     s = sum(XI ** -max(1, D[i][r] - 1) for r in OTHERS[i])
     echo = XI ** -ECHO[i]
@@ -211,7 +210,7 @@ def errata_of_the_proofs() -> None:
     def row(a: float) -> float:
         return s * abs(1 / (n - 1) - a / delta) + echo * a / delta
 
-    # (4.65) less 1 against (4.67): left less right, times (N-1)/delta/(N-1).
+    # The two sides of (4.67), subtracted and divided by delta, should equal (4.65) minus 1.
     x = 1.5  # v'' = 2 theta is constant, v' = 2 theta x + sigma is not
     wrong = []
     for inverse in (-1 / (2 * THETA[i] * x + SIGMA[i]), -1 / (2 * THETA[i])):
@@ -219,7 +218,7 @@ def errata_of_the_proofs() -> None:
         wrong.append(abs(identity - (row(-1 / (2 * THETA[i])) - 1)))
     say(f"E7 (4.67) against (4.65): off by {wrong[0]:.1e} with -1/v', by {wrong[1]:.1e} with -1/v''")
 
-    # (4.76), first line: the derivative of y_i with respect to q_{n(i,i)}^i, by a difference.
+    # Compare the first line of (4.76) with a finite difference of y_i with respect to q_{n(i,i)}^i.
     q = proxies(public_nash())
     up = q.copy()
     up[HOP[i][i]][i] += 1.0
@@ -229,7 +228,7 @@ def errata_of_the_proofs() -> None:
     )
     say(f"E8 derivative with respect to q_n(i,i)^i {slope:.9f}; first line of (4.76), with g_i {line:.9f}")
 
-    inverse = np.array([[-1.0, -0.9], [-0.9, -1.0]])  # of the Hessian, K = 2, N = 4, xi -> 1
+    inverse = np.array([[-1.0, -0.9], [-0.9, -1.0]])  # the inverse Hessian, for K = 2, N = 4 and xi -> 1
     for scale in (3.0, 10.0, 100.0):
         passed, own = np.eye(2) / 3 + inverse / scale, inverse / scale
         sums = 3 * np.abs(passed).sum(axis=1) + np.abs(own).sum(axis=1)
@@ -255,7 +254,7 @@ def errata_of_the_proofs() -> None:
 
 
 def _complete(passed: np.ndarray, own: np.ndarray, n: int = 4) -> np.ndarray:
-    """The linear part of y_i(t+1) = passed sum of y_r(t) + own y_i(t-1): all listen to all, xi -> 1."""
+    """Return the matrix of y_i(t+1) = passed sum of y_r(t) + own y_i(t-1), on a complete graph as xi -> 1."""
     k = len(passed)
     now = np.kron(np.ones((n, n)) - np.eye(n), passed)
     before = np.kron(np.eye(n), own)
@@ -268,7 +267,7 @@ def say(line: str) -> None:
 
 
 def main() -> None:
-    """Print everything."""
+    """Print the figures of all errata."""
     errata_of_the_contracts()
     errata_of_the_summary_mechanism()
     errata_of_the_proofs()

@@ -1,10 +1,10 @@
-"""The figures of docs/errata.md about fair allocation (chapter 5): printed claims against a second account.
+"""Recompute the claims of thesis chapter 5 on fair allocation, for the figures in docs/errata.md.
 
     python docs/checks/errata_fair.py
 
-Only numpy and scipy are used, none of the project's code. A hundred households: x is worth theta x - x^2/4
-(theta^2 from 2 theta on), theta 15 or 5, each needs 0.1, supply costs 0.3 X^2, and how many are of the high
-type is binomial.
+The script uses only numpy and scipy, so it is independent of vicinal. Each of 100 households values x at
+theta x - x^2/4 (theta^2 from x = 2 theta on), with theta 15 or 5, and needs at least 0.1. A total supply X
+costs 0.3 X^2. The number of high types is binomial.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ def worth(x: float, theta: float) -> float:
 
 
 def demand(price: float, theta: float, eps: float) -> float:
-    """Where (1 - 2 eps v) v' is the price, from the left."""
+    """Return the smallest amount at which (1 - 2 eps v) v' falls to the price."""
 
     def excess(x: float) -> float:
         return (1 - 2 * eps * worth(x, theta)) * (theta - x / 2) - price
@@ -39,7 +39,7 @@ def demand(price: float, theta: float, eps: float) -> float:
 
 @functools.cache
 def shares(high: int, eps: float) -> tuple[float, float]:
-    """Of a high and of a low type."""
+    """Return the shares of a high type and a low type when ``high`` households have the high type."""
 
     def off(price: float) -> float:
         total = high * demand(price, HIGH, eps) + (N - high) * demand(price, LOW, eps)
@@ -54,7 +54,7 @@ def others() -> np.ndarray:
 
 
 def bounds(eps: float) -> tuple[float, float]:
-    """Between which t_H - t_L has to be on average."""
+    """Return the bounds on the expected tax difference t_H - t_L that make truthful reports optimal."""
     p, k = others(), range(N)
     up = sum(p[m] * (worth(shares(m + 1, eps)[0], HIGH) - worth(shares(m, eps)[1], HIGH)) for m in k)
     down = sum(p[m] * (worth(shares(m + 1, eps)[0], LOW) - worth(shares(m, eps)[1], LOW)) for m in k)
@@ -62,10 +62,12 @@ def bounds(eps: float) -> tuple[float, float]:
 
 
 def condition(eps: float, *, supplier: bool) -> float:
-    """H of (5.12): the least that a lie costs all together."""
+    """Return H of thesis (5.12): the smallest expected loss of total welfare caused by a misreport."""
 
     def together(m: int, true: float, report: int) -> float:
-        """All true valuations where m others are high and one of this type reports high (1) or low (0)."""
+        """Return true welfare if m others are high and an agent of type ``true`` reports high (1)
+        or low (0).
+        """
         high, low = shares(m + report, eps)
         own = high if report else low
         total = m * high + (N - 1 - m) * low + own
@@ -80,10 +82,10 @@ def condition(eps: float, *, supplier: bool) -> float:
 
 
 def spreads(eps: float) -> tuple[float, float]:
-    """The smallest and the largest sigma of taxes at ten high types, over solutions of the program.
+    """Return the range of the taxes' standard deviation with ten high types, over all optimal tax rules.
 
-    Least expected taxes >= 0 that pay for the supply and make the truth best; taxes may depend on how many
-    are high, from 1 to 40: more is as good as impossible, and there they are what they are at 40.
+    The linear program minimises expected taxes >= 0 that cover the supply and are incentive compatible. Taxes
+    may depend on the number of high types from 1 to 40. Larger numbers are very unlikely and count as 40.
     """
     every = range(1, 41)
     place = {m: k for k, m in enumerate(every)}
@@ -106,7 +108,7 @@ def spreads(eps: float) -> tuple[float, float]:
     for sign in (1.0, -1.0):
         apart = np.zeros(2 * both)
         apart[at(10)], apart[both + at(10)] = 1.0, -1.0
-        # |t_H - t_L| at ten: at least 0, and as far as it goes.
+        # Minimise, then maximise, t_H - t_L >= 0 with ten high types, among the optimal solutions.
         bound = [[*rows, total, -apart], [*limits, best.fun * (1 + 1e-9), 0.0]]
         end = linprog(sign * apart, A_ub=bound[0], b_ub=bound[1], method="highs")
         found.append(sign * end.fun * np.sqrt(10 * (N - 10) / (N * (N - 1))))
@@ -114,7 +116,7 @@ def spreads(eps: float) -> tuple[float, float]:
 
 
 def peak_price() -> tuple[float, float, float]:
-    """The supplier's price, and sigma of what households get and of what they pay."""
+    """Return the supplier's price, and the standard deviations of households' shares and payments."""
     prices = np.linspace(0.0, 15.0, 1_500_001)
     high, low = 2 * np.maximum(HIGH - prices, 0), 2 * np.maximum(LOW - prices, 0)
     mean = N * (P * high + (1 - P) * low)
@@ -125,7 +127,9 @@ def peak_price() -> tuple[float, float, float]:
 
 
 def room(eps: float, high: int) -> float:
-    """Delta of the linear example, 50 agents, theta 1 and 0.75, with so many others of the high type."""
+    """Return Delta of the linear example (50 agents, theta 1 or 0.75) if ``high`` others have the
+    high type.
+    """
 
     def linear(m: int) -> tuple[float, float]:
         step = 0.25 / (2 * eps)

@@ -1,9 +1,9 @@
-"""The figures of docs/errata-networks.md: printed and corrected formulas side by side, on small instances.
+"""Compare printed and corrected network formulas on small instances, for the figures in docs/errata.md.
 
     python docs/checks/errata_networks.py [E1 E2 ...]
 
-Formulas are written out here from the printed text and from the corrections; the project's contracts are used
-where a whole game is needed (E1, E2, E5, E12), with the printed rule switched on or off.
+Single formulas are written out here. Errata that need a whole game (E1, E2, E5, E12) use vicinal's contracts,
+with the printed rule switched on or off.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ VALUES = dict(
 
 
 def tree(printed: bool) -> dict[str, MulticastContract]:
-    """Two links, three groups."""
+    """Return the contracts of a multicast network with two links and three groups."""
     of = {"a1": "A", "a2": "A", "a3": "B", "a4": "B", "a5": "C"}
     links = [
         LinkConstraint("l1", 2.0, dict.fromkeys(NAMES, 1.0), of),
@@ -47,7 +47,7 @@ def tree(printed: bool) -> dict[str, MulticastContract]:
 
 
 def line(eta: float) -> dict[str, UnicastContract]:
-    """Three links in a row."""
+    """Return the contracts of a unicast network with three links in a row."""
     links = [
         LinkConstraint("l1", 3.0, {"a1": 1.0, "a2": 1.5, "a3": 1.0}),
         LinkConstraint("l2", 2.0, {"a1": 1.0, "a3": 0.8, "a4": 1.0, "a5": 1.0}),
@@ -60,7 +60,7 @@ def line(eta: float) -> dict[str, UnicastContract]:
 
 
 def e1() -> tuple[float, float]:
-    """Largest gain of inflating q2 at the claimed multicast equilibrium, with strong balance."""
+    """Return the largest gain from inflating q2 at the multicast equilibrium: printed and corrected rule."""
     gains = []
     for printed in (True, False):
         contracts = tree(printed)
@@ -83,7 +83,7 @@ def e1() -> tuple[float, float]:
 
 
 def e2() -> tuple[float, float]:
-    """Largest gain at the claimed unicast equilibrium: eta = 3, which the text allows, and eta = 0.02."""
+    """Return the largest gain from deviating in unicast, for eta = 3 (which the text allows) and 0.02."""
     gains = []
     for eta in (3.0, 0.02):
         contracts = line(eta)
@@ -94,7 +94,7 @@ def e2() -> tuple[float, float]:
 
 
 def e3() -> tuple[float, float]:
-    """|second difference of -zeta (rho - r)^2 - claimed second derivative|, zeta = 3: -2 and -2 zeta."""
+    """Return the errors of -2 and of -2 zeta as the second derivative of -zeta (rho - r)^2, at zeta = 3."""
     zeta, r, h = 3.0, 0.7, 1e-3
 
     def gain(rho: float) -> float:
@@ -105,17 +105,17 @@ def e3() -> tuple[float, float]:
 
 
 def e5() -> tuple[float, float]:
-    """Jump of x_b as the demand of a second agent falls from 1e-12 to 0, and from 2e-12 to 1e-12."""
+    """Return the change in b's share as a's demand falls from 1e-12 to 0, and from 2e-12 to 1e-12."""
     link = LinkConstraint("l", 2.0, {"a": 1.0, "b": 1.0})
     x = [limit(link, {"a": y, "b": 1.0}) for y in (0.0, 1e-12, 2e-12)]
     return abs(x[1] - x[0]), abs(x[2] - x[1])
 
 
 def e4() -> tuple[float, float]:
-    """Maxima beyond the first of a function of two variables whose only critical points are maxima; and the
-    largest gain at the unicast equilibrium with an eta that the direct bound allows.
+    """Show that a function whose critical points are all maxima can have more than one maximum.
 
-    The function is -(x^2 - 1)^2 - (x^2 y - x - 1)^2, with critical points (1, 2) and (-1, 0).
+    The example is -(x^2 - 1)^2 - (x^2 y - x - 1)^2, with critical points (1, 2) and (-1, 0). Return the
+    number of extra maxima, and the largest gain from deviating in unicast with eta at ``checks.eta_bound``.
     """
 
     def f(at: np.ndarray) -> float:
@@ -142,7 +142,7 @@ def e4() -> tuple[float, float]:
 
 
 def e6() -> tuple[float, float]:
-    """Tax of an agent that demands nothing where nobody does, with rho = 0: r = c/0 as printed, and r = 0."""
+    """Return an agent's tax when all demands and rho are 0: with r = c/0 as printed, and with r = 0."""
     link, names = LinkConstraint("l", 2.0, {"a": 1.0, "b": 1.0}), ("a", "b")
     contracts = {i: UnicastContract(i, Log(1.0), [link]) for i in names}
     tables = {"l": dict.fromkeys(names, (0.0, 1.0, 0.0))}
@@ -154,7 +154,7 @@ def e6() -> tuple[float, float]:
 
 
 def e9() -> tuple[float, float]:
-    """|dx_i/dy_i by differences - formula|: (3.40c) without and with its denominator."""
+    """Return the error of dx_i/dy_i in thesis (3.40c), without and with its missing denominator."""
     y, a, c, theta, i, h = np.array([2.0, 3.0, 1.5]), np.array([1.0, 0.5, 2.0]), 3.0, 0.1, 1, 1e-6
 
     def x(y: np.ndarray) -> float:
@@ -170,7 +170,7 @@ def e9() -> tuple[float, float]:
 
 
 def e12() -> tuple[float, float]:
-    """|sum of taxes| / sum of |taxes| with balance off the equilibrium: demands outside C and inside."""
+    """Return the relative tax imbalance of balance "everywhere", for infeasible and feasible demands."""
     from vicinal.mechanisms.network.contracts.linear import LinearContract
     from vicinal.mechanisms.network.contracts.rows import RowConstraint
 
@@ -188,7 +188,7 @@ def e12() -> tuple[float, float]:
 
 
 def e11() -> tuple[float, float]:
-    """|sum of taxes| / sum of sizes on the first of five rows: redistribution with A_kl and with A_lk."""
+    """Return the relative tax imbalance on the first of five rows, with A_kl and with A_lk in the refund."""
     from vicinal.mechanisms.network.contracts.balance import everywhere, powers
 
     rng = np.random.default_rng(0)
@@ -210,19 +210,19 @@ def e11() -> tuple[float, float]:
 
 
 def e13() -> tuple[float, float]:
-    """Distance from the optimum of a profile that nobody gains by leaving: a capped public good; refused."""
+    """Return an equilibrium's error for a capped public good, and 0 if the contract rejects that problem."""
     from vicinal.mechanisms.network.contracts.rows import Group, RowConstraint
 
     # Two agents, v = x - x^2, so x* = 0.5 below the cap of 1; demands of 10 each, all prices 0, no taxes.
     gains = []
     for mine in np.geomspace(0.01, 100.0, 200).tolist():
         x = min(1.0, 0.5 * (10.0 + mine))
-        gains.append((x - x * x) - 0.0)  # at x = 1 everybody has 0
+        gains.append((x - x * x) - 0.0)  # the payoff before deviating, at x = 1, is 0
     off = 0.5 if max(gains) <= 0.0 else 0.0
     try:
         RowConstraint("cap", 1.0, {"a": 0.5, "b": 0.5}, {"a": 0.01, "b": 0.01}, (Group("g", ("a", "b")),))
     except ValueError:
-        return off, 0.0  # such a row is refused, so there is nothing to be off from
+        return off, 0.0  # the row is rejected, so the inefficient equilibrium cannot occur
     return off, off
 
 
@@ -241,7 +241,7 @@ ROWS = {
 
 
 def main() -> None:
-    """Print printed against corrected, for all or for those named."""
+    """Print the printed and the corrected figure of the errata named on the command line, or of all."""
     for name in sys.argv[1:] or ROWS:
         words, check = ROWS[name]
         printed, corrected = check()

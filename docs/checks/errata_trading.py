@@ -1,4 +1,4 @@
-"""Where printed statements about the trading post fail: the figures of docs/errata-trading.md.
+"""Counterexamples to published statements about the trading post, for the figures in docs/errata.md.
 
 python docs/checks/errata_trading.py
 """
@@ -25,14 +25,14 @@ SUPPLIES = {**{f"l{j}": 1.0 for j in range(1, 7)}, "l7": 2.0}
 
 
 def penalised() -> tuple[float, float]:
-    """T1: both conditions hold, and an agent that has 0 could have 1."""
+    """Erratum T1: both published equilibrium conditions hold, yet an agent with amount 0 could get 1."""
     post = Post({"l1": 1.0, "l2": 1.0, "l3": 1.0}, {"a1": ("l1", "l2"), "a2": ("l2", "l3")}, 0.0)
     bids = {"a1": {"l1": 1.0, "l2": None}, "a2": {"l2": None, "l3": 1.0}}
     return post.utilities(bids)["a1"], post.best(bids, "a1").amount
 
 
 def wasteful() -> tuple[float, float]:
-    """T2: what a2 has at an equilibrium, and at the optimum."""
+    """Erratum T2: return a2's amount at an inefficient equilibrium and at the optimum."""
     post = Post({"l1": 1.0, "l2": 10.0}, {"a1": ("l1", "l2"), "a2": ("l2",)}, 0.0)
     bids = {"a1": {"l1": 0.01, "l2": 0.99}, "a2": {"l2": 1.0}}
     assert post.is_equilibrium(bids)
@@ -40,20 +40,22 @@ def wasteful() -> tuple[float, float]:
 
 
 def unspent() -> tuple[float, float]:
-    """T3: what an equilibrium spends of the only budget, and what the condition asks for."""
+    """Erratum T3: return the budget spent at an equilibrium, and the spending that the paper requires."""
     post = Post({"l1": 1.0}, {"a1": ("l1",)}, 0.0)
     assert post.is_equilibrium({"a1": {"l1": 0.5}})
     return 0.5, 1.0
 
 
 def tight() -> tuple[float, float]:
-    """T4: the amount of a4 at rho = 1 as printed, and near it, where it does not change any more."""
+    """Erratum T4: return a4's published amount at rho = 1, and its amount near that limit, at 0.99."""
     return 0.0, solve(FIVE, SUPPLIES, 0.99)[0]["a4"]
 
 
 def limit() -> tuple[float, float]:
-    """T5: (sum of u^rho)^(1/rho) of 1 and 4 at rho = 0.01, and the power mean, whose limit is the product's
-    root."""
+    """Erratum T5: evaluate (sum of u^rho)^(1/rho) and the power mean for u = (1, 4) and rho = 0.01.
+
+    Only the power mean tends to the geometric mean as rho tends to 0.
+    """
     return (1.0 + 4.0**0.01) ** 100.0, power_mean([1.0, 4.0], 0.01)
 
 

@@ -1,8 +1,8 @@
-"""Which graph files below a folder can be agents' graphs, and why the others cannot.
+"""Test which graph files below a folder can be loaded as communication graphs.
 
     python docs/checks/graph_files.py FOLDER [--component largest] [--names ids] [--directed false]
 
-Prints, for every suffix, how many can be read, and a line with the cause for each that is refused.
+The script prints the reason for each rejected file, and the number of readable files per suffix.
 """
 
 from __future__ import annotations

@@ -1,15 +1,15 @@
-"""The published figures of "corn", one capacity shared by five, on an instance with which they come out.
+"""Reproduce the published figures of the "corn" example, in which five agents share one capacity.
 
     python docs/checks/network_corn.py
 
-The data of the published instance are not known. This one was found as follows. Agent 1 is paid for hiding
-demand: its payoffs .5220 and .5534 at the prices 2.933 and 2.768 leave of the families log, exponential and
-square root one with round numbers, 2 log(1 + x/0.3). Sets of two to four others with round numbers were
-searched for those with which, at a capacity between 1 and 5, both prices come out, and the sum of all
-1/|v''| at the optimum that follows from the rounds of the constant step: 79 of them. One of these has all
-five figures from a known start that were compared: rounds of PADR, FAST-PADR and FAST-PADR with kappa 0.5
-from price 1, and to 1e-6 of the first two from price 100. These are marked "chosen by"; all other lines
-were compared afterwards. Their published start is random, about 1 in the mean; here it is 1.
+The published instance is unknown, so this one was fitted. Agent 1 has the payoffs .5220 and .5534 at the
+prices 2.933 and 2.768. Among log, exponential and square-root utilities with round parameters, only 2 log(1 +
+x/0.3) fits these. A search over two to four other agents with round parameters and capacities from 1 to 5
+found 79 instances that match both prices and the sum of 1/|v''| implied by the constant-step rounds.
+
+One of those also matches five round counts: PADR, FAST-PADR and FAST-PADR with kappa 0.5 from price 1, and
+the first two from price 100 (to 1e-6). These lines are marked "chosen by"; all others were compared
+afterwards. Their published initial prices are random with a mean of about 1, and here they are 1.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 TOLERANCES = (1e-2, 1e-4, 1e-6)
 LIMIT = 700
 FLOOR = 1e-6
-# What is played, published rounds to 1e-2 / 1e-4 / 1e-6, whether the instance was chosen by them.
+# Each row: the dynamics, the published rounds to 1e-2 / 1e-4 / 1e-6, and whether it was used in the fit.
 ROUNDS = (
     (Dynamics("padr"), "4/5/6", True),
     (Dynamics("fast"), "5/6/8", True),
@@ -50,18 +50,18 @@ ROUNDS = (
     (Dynamics("constant", gamma=0.3), "14/33/52", False),
     (Dynamics("constant", gamma=3.0), "never", False),
 )
-# Step, start, published rounds.
+# Each row: the naive iteration's step size, its initial price, and the published rounds.
 NAIVE = ((0.1, 2.0, "50/111/172"), (1.0, 2.0, "23/27/30"), (5.0, 2.0, "never"), (20.0, 2.0, "never"))
 
 
 def shown(errors: list[float]) -> str:
-    """The rounds from which on the errors stay below each tolerance."""
+    """Format the number of rounds after which the error stays below each tolerance."""
     late = [max((k + 1 for k, e in enumerate(errors) if e >= t), default=0) for t in TOLERANCES]
     return "/".join(str(n) for n in late) if late[0] < len(errors) else "never"
 
 
 def linear(contracts: dict[str, UnicastContract]) -> dict[str, LinearContract]:
-    """The same agents and capacity under the rules of chapter 3."""
+    """Return contracts of the linear mechanism for the same agents and capacity."""
     row = RowConstraint("corn", 1.0, dict.fromkeys(contracts, 1.0), dict.fromkeys(contracts, FLOOR))
     return {
         i: LinearContract(i, c.valuation, [row], floor=FLOOR, balance="everywhere")
@@ -70,7 +70,7 @@ def linear(contracts: dict[str, UnicastContract]) -> dict[str, LinearContract]:
 
 
 def main() -> None:
-    """Print what was published beside what comes out."""
+    """Print the computed figures next to the published ones."""
     out = sys.stdout.write
     contracts = instances.published_corn()
     optimum = solve(program(contracts), {i: c.valuation for i, c in contracts.items()})

@@ -1,12 +1,12 @@
-"""How runs of the bundled networks end: what the settlement does to taxes, and how fast the gap halves.
+"""Measure the effect of the settlement on taxes, and how fast the duality gap halves.
 
     python docs/checks/network_end.py
 
-For every bundled network: the sum of taxes over the sum of their sizes, of the step whose allocations are the
-outcome as it was played, and settled; and the rounds of the run. Of network-microgrid-7 at an accuracy of 0.1
-the steps, and those without the rule that agents play on until next to nothing is given back to nobody. Then,
-for these networks and the twelve random ones of network_variants.py, the most price moves that FAST-PADR took
-to halve the proved gap, down to 1e-9 of the welfare; the fallback would be called after 1,000.
+For each bundled network, the script prints the relative tax imbalance before and after the settlement, and
+the rounds. For network-microgrid-7 at tolerance 0.1, it prints the steps with and without the requirement
+that nearly all payments are redistributed. For these networks and the twelve random ones of
+network_variants.py, it prints the most price moves that FAST-PADR needs to halve the gap, down to 1e-9 of the
+welfare. The fallback would start after 1,000.
 """
 
 from __future__ import annotations
@@ -37,14 +37,14 @@ from vicinal.runner.record import parquet as record
 from vicinal.topologies import load_scenario
 
 SCENARIOS = ("corn-5", "abilene-18", "nsfnet-24", "wireless-8", "microgrid-7", "multicast-9")
-# The balance in which the table of benchmarks/mechanisms.md has a scenario, if it is not the file's own.
+# Balance settings that benchmarks/mechanisms.md uses in place of the scenario's own.
 BALANCE = {"wireless-8": "everywhere"}
-# Of the welfare; below, the gap is made of rounding.
+# Stop after LIMIT steps, or when the gap is below LEAST times the welfare and thus mostly rounding error.
 LEAST, LIMIT = 1e-9, 1000
 
 
 def settled(name: str, folder: Path) -> str:
-    """The taxes of a run as they were played and settled."""
+    """Run a network, and describe its tax imbalance before and after the settlement."""
     chosen = [f"mechanism.balance={BALANCE[name]}"] if name in BALANCE else []
     result = run(f"network-{name}", overrides=chosen, lockstep=True, out=folder / name, plot=False)
     ending = to_outcome(record.read(folder / name), last_step(result.steps, result.stopped_unsatisfied))
@@ -55,7 +55,7 @@ def settled(name: str, folder: Path) -> str:
 
 
 def slowest(contracts: dict) -> int:
-    """The most price moves in which the least gap so far was halved."""
+    """Return the largest number of price moves that any halving of the duality gap took."""
     welfare = abs(solve(program(contracts), {i: c.valuation for i, c in contracts.items()}).welfare)
     takers = {i: taker(c, Dynamics("fast")) for i, c in contracts.items()}
     most, since, from_ = 0, 0, math.inf
@@ -69,7 +69,7 @@ def slowest(contracts: dict) -> int:
 
 
 def main() -> None:
-    """Print both."""
+    """Print the tax imbalances and the halving times."""
     out = sys.stdout.write
     with tempfile.TemporaryDirectory() as scratch:
         folder = Path(scratch)

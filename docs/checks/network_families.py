@@ -1,11 +1,11 @@
-"""The planner on random networks of every family of valuations, beside an independent solver, Clarabel.
+"""Compare the planner with the independent solver Clarabel on random networks of each valuation family.
 
     python docs/checks/network_families.py [COUNT [FIRST]]
 
-COUNT networks a family (1,000), of all mechanisms, those of tests/mechanisms/network/instances.py. Printed is by
-how much the planner misses its optimality conditions at worst, how much of the welfare Clarabel finds more,
-and how much less. Clarabel stops some way before the end: what it misses is its own error. The exit code is 1
-if a network is not solved, or Clarabel finds more than 1e-8 of the welfare beyond the planner's.
+It uses COUNT networks per family (default 1,000) from tests/mechanisms/network/instances.py, across all three
+mechanisms. It prints the planner's worst KKT residual and the range of the relative welfare difference.
+Clarabel stops early, so lower welfare is its own error. The exit code is 1 if the planner fails, or if
+Clarabel's welfare is higher by more than 1e-8.
 """
 
 from __future__ import annotations
@@ -21,12 +21,12 @@ from vicinal.mechanisms.network.contracts.valuations import FAMILIES
 from vicinal.mechanisms.network.judging import _convex
 from vicinal.mechanisms.network.judging.optimum import NotSolved, program, solve
 
-# Part of the welfare: by so much Clarabel may exceed a capacity, and gain by it.
+# Clarabel's welfare may be higher by this fraction, because it can slightly exceed a capacity.
 MORE = 1e-8
 
 
 def compared(family: str, seed: int) -> tuple[float, float]:
-    """(the largest violation of a KKT condition, the part of the welfare by which Clarabel finds more).
+    """Return the planner's KKT residual, and the fraction by which Clarabel's welfare is higher.
 
     Raises:
         NotSolved: by the planner.
@@ -41,7 +41,7 @@ def compared(family: str, seed: int) -> tuple[float, float]:
 
 
 def main() -> int:
-    """Print a line a family."""
+    """Print one line per valuation family."""
     count = int(sys.argv[1]) if len(sys.argv) > 1 else 1000
     first = int(sys.argv[2]) if len(sys.argv) > 2 else 0
     wrong = False

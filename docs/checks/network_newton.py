@@ -1,10 +1,10 @@
-"""Newton's prices on random networks with linear constraints and with multicast: price moves to 1e-6.
+"""Count the Newton price moves needed to reach 1e-6 on random linear and multicast networks.
 
     python docs/checks/network_newton.py
 
-Networks are those of tests/mechanisms/network/instances.py. The proof needs (A2), all optimal amounts between floor
-and largest amount, of linear constraints, and (A4), two groups that get something on every link, of
-multicast. Where (A2) fails no rule finds more than floors allow; printed is what Newton misses beyond that.
+The networks come from tests/mechanisms/network/instances.py. The convergence proof needs interior optimal
+amounts in the linear mechanism (A2), and two served groups per link in multicast (A4). If (A2) fails, the
+floors limit the accuracy of every rule, so only cases in which Newton does worse than "fast" are listed.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ TOLERANCE, MOVES, LONG = 1e-6, 40, 300
 
 
 def errors(contracts: dict, best: dict[str, float], rule: str, moves: int) -> list[float]:
-    """max |x - x*| / max x* of every move."""
+    """Return the error max |x - x*| / max x* after each price move."""
     if rule == "newton" and isinstance(next(iter(contracts.values())), LinearContract):
         takers = instances.newton_takers(contracts)
     else:
@@ -40,7 +40,7 @@ def errors(contracts: dict, best: dict[str, float], rule: str, moves: int) -> li
 
 
 def main() -> None:
-    """Print how many networks of each kind there were, the most moves, and what did not settle."""
+    """Print the number of networks of each kind, the most moves, and the cases that did not converge."""
     for kind, seeds in (("linear", range(60)), ("multicast", range(120))):
         make = instances.random_linear if kind == "linear" else instances.random_multicast
         most, met, other, unsolved, left = 0, 0, 0, 0, []
@@ -57,7 +57,7 @@ def main() -> None:
                 fits = not checks.lonely(contracts, best, 1e-7)
             if not fits and kind == "multicast":
                 other += 1
-                continue  # the optimum is out of reach, whatever the prices
+                continue  # without (A4), no prices lead to the optimum
             found = errors(contracts, best, "newton", MOVES if fits else LONG)
             late = max((k + 1 for k, e in enumerate(found) if e >= TOLERANCE), default=0)
             if fits:

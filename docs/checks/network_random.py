@@ -1,12 +1,14 @@
-"""PADR, FAST-PADR and Newton's prices on 45 random unicast networks, beside the figures of section 5b.
+"""Compare PADR, FAST-PADR and Newton prices on 45 random unicast networks.
 
     python docs/checks/network_random.py [SEED]
 
-Networks are drawn from three models of routes, 15 of each: shortest paths between random nodes of a random
-graph, the way to the root of a random tree, and any few links. They have 8 to 39 agents and 3 to 19 links;
-utilities are logarithmic, exponential and square-root. What fails (A4) is left out, for there the optimum is
-not attained: a link needs two agents with x* > 0. Price moves from price 1 until max |x - x*| / max x* stays
-below 1e-2, 1e-4, 1e-6. Section 5b has 45 such networks, too, but not how they were drawn.
+There are 15 networks for each of three route models: shortest paths in a random graph, paths to the root of a
+random tree, and random sets of links. They have 8 to 39 agents, 3 to 19 links, and logarithmic, exponential
+and square-root utilities. Networks without two agents with x* > 0 on every link (A4) are skipped, because the
+published mechanism misses their optimum.
+
+The script counts price moves from price 1 until max |x - x*| / max x* stays below 1e-2, 1e-4 and 1e-6. The
+reference figures also use 45 such networks, but their sampling method is unknown.
 """
 
 from __future__ import annotations
@@ -34,12 +36,12 @@ if TYPE_CHECKING:
 
 EACH, LIMIT = 15, 900
 AGENTS, LINKS = (8, 39), (3, 19)
-POSITIVE = 1e-6  # of the largest x*
+POSITIVE = 1e-6  # a share counts as positive above this fraction of the largest share
 VARIANTS = {"PADR": "padr", "FAST-PADR": "fast", "Newton": "whole H"}
 
 
 def shortest_paths(rng: random.Random, agents: int) -> list[list[str]]:
-    """Between random nodes of a random connected graph."""
+    """Return routes that are shortest paths between random nodes of a random connected graph."""
     nodes = rng.randint(4, 10)
     edges = min(rng.randint(nodes, 18), nodes * (nodes - 1) // 2)
     graph = nx.gnm_random_graph(nodes, edges, rng)
@@ -52,7 +54,7 @@ def shortest_paths(rng: random.Random, agents: int) -> list[list[str]]:
 
 
 def to_the_root(rng: random.Random, agents: int) -> list[list[str]]:
-    """From random nodes of a random tree."""
+    """Return routes from random nodes of a random tree to its root."""
     links = rng.randint(*LINKS)
     parent = {k: rng.randrange(k) for k in range(1, links + 1)}
 
@@ -63,7 +65,7 @@ def to_the_root(rng: random.Random, agents: int) -> list[list[str]]:
 
 
 def any_few(rng: random.Random, agents: int) -> list[list[str]]:
-    """One to four links, whichever."""
+    """Return routes that consist of one to four random links."""
     links = [str(k) for k in range(rng.randint(*LINKS))]
     return [rng.sample(links, rng.randint(1, min(4, len(links)))) for _ in range(agents)]
 
@@ -72,7 +74,7 @@ MODELS: tuple[Callable[[random.Random, int], list[list[str]]], ...] = (shortest_
 
 
 def network(rng: random.Random, model: Callable[[random.Random, int], list[list[str]]]) -> dict | None:
-    """Contracts of a network; None if it is none of those that are asked for."""
+    """Sample the contracts of a network; None if it has the wrong size or violates (A4)."""
     routes = model(rng, rng.randint(*AGENTS))
     users: dict[str, list[int]] = {}
     for i, route in enumerate(routes):
@@ -95,7 +97,7 @@ def network(rng: random.Random, model: Callable[[random.Random, int], list[list[
         contracts[name] = UnicastContract(name, family(w, s), [links[link] for link in route])
     try:
         best = solve(program(contracts), {i: c.valuation for i, c in contracts.items()}).allocation
-    except NotSolved:  # dependent links: no optimum to compare with to the last digit
+    except NotSolved:  # with dependent links, the reference optimum is not accurate enough
         return None
     least = POSITIVE * max(best.values())
     enough = all(sum(best[i] > least for i in link.coefficients) >= 2 for link in links.values())
@@ -103,7 +105,7 @@ def network(rng: random.Random, model: Callable[[random.Random, int], list[list[
 
 
 def networks(seed: int) -> Iterator[dict]:
-    """``EACH`` of every model."""
+    """Yield ``EACH`` networks for every route model."""
     for model in MODELS:
         rng, found = random.Random(f"{seed} {model.__name__}"), 0
         while found < EACH:

@@ -1,11 +1,10 @@
-"""Steps that the price dynamics of the network mechanisms take on the bundled networks.
+"""Count the steps that each price rule takes on the bundled networks, starting from price 1.
 
     python docs/checks/network_rounds.py
 
-For every scenario and rule: the first step from which on max |x_i - x_i*| / max x* stays below 1e-2, 1e-4 and
-1e-6, x the allocation of the step, from the price 1 on every link; the step in which the accuracies are
-proved; and the largest one-shot regret at steps 0, 5, 20 and 40. Also the naive iteration, and whom it pays
-to lie.
+For each scenario and rule, the script prints the step after which max |x_i - x_i*| / max x* stays below 1e-2,
+1e-4 and 1e-6, the step in which each accuracy is proved, and the largest regret at steps 0, 5, 20 and 40. It
+also runs the naive iteration and prints each agent's gain from understating its demand.
 """
 
 from __future__ import annotations
@@ -34,20 +33,20 @@ RULES = (
     Dynamics("constant", gamma=0.3),
     Dynamics("constant", gamma=3.0),
 )
-# Whose regrets are searched.
+# The price rules for which regrets are computed.
 SEARCHED = ("padr", "fast", "newton")
 LIMIT = 3000
 TOLERANCES = (1e-2, 1e-4, 1e-6)
 
 
 def error(step: Step, optimum: NetworkOptimum) -> float:
-    """The largest distance from the optimum, relative to the largest share."""
+    """Return the largest distance from the optimum, relative to the largest share."""
     off = max(abs(step.shares[i].allocation - x) for i, x in optimum.allocation.items())
     return off / max(optimum.allocation.values())
 
 
 def proved(step: Step, tolerance: float) -> bool:
-    """Whether the step's gap proves the accuracy for every agent, as the agents decide it."""
+    """Return whether the step's duality gap proves the accuracy for every agent, by the agents' own test."""
     largest = max(share.allocation for share in step.shares.values())
     return all(c.holds(step.gap, tolerance * largest / (1.0 + tolerance)) for c in step.claims.values())
 
@@ -56,7 +55,8 @@ def main() -> None:
     """Print the tables."""
     out = sys.stdout.write
     for name in SCENARIOS:
-        # Newton's prices need to be told more than the others; contracts are the same.
+        # Load with "newton", which adds the routes to the agents' inputs. The contracts are the same for all
+        # rules.
         parts = load_scenario(f"network-{name}", ["mechanism.prices=newton"]).parts("rounds")
         owns = {i: own_of(part) for i, part in parts.items()}
         contracts = {i: own.contract for i, own in owns.items()}

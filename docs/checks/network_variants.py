@@ -1,22 +1,23 @@
-"""Variants of FAST-PADR's step that were tried to beat it, in matrix form, on unicast instances.
+"""Compare FAST-PADR with alternative price updates, in matrix form, on unicast instances.
 
     python docs/checks/network_variants.py
 
-Price moves from price 1 until max |x - x*| / max x* stays below 1e-2, 1e-4, 1e-6; of the random networks of
-tests/mechanisms/network/instances.py the median and the worst to 1e-6. "-" is more than 400.
+The script counts price moves from price 1 until max |x - x*| / max x* stays below 1e-2, 1e-4 and 1e-6. For
+the random networks of tests/mechanisms/network/instances.py it prints the median and the worst count to 1e-6.
+"-" means more than 400. The variants scale their steps as follows:
 
     padr         row sums of H = A diag(1/|v''|) A^T over all links, no momentum
-    fast         as it is played: row sums over links in use, a restart per link
+    fast         the default rule: row sums over links in use, a restart per link
     newton       the diagonal of H alone
     jacobi       weighted row sums D_l = sum_m H_lm w_m / w_l with w = H_ll^(-1/2)
     secant       D_l = -change of the excess / change of the price, kept between H_ll and the row sum
-    neighbours   a link restarts when the links that share an agent with it turn back on the whole
+    neighbours   a link restarts when the links that share an agent with it reverse direction in total
     one restart  all links restart together; needs a sum over the network in every move
     kappa 1.3    a step longer than the bound
-    whole H      projected Newton with all of H, known to everybody, and the dual value, with backtracking
+    whole H      projected Newton with all of H, known to all agents, and the dual value, with backtracking
 
-Of "whole H": agents whose demand is clipped do not react, so they count with a part of their 1/|v''| only,
-0.05 at best. A move is kept if the dual value falls by a tenth of what the model says; else the part grows
+In "whole H", agents with clipped demands do not react, so their 1/|v''| gets a weight as low as 0.05. A move
+is accepted if the dual value falls by a tenth of the predicted decrease. Otherwise the weight grows
 fourfold up to 1, and then H is doubled. For some multiple the model bounds the dual function, so every point
 is left after finitely many trials, with a sufficient decrease: all limit points are minimisers.
 """
@@ -48,7 +49,7 @@ SEEDS = (1, 2, 3, 4, 7, 8, 11, 12, 14, 16, 17, 18)
 
 @dataclass
 class Links:
-    """Prices of all links and what the variants remember."""
+    """The prices of all links and the state of the update rules."""
 
     rows: np.ndarray
     capacities: np.ndarray
@@ -64,7 +65,7 @@ class Links:
         self.busy = np.ones(n, bool)
 
     def announce(self, variant: str) -> np.ndarray:
-        """z."""
+        """Return the prices z to quote in this round, including any momentum."""
         if variant == "padr":
             return self.price
         t, self.counter = self.counter, 0.5 * (1.0 + np.sqrt(1.0 + 4.0 * self.counter**2))
@@ -72,7 +73,7 @@ class Links:
 
 
 def move(links: Links, z: np.ndarray, y: np.ndarray, spread: np.ndarray, variant: str) -> None:
-    """One price move of a variant."""
+    """Update all prices once, using the given variant."""
     excess = links.rows @ y - links.capacities
     hessian = (links.rows * spread) @ links.rows.T
     diagonal, used = np.diag(hessian), (z > 0.0) | links.busy | (variant == "padr")
@@ -97,7 +98,7 @@ def move(links: Links, z: np.ndarray, y: np.ndarray, spread: np.ndarray, variant
 
 
 def model(hessian: np.ndarray, excess: np.ndarray, z: np.ndarray) -> tuple[np.ndarray, float]:
-    """The point >= 0 that minimises the quadratic model of the dual at z, by active sets; its decrease."""
+    """Minimise the dual's quadratic model at z over prices >= 0, and return the point and the decrease."""
     free = (z > 0.0) | (excess > 0.0)
     d = np.zeros(len(z))
     for _ in range(100):
@@ -115,13 +116,13 @@ def model(hessian: np.ndarray, excess: np.ndarray, z: np.ndarray) -> tuple[np.nd
 
 
 class Newton:
-    """The points of "whole H": ``next`` takes the newest one's facts and gives the next."""
+    """The state of the projected Newton iteration (variant "whole H")."""
 
     def __init__(self) -> None:
         self.part, self.times, self.promised, self.kept = 0.05, 1.0, 0.0, None
 
     def next(self, rows: np.ndarray, value: float, facts: tuple[np.ndarray, ...]) -> np.ndarray:
-        """facts: z, excess, 1/|v''|, whether the demand is clipped."""
+        """Return the next prices, given the dual value and ``facts`` = (z, excess, 1/|v''|, clipped)."""
         if self.kept is None or value <= self.kept[0] - 0.1 * self.promised:
             self.kept, self.part, self.times = (value, facts), max(0.05, 0.5 * self.part), 1.0
         elif self.part < 1.0:
@@ -139,7 +140,7 @@ VARIANTS = ("padr", "fast", "newton", "jacobi", "secant", "neighbours", "one res
 
 
 def rounds(contracts: dict, variant: str, limit: int = LIMIT) -> list[int]:
-    """Moves to 1e-2, 1e-4, 1e-6, of so many at most."""
+    """Return the price moves needed to reach errors of 1e-2, 1e-4 and 1e-6, capped at ``limit``."""
     agents = sorted(contracts)
     named = {name: link for c in contracts.values() for name, link in c.links.items()}
     rows = np.array([[named[n].coefficients.get(i, 0.0) for i in agents] for n in sorted(named)])
@@ -168,7 +169,7 @@ def rounds(contracts: dict, variant: str, limit: int = LIMIT) -> list[int]:
 
 
 def cases() -> Iterator[tuple[str, Callable[[], dict]]]:
-    """Name and contracts of every instance."""
+    """Yield each instance's name and a function that builds its contracts."""
     for name in ("corn-5", "abilene-18", "nsfnet-24"):
         loaded = load_scenario(f"network-{name}")
         rules = loaded.contract()

@@ -1,9 +1,9 @@
-"""The figure of docs/privacy.md: what one agent can work out about all others from its own inbox.
+"""Reconstruct all agents' utilities from one agent's inbox, for the figure in docs/privacy.md.
 
     python docs/checks/reconstruct.py
 
-Agent a30, a leaf of binary-tree-31, keeps what its only neighbour says. It uses nothing else but what every
-agent knows at the end of a run: N, the capacity, xi, delta, its own distances, its own final price.
+Agent a30, a leaf of binary-tree-31, stores the messages of its only neighbour. Otherwise it uses only data
+that every agent has after a run: N, the capacity, xi, delta, its own distances and its final price.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ SPY = "a30"
 
 
 def main() -> None:
-    """Run two modes; print how well theta and sigma of everybody else are recovered."""
+    """Print the error of the reconstructed theta and sigma, for two ways of choosing parameters."""
     for mode in ("tuned", "eta"):
         loaded = load_scenario("binary-tree-31", [f"mechanism.parameters={mode}"])
         parts = loaded.parts("run")
@@ -51,9 +51,10 @@ def main() -> None:
                 continue
             damping = known.parameters["xi"] ** max(1, distance[agent] - 1)
             demands = [float(message[row, 0]) / damping for message in inbox]
-            # Having heard nothing but zeros, an agent says -c/N plus its demand at price 0.
+            # After receiving only zeros, an agent sends -c/N plus its demand at price 0.
             at_zero = next(y for y in demands if y) + c / n
-            # The last one is the equilibrium's, (4.48): it holds the allocation at the common price.
+            # The last demand is the equilibrium message (4.48), which reveals the allocation at the final
+            # price.
             at_price = (demands[-1] - known.parameters["delta"] * price / n) * n / (n - 1) + c / n
             theta = price / (2 * (at_price - at_zero))
             sigma = -2 * theta * at_zero

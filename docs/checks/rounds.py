@@ -1,10 +1,9 @@
-"""Rounds of play of the bundled trees: how parameters are chosen, and which dynamic is played.
+"""Count the rounds on the bundled trees for each parameter choice and learning dynamic.
 
     .venv/bin/python docs/checks/rounds.py
 
-Every run is stepped in lockstep, without a network; over a broker it takes the same rounds. Fictitious
-play is ended after 2,000 rounds. The error is that of the allocation, relative to its largest number.
-Takes some minutes.
+All runs use lockstep, which takes the same number of rounds as a broker. Fictitious play is stopped after
+2,000 rounds. The error is relative to the largest allocation. The script takes a few minutes.
 """
 
 from __future__ import annotations
@@ -32,7 +31,7 @@ RUNS = {
 
 
 def main() -> None:
-    """Print one line a run."""
+    """Print one line per run."""
     sys.stdout.write(f"{'':36} {'xi':>12} {'delta':>9} {'bound':>12} {'rounds':>6} {'play':>6}   error\n")
     for name in SCENARIOS:
         for what, overrides in RUNS.items():

@@ -1,10 +1,10 @@
-"""Floors and ceilings of shares: rounds until all rest, and how far shares are from the optimum.
+"""Measure rounds to convergence and the final error when shares have floors and ceilings.
 
     python docs/checks/share_bounds.py [SEEDS]
 
-SEEDS (40) random trees of 3 to 15 agents for each mechanism, one or two goods, quadratic or log-cosh
-utilities, shares >= 0, half of them with a ceiling for all. Accuracy 1e-6. The exit code is 1 if a share is
-farther off than that.
+Each mechanism runs on SEEDS (default 40) random trees of 3 to 15 agents, with one or two goods and quadratic
+or log-cosh utilities. Shares are >= 0, and half of the problems have a common ceiling. The exit code is 1 if
+an error exceeds the tolerance of 1e-6.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ PLAY = {"summary": scalable, "private-goods": allocate}
 
 
 def drawn(seed: int, mechanism: str) -> dict:
-    """A scenario."""
+    """Return a random scenario with bounded shares."""
     rng = np.random.default_rng(seed)
     n = int(rng.integers(3, 16))
     capacities = rng.uniform(0.5, n, int(rng.integers(1, 3))).tolist()
@@ -51,7 +51,7 @@ def drawn(seed: int, mechanism: str) -> dict:
 
 
 def played(seed: int, mechanism: str) -> tuple[int, float, int]:
-    """(rounds of play, largest error relative to the scale, least number of shares strictly inside)."""
+    """Run a scenario, and return its rounds, its relative error, and the fewest interior shares of a good."""
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder) / "drawn.json"
         path.write_text(json.dumps(drawn(seed, mechanism)))
@@ -66,7 +66,7 @@ def played(seed: int, mechanism: str) -> tuple[int, float, int]:
 
 
 def main() -> int:
-    """Print how long play took and how exact it was."""
+    """Print the round counts and the largest error of each mechanism."""
     seeds = int(sys.argv[1]) if len(sys.argv) > 1 else 40
     farthest = 0.0
     for mechanism in PLAY:

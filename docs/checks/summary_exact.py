@@ -1,10 +1,10 @@
-"""When the messages of a large tree are exact: in round diameter + 1 of play and not before.
+"""Show that the summary mechanism's messages become exact in round diameter + 1, and not earlier.
 
     python docs/checks/summary_exact.py [AGENTS]
 
-A full binary tree (65,535 agents by default: some three minutes and 1.1 GiB), quadratic utilities, the
-anchored summary contract, all agents in lockstep. For the rounds around the diameter: how many numbers of all
-messages differ from their final values by more than 1e-12 of the largest, and by how much at most.
+The script runs the anchored contract in lockstep on a full binary tree with quadratic utilities. The default
+of 65,535 agents takes about three minutes and 1.1 GiB. For the rounds near the diameter, it prints how many
+message entries differ from their final values by more than 1e-12 (relative), and the largest difference.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 
 def main() -> None:
-    """Play and print."""
+    """Run the tree and print the message errors per round."""
     agents = int(sys.argv[1]) if len(sys.argv) > 1 else 65_535
     loaded = load_scenario(
         "summary-tree-1023",

@@ -1,11 +1,10 @@
-"""Rounds of play of the summary variants on trees, paths and random graphs, as in benchmarks/mechanisms.md.
+"""Count the rounds of the summary variants on several graphs, for benchmarks/mechanisms.md.
 
     python docs/checks/summary_rounds.py
 
-Counted are rounds until all messages of the network are, and stay, within 1e-6 of their last ones (2-norm,
-relative), and until all allocations are within 1e-6 of the optimum (largest difference, relative to the
-largest share). The instances: utilities of the thesis' section 5.2, seed 1; in the last lines one agent has
-95 % of the sum of all -1/v''.
+It counts the rounds until all messages stay within 1e-6 of their final values (relative 2-norm), and until
+all allocations are within 1e-6 of the optimum (relative to the largest share). Utilities follow thesis
+section 5.2, with seed 1. In the last lines, one agent has 95 % of the sum of all -1/v''.
 """
 
 from __future__ import annotations
@@ -36,13 +35,13 @@ GRAPHS = {
     "path, 100": '{generator="path", agents=100}',
 }
 DOMINATED = ("binary tree, 31", "path, 100")
-# Plain play takes thousands of rounds on the larger graphs.
+# The variant "plain" runs only on this graph, because it takes thousands of rounds on larger ones.
 PLAIN = ("binary tree, 31",)
 TOLERANCE = 1e-6
 
 
 def instance(topology: str, variant: str, share: float | None) -> dict[str, Any]:
-    """The parts of all agents; with a share, one agent holds so much of the sum of all -1/v''."""
+    """Return all agents' configurations. If given, ``share`` is one agent's fraction of the sum of -1/v''."""
     overrides = [
         f"topology={topology}",
         f"mechanism.variant={variant}",
@@ -63,7 +62,7 @@ def instance(topology: str, variant: str, share: float | None) -> dict[str, Any]
 
 
 def measure(parts: Mapping[str, Any]) -> tuple[int, int, int, int, float]:
-    """N, diameter of the tree, rounds of messages and of allocations, largest weight."""
+    """Return N, the tree's diameter, the rounds for messages and for allocations, and the largest weight."""
     rules = next(iter(parts.values())).contract
     optimum = PrivateGoodsProblem(
         rules["capacities"], {i: build(p.utility) for i, p in parts.items()}
@@ -90,7 +89,7 @@ def measure(parts: Mapping[str, Any]) -> tuple[int, int, int, int, float]:
         result.agents,
         result.diameter,
         1 + max(k for k, value in enumerate(off) if value > TOLERANCE),
-        # What is recorded with the words of a round is about the round before.
+        # The telemetry sent in a round describes the previous round.
         1 + max((k for k, gap in enumerate(gaps) if gap > TOLERANCE * largest), default=-1),
         result.parameters["largest_weight"],
     )

@@ -1,10 +1,10 @@
-"""The figures of docs/errata.md on the end of the survey: does the rule ever fail on a directed graph?
+"""Test the termination rule of graph discovery on directed graphs, for the figures in docs/errata.md.
 
-    python docs/checks/survey_end.py        (some minutes)
+    python docs/checks/survey_end.py        (a few minutes)
 
-The rule: flood M, the largest eccentricity known so far; once the own one is known, leave at the end of round
-2M + 2. The edge i -> j means that i listens to j; ecc(i) = max_r d(i,r). Tried on every strongly connected
-labelled graph of 3, 4 and 5 agents and on random ones of 5 to 14.
+Agents flood M, the largest eccentricity known so far. An agent that knows its own eccentricity stops after
+round 2M + 2. The edge i -> j means that i receives from j, and ecc(i) = max_r d(i,r). The script covers all
+strongly connected labelled graphs of 3 to 5 agents, and random graphs of 5 to 14 agents.
 """
 
 from __future__ import annotations
@@ -17,11 +17,11 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-Graph = list[list[int]]  # agent -> those it listens to
+Graph = list[list[int]]  # each agent's in-neighbours
 
 
 def diameter(graph: Graph) -> int | None:
-    """The largest distance, or None if the graph is not strongly connected."""
+    """Return the largest distance, or None if the graph is not strongly connected."""
     largest = 0
     for source in range(len(graph)):
         seen, level, hops = {source}, {source}, 0
@@ -35,7 +35,7 @@ def diameter(graph: Graph) -> int | None:
 
 
 def leaves(graph: Graph) -> list[tuple[int, int]]:
-    """Agent -> (round it leaves in, diameter it takes away), all messages played through."""
+    """Simulate discovery, and return each agent's stopping round and its value for the diameter."""
     n = len(graph)
     known = [{i} for i in range(n)]
     fresh = [{i} for i in range(n)]
@@ -59,7 +59,7 @@ def leaves(graph: Graph) -> list[tuple[int, int]]:
 
 
 def every(n: int) -> Iterator[Graph]:
-    """All labelled graphs of n agents in which everybody listens to somebody."""
+    """Yield all labelled graphs of n agents in which every agent has an in-neighbour."""
     choices = [
         [list(c) for k in range(1, n) for c in itertools.combinations([j for j in range(n) if j != i], k)]
         for i in range(n)
@@ -68,7 +68,7 @@ def every(n: int) -> Iterator[Graph]:
 
 
 def some(count: int) -> Iterator[Graph]:
-    """Random graphs of 5 to 14 agents: a one-way cycle through all and further edges."""
+    """Yield random graphs of 5 to 14 agents, each a directed cycle through all agents plus random edges."""
     rng = random.Random(1)
     for _ in range(count):
         n, p = rng.randint(5, 14), rng.choice([0.02, 0.05, 0.1, 0.2, 0.3])

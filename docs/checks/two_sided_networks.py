@@ -1,9 +1,9 @@
-"""Do step-by-step prices clear random networks, and how much of the optimum is left in equilibrium?
+"""Measure the convergence and the efficiency of the two-sided network market on random networks.
 
     python docs/checks/two_sided_networks.py
 
-Directed graphs of 3 to 5 places, up to 4 consumers with logarithmic valuations, 2 to 4 suppliers an edge with
-quadratic or cubic costs; the part of a network that hangs together is played, to a tolerance of 1e-7.
+The networks are directed graphs of 3 to 5 nodes. They have up to 4 consumers with logarithmic valuations, and
+2 to 4 suppliers per edge with quadratic or cubic costs. The largest component runs to a tolerance of 1e-7.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ SEEDS = range(40)
 
 
 def drawn(seed: int) -> Game | None:
-    """A network; None if no consumer has a way."""
+    """Return a random network game, or None if no consumer has a route."""
     rng = random.Random(seed)
     places = rng.randint(3, 5)
     graph = nx.gnm_random_graph(places, rng.randint(places, 2 * places - 1), seed=seed, directed=True)
@@ -54,12 +54,12 @@ def drawn(seed: int) -> Game | None:
 
 
 def say(text: str) -> None:
-    """A line."""
+    """Print a line."""
     sys.stdout.write(f"{text}\n")
 
 
 def main() -> None:
-    """A line a network, and the extremes."""
+    """Print one line per network, followed by the extreme values."""
     rounds, ratios, regrets = [], [], []
     for seed in SEEDS:
         if (game := drawn(seed)) is None:
