@@ -1,1 +1,1 @@
-"""The conformance kit, tried on what is right and on what is wrong in one way each."""
+"""Tests of the conformance kit on correct implementations and on mutants with one defect each."""

@@ -1,4 +1,4 @@
-"""The private goods mechanism, wrong in one way each: each class is named after the law that it breaks."""
+"""Mutants of the private-goods mechanism, each with one deliberate defect."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ CAPACITY = 5.0
 
 
 def builder(contract=PrivateGoods, capacity=CAPACITY, xi=0.95, margin=1.02):
-    """A factory for ``check_mechanism``: delta is ``margin`` N a_hi / 2, as the tuned parameters have it."""
+    """Return a contract factory for ``check_mechanism`` with the tuned delta = ``margin`` N a_hi / 2."""
 
     def build(hears, utilities):
         routes = samples.routes(hears)
@@ -50,14 +50,14 @@ class PriceHasTwoAxes(Mutant):
 
 
 class ReplyIsCutShort(Mutant):
-    """Of single precision, though of the right shape."""
+    """A mutant whose best response has the right shape but is float32."""
 
     def best_response(self, view):
         return super().best_response(view).astype(np.float32)
 
 
 class Dice(Mutant):
-    """Not deterministic, in the last bits only."""
+    """A mutant whose best response is random in its last bits."""
 
     rng = np.random.default_rng()
 
@@ -66,7 +66,7 @@ class Dice(Mutant):
 
 
 class Counts(Mutant):
-    """Remembers how often it was asked."""
+    """A mutant whose tax depends on how often it has been called."""
 
     asked = 0
 
@@ -92,7 +92,7 @@ class WritesIntoItsMessage(Mutant):
 
 
 class SpendsItsView(Mutant):
-    """The view is used up by best_response."""
+    """A mutant whose ``best_response`` overwrites the view."""
 
     def best_response(self, view):
         reply = super().best_response(view)
@@ -121,7 +121,7 @@ class RaisesOnOddBodies(Mutant):
 
 
 class ReadsAStranger(Mutant):
-    """Without any use of it, so that nothing else changes."""
+    """A mutant that reads a non-neighbour's message, without any effect on its results."""
 
     def view(self, said):
         stranger = next(j for j in sorted(self.everybody) if j not in said and self.everybody[j] is not self)
@@ -135,7 +135,7 @@ class ReadsItsOwnMessage(Mutant):
 
 
 class SharesABoard(Mutant):
-    """Contracts that talk to one another past the messages; in the last bits, so that nothing else shows."""
+    """A mutant whose contracts share state. Only the last bits change, so that other checks pass."""
 
     seen = 0.0
 
@@ -150,7 +150,7 @@ class SharesABoard(Mutant):
 
 
 class RemembersItsMessage(Mutant):
-    """The best response leans on the message that the agent said before, in the last bits."""
+    """A mutant whose best response depends, in its last bits, on the agent's previous message."""
 
     before = 0.0
 
@@ -167,7 +167,7 @@ class RemembersItsMessage(Mutant):
 
 
 class ShowsAnOwnPrice(Mutant):
-    """The price shown, not the one paid, moves with the own demand."""
+    """A mutant whose reported price, but not its tax, depends on the agent's own demand."""
 
     def outcome(self, message, view):
         got = super().outcome(message, view)
@@ -175,7 +175,7 @@ class ShowsAnOwnPrice(Mutant):
 
 
 class PaysAnOwnPrice(Mutant):
-    """p_i contains y_i; the best response is that of before."""
+    """A mutant whose price includes the agent's own demand, while the best response ignores this."""
 
     def outcome(self, message, view):
         got = super().outcome(message, view)
@@ -188,7 +188,7 @@ class PaysAnOwnPrice(Mutant):
 
 
 class Ripples(Mutant):
-    """A tax that is least at the best response, and not convex."""
+    """A mutant whose tax is minimal at the best response but is not convex."""
 
     def outcome(self, message, view):
         got = super().outcome(message, view)
@@ -197,7 +197,7 @@ class Ripples(Mutant):
 
 
 class RewardsWrongProxies(Mutant):
-    """The sign of the squares is flipped."""
+    """A mutant that flips the sign of the quadratic penalties."""
 
     def outcome(self, message, view):
         got = super().outcome(message, view)
@@ -206,7 +206,7 @@ class RewardsWrongProxies(Mutant):
 
 
 class PaysForDemand(Mutant):
-    """The sign of p.(x - c/N) is flipped."""
+    """A mutant that flips the sign of the payment p.(x - c/N)."""
 
     def outcome(self, message, view):
         got = super().outcome(message, view)
@@ -214,7 +214,7 @@ class PaysForDemand(Mutant):
 
 
 class NoEqualShare(Mutant):
-    """Erratum E3: the best response as printed in (4.63), -c/N missing."""
+    """A mutant with the best response as printed in thesis (4.63), which lacks -c/N (erratum E3)."""
 
     def best_response(self, view):
         reply = super().best_response(view)
@@ -224,7 +224,7 @@ class NoEqualShare(Mutant):
 
 
 class EchoOfOne(Mutant):
-    """Erratum E1: (4.16b) as printed, exponent 1 instead of g_i."""
+    """A mutant with thesis (4.16b) as printed, which has exponent 1 instead of g_i (erratum E1)."""
 
     def __init__(self, *args):
         super().__init__(*args)
@@ -232,7 +232,7 @@ class EchoOfOne(Mutant):
 
 
 class Hesitates(Mutant):
-    """Goes a part of the way only, towards what it said at last: best at rest, not elsewhere."""
+    """A mutant whose response is biased towards the Nash message, and so is optimal only at equilibrium."""
 
     nash: np.ndarray  # set by the test
 
@@ -242,7 +242,7 @@ class Hesitates(Mutant):
 
 
 class PriceTaking(Mutant):
-    """Asks for what the price is worth to it as if only a tenth of its demand counted."""
+    """A mutant that demands only 90 % of its best response."""
 
     def best_response(self, view):
         reply = super().best_response(view)
@@ -252,7 +252,7 @@ class PriceTaking(Mutant):
 
 
 class PaysForSilence(Mutant):
-    """At the Nash messages of the others, and only there, saying nothing earns a prize."""
+    """A mutant that rewards an all-zero message, but only when the others send their Nash messages."""
 
     quiet_at: ProxyView  # set by the test
 
@@ -262,11 +262,11 @@ class PaysForSilence(Mutant):
         return replace(got, tax=got.tax - 1e6 * (at_rest and not message.any()))
 
 
-# Rest -----------------------------------------------------------------------------------------------------
+# Convergence measures ------------------------------------------------------------------------------------
 
 
 class LooksAtDemandOnly(Mutant):
-    """Proxies may be anything when the run stops."""
+    """A mutant whose residual ignores the proxies, so a run could stop before they converge."""
 
     def residual(self, reply, message, view):
         return float(np.abs(reply[0] - message[0]).max())
@@ -306,7 +306,7 @@ class SpreadIsASquare(Mutant):
 
 
 class Fee(Mutant):
-    """Everybody pays a little for taking part."""
+    """A mutant that charges every agent a small participation fee."""
 
     def outcome(self, message, view):
         got = super().outcome(message, view)
@@ -314,7 +314,7 @@ class Fee(Mutant):
 
 
 class Tribute(Mutant):
-    """The first agent pays the last one, much."""
+    """A mutant in which the first agent pays the last agent a large sum."""
 
     def outcome(self, message, view):
         got = super().outcome(message, view)
@@ -322,14 +322,14 @@ class Tribute(Mutant):
 
 
 class Favourite(Mutant):
-    """The first agent's price has a discount: efficient no more, and somebody has to pay for it."""
+    """A mutant that discounts the first agent's price, which breaks efficiency and budget balance."""
 
     def price(self, view):
         return super().price(view) - 0.5 * (self._me == 0)
 
 
 class Plain:
-    """Contracts of one row, at rest in the maximum norm."""
+    """Base class for contracts with one-row messages, whose residual uses the maximum norm."""
 
     def opening(self):
         return np.zeros((1, self.utility.goods))
@@ -348,7 +348,7 @@ class Plain:
 
 
 class EqualSplit(Plain):
-    """Another mechanism: everybody gets c/N for nothing, whatever is said; saying nothing is best."""
+    """A mechanism that gives every agent c/N regardless of messages. The best message is all zeros."""
 
     def __init__(self, routes, neighbours, utility, capacities, xi, delta):
         self.utility, self.share = utility, np.array(capacities) / len(routes.agents)
@@ -365,10 +365,9 @@ class EqualSplit(Plain):
 
 
 class PriceTakersMarket(Plain):
-    """A Walrasian baseline: price-taking agents say demands, the price answers to all of them.
+    """A Walrasian market on a complete graph, in which price-taking agents announce demands.
 
-    Everybody hears everybody (a complete graph). The price is linear in the sum of demands, the own one
-    included, and agents respond as if it were not: the price of the last round is taken as given.
+    The price is linear in the sum of all demands, but each agent ignores its own effect on the price.
     """
 
     slope = 2.0
@@ -384,7 +383,7 @@ class PriceTakersMarket(Plain):
         return self.slope * (own + others - self.capacity) + 10.0
 
     def best_response(self, view):
-        # x with v'(x) = slope (x + others - c) + 10: where its own demand meets the price it then sees.
+        # Solve v'(x) = slope (x + others - c) + 10, where the marginal value equals the resulting price.
         return self.utility.demand(self.slope * (view - self.capacity) + 10.0, self.slope)[None]
 
     def outcome(self, message, view):

@@ -11,7 +11,7 @@ from vicinal.runner import run
 
 pytest.importorskip("cvxpy", reason="the convex program of `vicinal check`")
 
-# How long the search took, and the agents' own estimates of their accuracy.
+# Fields that may go unchecked: iteration counts, and the agents' own estimates of their accuracy.
 DIAGNOSTICS = {"play_rounds", "stopped", "depth", "moves", "steps", "residual", "gap", "proved"}
 
 

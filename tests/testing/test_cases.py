@@ -1,4 +1,4 @@
-"""Every bundled mechanism solves round-number problems, whatever their units."""
+"""Every bundled mechanism solves round-number problems in any units."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ pytest.importorskip("cvxpy", reason="the convex program of `vicinal check`")
 @pytest.mark.parametrize("mechanism", plugins.names())
 def test_answer_and_verdict_do_not_depend_on_units(mechanism, shape):
     case = round_number_case(mechanism, shape)
-    # The shapes take the units in turn, so each mechanism meets all of them.
+    # Each shape uses a different pair of units, so each mechanism is tested in all of them.
     units = case.units[SHAPES.index(shape) % len(case.units)]
     overrides = {"mechanism.rounds": 100} if mechanism.startswith("apex") else {}
     check_case(replace(case, units=[units]), overrides=overrides).raise_if_broken()

@@ -1,4 +1,4 @@
-"""The tutorial's market keeps the laws, and docs/conformance.md shows the report of the one that does not."""
+"""The tutorial's market passes the kit, and its faulty variant gives the report in docs/conformance.md."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ SHOWN = re.findall(r"```text\n(.*?)\n```", (DOCS / "conformance.md").read_text(e
 
 @pytest.fixture(autouse=True)
 def flats(monkeypatch):
-    """The folder's modules can be imported, and are forgotten afterwards."""
+    """Make the example's modules importable during the test, and unload them afterwards."""
     monkeypatch.syspath_prepend(str(FLATS))
     for name in ("market", "test_market"):
         monkeypatch.delitem(sys.modules, name, raising=False)
@@ -26,7 +26,7 @@ def flats(monkeypatch):
 
 
 def without_rounding(report: str) -> str:
-    """Numbers of the size of rounding may differ between machines."""
+    """Mask numbers at the level of rounding error, which may differ between machines."""
     return re.sub(r" +\d(\.\d+)?e-1[3-9] ", " rounding ", report.strip())
 
 

@@ -1,4 +1,4 @@
-"""The laws of learning dynamics: the usual ones keep all, and each mutant breaks its own."""
+"""The bundled learning dynamics pass ``check_learning``, and each mutant fails the expected check."""
 
 from __future__ import annotations
 
@@ -22,7 +22,9 @@ def test_the_usual_dynamics_keep_all_laws(make):
 
 
 class Halving:
-    """The mean of the newest message and of all before, halved again and again: what mutants start from."""
+    """A correct dynamic, the base of the mutants, that averages the latest message with its
+    previous belief.
+    """
 
     def __init__(self):
         self.memory, self.newest = {}, {}
@@ -54,12 +56,12 @@ class Single(Halving):
 
 
 class SharesMemory(Cournot):
-    """What was heard last belongs to the class."""
+    """A mutant that stores the last messages in a class attribute shared by all instances."""
 
     def spread(self, agent):
         return 100.0
 
-    last: dict = {}  # noqa: RUF012 - that is the mistake
+    last: dict = {}  # noqa: RUF012 - the shared state is the deliberate defect
 
     def update(self, said):
         belief = {
@@ -73,7 +75,7 @@ class Dice(Halving):
     rng = np.random.default_rng()
 
     def update(self, said):
-        # Towards the middle of what was heard, so that it stays within.
+        # The perturbation is small enough to pass the convex hull check.
         return {
             j: message - 1e-14 * self.rng.random() * message for j, message in super().update(said).items()
         }
@@ -88,7 +90,7 @@ class WritesIntoWhatItHears(Halving):
 
 
 class Adds(Halving):
-    """Keeps its memory in the very array that it was handed."""
+    """A mutant that keeps its state in the arrays that it received, and so modifies them later."""
 
     def update(self, said):
         self.newest = {j: message.copy() for j, message in said.items()}
@@ -105,7 +107,7 @@ class Adds(Halving):
 
 
 class Extrapolates(Cournot):
-    """Believes that a part of the last step is made once more."""
+    """A mutant that extrapolates 30 % of the last change in each message."""
 
     def spread(self, agent):
         return 100.0
@@ -126,7 +128,7 @@ class Extrapolates(Cournot):
 
 
 class Stubborn(Halving):
-    """Ever keeps a quarter of its first impression."""
+    """A mutant that always gives the first message a weight of one quarter."""
 
     def __init__(self):
         self.memory = {}
@@ -139,7 +141,7 @@ class Stubborn(Halving):
 
 
 class Forgetful(Halving):
-    """Its state leaves out the own message."""
+    """A mutant whose snapshot omits the agent's own message."""
 
     def state(self):
         return {j: message for j, message in self.memory.items() if j != OWN}
@@ -173,7 +175,7 @@ BROKEN = {
 @pytest.mark.parametrize("make", BROKEN, ids=lambda make: make.__name__)
 def test_a_mutant_breaks_its_law(make):
     broken = set(check_learning(make).broken)
-    # One that is not the same twice, or believes what it never heard, cannot go on with the same bits either.
+    # Randomness and shared state can also fail other checks, such as continuing bit for bit after a restore.
     allowed = {
         Dice: {"snapshot and restore"},
         SharesMemory: {"snapshot and restore", "within what was heard"},
@@ -205,7 +207,7 @@ def test_it_is_played_on_the_contracts_that_it_is_given():
     hears = samples.ring(4)
     play = {"build": builder(), "hears": hears, "utilities": samples.quadratics(hears, eta=5.0)}
     check_learning(Cournot, **play).raise_if_broken()
-    # Three rounds are too few there; one who does not claim it is not asked.
+    # Three rounds are too few to converge on this instance, so the report fails unless that check is skipped.
     report = check_learning(Cournot, rounds=3, **play)
     assert report.broken == ("converges",)
     with pytest.raises(BrokenLaw, match="distance to the Nash message is left"):

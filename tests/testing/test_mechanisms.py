@@ -1,4 +1,4 @@
-"""The laws of mechanisms: the private goods mechanism keeps all, and each mutant breaks its own, alone."""
+"""The private-goods mechanism passes ``check_mechanism``, and each mutant fails only the expected checks."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def test_private_goods_keep_all_laws(hears, goods):
 
 
 BROKEN = {
-    # contract: what it breaks
+    # The checks that each mutant must fail.
     mutants.TaxIsAnArray: {"well formed"},
     mutants.PriceHasTwoAxes: {"well formed"},
     mutants.ReplyIsCutShort: {"well formed"},
@@ -114,11 +114,11 @@ def test_a_prize_at_the_nash_message_only_is_caught_there():
 
 def test_a_nash_message_that_is_wrong_where_nobody_reads_is_no_fixed_point():
     _, nash = instance(builder(), TREE)
-    # n03 is a leaf: nobody decodes its proxy of n04, so that neither outcome nor other replies move.
+    # No agent reads the leaf n03's proxy for n04, so changing it affects no allocation and no other response.
     wrong = {**nash, "n03": nash["n03"].copy()}
     wrong["n03"][1 + 4] += 1e-6
     report = check(PrivateGoods, nash=wrong)
-    assert report.broken == ("fixed point", "residual")  # one and the same thing, at a given Nash message
+    assert report.broken == ("fixed point", "residual")  # both checks detect a wrong Nash message
     assert "n03" in report["fixed point"].reason
 
 
@@ -134,7 +134,7 @@ def test_handing_out_more_than_there_is_is_not_feasible():
 
 
 def certificate(hears, xi, goods=1):
-    """The bound of spec section 4 for curvatures known exactly, in the maximum norm, K = 1."""
+    """Return the theoretical contraction bound in the maximum norm, for one good and known curvatures."""
     routes, utilities = samples.routes(hears), samples.quadratics(hears, goods, eta=5.0)
     a = {i: float(1 / u.curvature[0][0]) for i, u in utilities.items()}
     n, delta = len(hears), 1.02 * len(hears) * max(a.values()) / 2
@@ -152,7 +152,7 @@ def test_the_proved_bound_is_kept_and_met_and_a_smaller_one_is_refuted(hears):
     build = builder(xi=0.995)
     report = check(None, hears, build=build, contraction=Contraction(bound))
     report.raise_if_broken()
-    # The worst direction is found, so that the measured number is the bound itself.
+    # The kit finds the worst direction, so the measured factor equals the bound.
     assert report["contraction"].number == pytest.approx(bound, rel=1e-9)
     report = check(None, hears, build=build, contraction=Contraction(bound * (1 - 1e-6)))
     assert report.broken == ("contraction",)
@@ -168,7 +168,9 @@ def test_a_bound_of_one_is_no_claim_of_contraction():
 
 
 def test_weights_of_the_norm_are_used():
-    """In the norm that divides q_i^r by xi^d(i,r), rows of q sum to 1 and rows of y do not see xi."""
+    """If the norm divides each proxy q_i^r by xi^d(i,r), xi cancels and the contraction factor is
+    exactly 1.
+    """
     xi, routes = 0.9, samples.routes(TREE)
     agents = sorted(TREE)
     weights = {i: np.array([1.0, *(xi ** max(1, routes[i].distance[r]) for r in agents)]) for i in agents}
@@ -179,7 +181,7 @@ def test_weights_of_the_norm_are_used():
 
 
 def test_block_norm_of_two_goods_is_measured_in_its_worst_direction():
-    """Two goods of equal curvature: blocks are multiples of one, so both norms have the same factor."""
+    """For two separable goods, the block norm and the maximum norm give the same contraction factor."""
     numbers = []
     for block in (False, True):
         claim = Contraction(0.99999, block=block)
@@ -188,7 +190,7 @@ def test_block_norm_of_two_goods_is_measured_in_its_worst_direction():
     assert numbers[1] == pytest.approx(numbers[0], rel=1e-9)
 
 
-# Errata and other mistakes that break several laws -------------------------------------------------------
+# Errata and other defects that fail several checks -------------------------------------------------------
 
 
 def test_e1_exponent_one_is_caught_on_a_directed_graph_and_harmless_on_an_undirected_one():
@@ -281,7 +283,9 @@ def test_contracts_of_other_agents_are_refused():
 
 
 def test_an_equilibrium_that_play_does_not_find_is_solved_for():
-    """delta far below N a / 2: best responses diverge, Newton's method does not care."""
+    """With delta far below N a / 2, best responses diverge but Newton's method still finds the
+    equilibrium.
+    """
     found, nash = instance(builder(margin=0.2), TREE)
     _, how = find_nash(found)
     assert how == "Newton's method"
@@ -302,7 +306,7 @@ def test_no_equilibrium_is_reported_as_such():
 
 def test_messages_from_a_space_of_its_own_need_a_draw():
     class Positive(mutants.EqualSplit):
-        """Messages of at least 0; saying 0 is best."""
+        """A contract that accepts only non-negative messages. The best message is 0."""
 
         def accepts(self, body, src):
             return super().accepts(body, src) and bool((body >= 0).all())

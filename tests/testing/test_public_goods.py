@@ -1,4 +1,4 @@
-"""The public goods mechanism keeps all laws, as do both with utilities of other kinds."""
+"""The public-goods and private-goods mechanisms pass the kit with several kinds of utilities."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ UTILITIES = {
 
 
 def public(hears, utilities):
-    """delta is 1.02 h_hi / (2 N), as the tuned parameters have it."""
+    """Build public-goods contracts with the tuned delta = 1.02 h_hi / (2 N)."""
     routes = samples.routes(hears)
     delta = 1.02 * max(float(u.curvature[1].max()) for u in utilities.values()) / (2 * len(hears))
     return {i: PublicGoods(routes[i], hears[i], u, u.goods, 0.95, delta) for i, u in utilities.items()}
@@ -52,7 +52,7 @@ def test_private_goods_keep_all_laws_whatever_the_utilities(graph, utilities):
 
 
 def test_the_fifth_term_is_what_anchors_the_public_response():
-    """Without it the best response is no maximiser any more, and the tax is concave still."""
+    """Without the fifth tax term, the payoff is still concave but the response no longer maximises it."""
 
     class WithoutFifthTerm(PublicGoods):
         def outcome(self, message, view):

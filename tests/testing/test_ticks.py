@@ -21,8 +21,8 @@ from vicinal.topologies.from_python import load
 
 pytest.importorskip("cvxpy", reason="the convex program of `vicinal check`")
 
-# Shapes with two types of agents, and with bounds. The ticks that need other settings fail in
-# test_apex_fairness.py, test_partitions.py, test_probe.py and test_consistency.py.
+# The extra shapes cover two agent types and bounded shares. Checks that need other settings are made to fail
+# in test_apex_fairness.py, test_partitions.py, test_probe.py and test_consistency.py.
 CASES = [(name, "zeros" if name == "fair" else "random") for name in plugins.names()]
 CASES += [("private-goods", "corner"), ("summary", "zeros")]
 
@@ -43,7 +43,7 @@ def reward_long_reports(amounts, game, reports):
     return {i: x * len(reports[i][i]) ** 2 for i, x in amounts.items()}
 
 
-# Here `best-deviation` tests the mechanism's rule, so it takes a faulty rule to fail it.
+# In these mechanisms `best-deviation` tests the rule itself, so only a faulty rule can make it fail.
 FAULTY_RULES = {
     "apex-voting": ("apex.ballot.Menu.certificate", understate),
     "apex-allocation": ("apex.place_menu.Menu.certificate", understate),
@@ -121,7 +121,7 @@ def ticks_that_never_fail(view, evidence, faults):
         try:
             ticks -= {line.name for line in view(faulty) if line.verdict == "fail"}
         except (RunFailed, UserError, ValueError):
-            continue  # rejected as a whole, which does not count for any tick
+            continue  # the whole run was rejected, which does not show that a particular check can fail
         if not ticks:
             break
     return ticks

@@ -1,4 +1,4 @@
-"""The laws of utilities: two families keep all, and each mutant breaks its own."""
+"""Correct utilities pass ``check_utility``, and each mutant fails the expected check."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from vicinal.node.utilities import Quadratic
 
 
 class Bent:
-    """v = s x - low x^2/2 - (high - low) log cosh x for each good; -v'' runs through (low, high]."""
+    """The utility s x - low x^2/2 - (high - low) log cosh x per good, with curvature in (low, high]."""
 
     separable = True
 
@@ -43,7 +43,7 @@ class Bent:
 
 
 class Woven:
-    """v = s.x - x'Mx/2 with goods that do not separate."""
+    """The non-separable quadratic utility s.x - x'Mx/2."""
 
     separable = False
     M = np.array([[2.0, 0.9], [0.9, 1.0]])
@@ -118,14 +118,14 @@ class WritesIntoItsArgument(Bent):
 
 
 class GradientOfAnother(Bent):
-    """A value whose derivative it is not, though as concave."""
+    """A mutant whose value has an extra linear term that its gradient lacks."""
 
     def value(self, x):
         return super().value(x) + 0.01 * float(x.sum())
 
 
 class TooNarrow(Bent):
-    """The highest curvature, 4 at x = 0, is declared too low."""
+    """A mutant that declares a maximum curvature below the true value of 4 at x = 0."""
 
     @property
     def curvature(self):
@@ -133,7 +133,7 @@ class TooNarrow(Bent):
 
 
 class TooHigh(Bent):
-    """The lowest curvature is declared too high."""
+    """A mutant that declares a minimum curvature above the true value."""
 
     @property
     def curvature(self):
@@ -141,7 +141,7 @@ class TooHigh(Bent):
 
 
 class Convex(Bent):
-    """Value and gradient of -v: everything fits but the sign."""
+    """A mutant with the value and gradient of -v, which are consistent but convex."""
 
     def value(self, x):
         return -super().value(x)
@@ -150,7 +150,7 @@ class Convex(Bent):
         return -super().gradient(x)
 
     def demand(self, price, ridge=0.0):
-        # Solves its equation all the same where there is no ridge; where there is, it may not.
+        # This solves the first-order condition if ridge is 0, but may not otherwise.
         return super().demand(-price, -np.asarray(ridge))
 
 
@@ -160,7 +160,7 @@ class Clipped(Bent):
 
 
 class Rough(Bent):
-    """Solved to 1e-6 only."""
+    """A mutant whose demand is accurate only to 1e-6."""
 
     def demand(self, price, ridge=0.0):
         return np.round(super().demand(price, ridge), 6)
@@ -206,7 +206,7 @@ def test_a_mutant_breaks_its_law(utility):
 
 
 class Comfort:
-    """A class as scenario files name them: see docs/utilities.md."""
+    """A custom utility class of the kind that scenario files can name; see docs/utilities.md."""
 
     separable = True
 
@@ -236,7 +236,7 @@ def test_what_is_not_well_formed_is_asked_no_more():
 
 
 def test_laws_hold_where_they_are_asked_for():
-    """A valuation that is only right for amounts of 50 and more."""
+    """A utility that is correct only for amounts of at least 50 passes if it is tested only there."""
 
     class OnlyLarge(Bent):
         def gradient(self, x):

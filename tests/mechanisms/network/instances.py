@@ -1,4 +1,4 @@
-"""Small instances of the network mechanisms, one a kind, and random unicast networks."""
+"""Small fixed instances and random instances of the three network mechanisms."""
 
 from __future__ import annotations
 
@@ -40,21 +40,20 @@ VALUES: dict[str, Valuation] = dict(
 
 
 def corn(**rules: Any) -> dict[str, UnicastContract]:
-    """One link of capacity 4, five agents, four families."""
+    """Return five unicast agents with four valuation families on one link of capacity 4."""
     link = LinkConstraint("corn", 4.0, dict.fromkeys(FIVE, 1.0))
     return {i: UnicastContract(i, v, [link], **rules) for i, v in VALUES.items()}
 
 
 def published_corn(**rules: Any) -> dict[str, UnicastContract]:
-    """One link of capacity 1, found by searching round numbers with which the published figures come out
-    (spec of chapters 1-3, sections 5, 5b and 6); the data of the published instance are not known."""
+    """Return a one-link instance fitted to the published "corn" figures; see docs/checks/network_corn.py."""
     link = LinkConstraint("corn", 1.0, dict.fromkeys(FIVE, 1.0))
     values = (Log(2.0, 0.3), Log(1.0, 0.1), Log(0.8, 0.05), Exponential(1.2, 0.3), SquareRoot(3.0, 0.2))
     return {i: UnicastContract(i, v, [link], **rules) for i, v in zip(FIVE, values, strict=True)}
 
 
 def line(**rules: Any) -> dict[str, UnicastContract]:
-    """Three links in a row, unequal coefficients; flows over one, two or all of them."""
+    """Return a unicast instance with three links, unequal coefficients, and routes of one to three links."""
     links = [
         LinkConstraint("l1", 3.0, {"a1": 1.0, "a2": 1.5, "a3": 1.0}),
         LinkConstraint("l2", 2.0, {"a1": 1.0, "a3": 0.8, "a4": 1.0, "a5": 1.0}),
@@ -67,7 +66,7 @@ def line(**rules: Any) -> dict[str, UnicastContract]:
 
 
 def tree(**rules: Any) -> dict[str, MulticastContract]:
-    """Two links, three groups of two, two and one receiver."""
+    """Return a multicast instance with two links and groups of two, two and one receivers."""
     of = {"a1": "A", "a2": "A", "a3": "B", "a4": "B", "a5": "C"}
     links = [
         LinkConstraint("l1", 2.0, dict.fromkeys(FIVE, 1.0), of),
@@ -80,7 +79,7 @@ def tree(**rules: Any) -> dict[str, MulticastContract]:
 
 
 def five(**rules: Any) -> dict[str, LinearContract]:
-    """One row of five agents, one of them with a quadratic utility."""
+    """Return a linear instance with five agents on one row, one of which has a quadratic utility."""
     row = RowConstraint(
         "row", 4.0, {i: 1.0 + 0.3 * k for k, i in enumerate(FIVE)}, dict.fromkeys(FIVE, 0.001)
     )
@@ -89,7 +88,7 @@ def five(**rules: Any) -> dict[str, LinearContract]:
 
 
 def local_goods(**rules: Any) -> dict[str, LinearContract]:
-    """Three agents share a public good of which one wants little; two single agents."""
+    """Return a linear instance with two single agents and a group of three, one of which wants little."""
     group = Group("g", ("a1", "a2", "a3"))
     floors = dict.fromkeys(FIVE, 0.01)
     rows = [
@@ -104,7 +103,7 @@ def local_goods(**rules: Any) -> dict[str, LinearContract]:
 
 
 def random_unicast(seed: int, **rules: Any) -> dict[str, UnicastContract]:
-    """Up to 12 flows over up to 6 links, three families; every link has at least two flows."""
+    """Sample up to 12 flows of three valuation families on up to 6 links, with two or more flows per link."""
     rng = np.random.default_rng(seed)
     n, m = int(rng.integers(4, 13)), int(rng.integers(1, 7))
     names = [f"f{k:02d}" for k in range(n)]
@@ -136,8 +135,10 @@ def random_unicast(seed: int, **rules: Any) -> dict[str, UnicastContract]:
 
 
 def random_linear(seed: int, **rules: Any) -> dict[str, LinearContract]:
-    """Up to 10 agents under up to 4 rows, in up to two groups of two to four, some of whose coefficients are
-    negative. Four families, one of which falls for large amounts."""
+    """Sample up to 10 agents on up to 4 rows, with up to two groups of two to four members.
+
+    Some group members have negative coefficients, and one of the four valuation families is not monotone.
+    """
     rng = np.random.default_rng(seed)
     n, m = int(rng.integers(5, 11)), int(rng.integers(1, 5))
     names, floor = [f"a{k:02d}" for k in range(n)], 1e-3
@@ -180,7 +181,7 @@ def random_linear(seed: int, **rules: Any) -> dict[str, LinearContract]:
 
 
 def random_multicast(seed: int, **rules: Any) -> dict[str, MulticastContract]:
-    """Up to 10 receivers in two to four groups on up to 5 links, three families; two groups on every link."""
+    """Sample up to 10 receivers in two to four groups on up to 5 links, with two or more groups per link."""
     rng = np.random.default_rng(seed)
     n, m, k = int(rng.integers(4, 11)), int(rng.integers(1, 6)), int(rng.integers(2, 5))
     names = [f"m{q:02d}" for q in range(n)]
@@ -210,7 +211,7 @@ def random_multicast(seed: int, **rules: Any) -> dict[str, MulticastContract]:
 
 
 def newton_takers(contracts: dict[str, Any]) -> dict[str, Taker]:
-    """Agents whose prices move by Newton, told each other's constraints."""
+    """Return agents that use Newton prices, each configured with the routes of its links' members."""
     every = {name: link for c in contracts.values() for name, link in _channels(c).items()}
     routes = {
         i: {name: link.coefficients[i] for name, link in every.items() if i in link.coefficients}
@@ -234,11 +235,10 @@ def _members(link: Any) -> Any:
 
 
 def of_family(family: str, seed: int) -> dict[str, Any]:
-    """Four to ten agents, seven in ten of whose valuations are of one family, under up to four capacities of
-    any of the three mechanisms: the quadratic ones, which fall, under linear constraints only.
+    """Sample 4 to 10 agents on up to 4 links, about 70 % of them with valuations of the given family.
 
-    Parameters are spread over decades, so that some agents saturate long before their capacities and others
-    get next to nothing.
+    The seed selects the mechanism, except that quadratic valuations need the linear one. Parameters span
+    orders of magnitude, so some agents saturate far below capacity and others get almost nothing.
     """
     rng = np.random.default_rng([list(FAMILIES).index(family), seed])
     n, m = int(rng.integers(4, 11)), int(rng.integers(1, 5))
@@ -256,7 +256,7 @@ def of_family(family: str, seed: int) -> dict[str, Any]:
         spec = {key: float(np.exp(rng.uniform(*np.log(ranges[key])))) for key in FAMILIES[mine][1]}
         spec.update({"theta": -spec["theta"]} if "theta" in spec else {})
         values[i] = build({"family": mine, **spec})
-    # In multicast three groups; of linear constraints a public good of two, every other time.
+    # Multicast has three groups. Linear instances with odd seeds have a public good shared by two agents.
     paired = kind is LinearContract and seed % 2 == 1
     unit = {
         i: k % 3 if kind is MulticastContract else max(k, 1) if paired else k for k, i in enumerate(names)
@@ -299,6 +299,6 @@ def of_family(family: str, seed: int) -> dict[str, Any]:
 
 
 def described(valuation: Valuation) -> dict[str, Any]:
-    """A valuation as scenario files have it."""
+    """Return a valuation's family and parameters in the format of scenario files."""
     (family,) = (name for name, (kind, _) in FAMILIES.items() if isinstance(valuation, kind))
     return {"family": family, **{key: getattr(valuation, key) for key in FAMILIES[family][1]}}

@@ -1,4 +1,4 @@
-"""Second accounts of the formulas, written from the thesis and not from the code."""
+"""Reference implementations of the formulas, written from the thesis independently of the code."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 def off_equilibrium(p: Sequence[float], z: Sequence[float], i: int, c: float, eta: float) -> float:
-    """f_i of (3.28) and (3.29) as double sums over the others, with z_k for A_lk y_k."""
+    """Return the refund f_i of thesis (3.28) and (3.29) as literal double sums, with z_k = A_lk y_k."""
     n = len(p)
     others = [j for j in range(n) if j != i]
     pbar = sum(p[j] for j in others) / (n - 1)
@@ -43,7 +43,7 @@ def off_equilibrium(p: Sequence[float], z: Sequence[float], i: int, c: float, et
 
 
 def matrices(contracts: Mapping[str, UnicastContract]) -> tuple[np.ndarray, np.ndarray]:
-    """(A, c) of a unicast problem; rows by link, columns by agent, both ascending."""
+    """Return a unicast problem's matrix A (sorted links by sorted agents) and its capacities c."""
     links = {name: link for c in contracts.values() for name, link in c.links.items()}
     agents, names = sorted(contracts), sorted(links)
     matrix = np.array([[links[name].coefficients.get(i, 0.0) for i in agents] for name in names])
@@ -51,7 +51,7 @@ def matrices(contracts: Mapping[str, UnicastContract]) -> tuple[np.ndarray, np.n
 
 
 def common_factor(a: np.ndarray, c: np.ndarray, y: np.ndarray) -> float:
-    """r of (1.8)."""
+    """Return the common scaling factor r of thesis (1.8)."""
     limits = []
     for row, capacity in zip(a, c, strict=True):
         asking = np.flatnonzero((row > 0) & (y > 0))
@@ -63,7 +63,7 @@ def common_factor(a: np.ndarray, c: np.ndarray, y: np.ndarray) -> float:
 
 
 def unicast_rounds(contracts: Mapping[str, UnicastContract], fast: bool) -> Iterator[np.ndarray]:
-    """Allocations of PADR, or FAST-PADR without its safeguard, as matrix formulas (spec, sections 5, 5b)."""
+    """Yield the allocations of PADR, or of FAST-PADR without its safeguard, computed in matrix form."""
     a, c = matrices(contracts)
     agents = sorted(contracts)
     values = [contracts[i].valuation for i in agents]

@@ -1,4 +1,4 @@
-"""Eight power sums against the double sums of the thesis."""
+"""The refunds computed from power sums equal the literal double sums of the thesis."""
 
 from __future__ import annotations
 

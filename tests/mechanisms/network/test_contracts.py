@@ -1,4 +1,4 @@
-"""The contracts against the worked examples of the spec (section 10) and laws over random messages."""
+"""Tests of the network contracts on worked examples and on random messages."""
 
 from __future__ import annotations
 
@@ -90,7 +90,7 @@ def test_one_agent_alone_on_a_link_stays_strictly_inside():
     link = LinkConstraint("l", 2.0, dict.fromkeys(THREE, 1.0))
     assert limit(link, {"a": 0.0, "b": 1.0, "c": 0.0}) == 1.0
     assert limit(link, {"a": 0.0, "b": 0.0, "c": 0.0}) == FREE
-    # A second agent, however small its demand: the whole link. The allocation is discontinuous (erratum 5).
+    # Any positive second demand lets b fill the link, so the allocation is discontinuous (erratum E5).
     assert limit(link, {"a": 1e-300, "b": 1.0, "c": 0.0}) == 2.0
 
 
@@ -134,7 +134,7 @@ def test_taxes_balance_off_the_equilibrium_where_demands_are_feasible(said, eta)
     }
     found = shares(contracts, {"r": dict(zip(ids, said, strict=True))})
     total, size = checks.balance(found)
-    # The shares cancel terms as large as c^2 times squared prices.
+    # The refunds cancel terms as large as c^2 times squared prices, so the tolerance scales with those.
     terms = eta * row.capacity**2 * sum(p for _, p in said) ** 2
     assert abs(total) <= 1e-12 * max(size, terms)
 
@@ -143,7 +143,7 @@ def test_balance_off_the_equilibrium_fails_where_demands_are_infeasible():
     contracts, tables = linear_example("everywhere")
     outside = {"l": {i: (2.0 * y, p) for i, (y, p) in tables["l"].items()}}
     total, size = checks.balance(shares(contracts, outside))
-    assert abs(total) > 0.01 * size  # erratum 12: established for feasible demands only
+    assert abs(total) > 0.01 * size  # balance holds only for feasible demands (erratum E12)
 
 
 def test_permuting_the_agents_permutes_the_outcome():
@@ -228,7 +228,7 @@ def test_a_guarded_factor_is_a_hair_below_the_exact_one():
 
 
 def test_prices_of_the_reply_are_the_best_ones():
-    # Against a grid around them: no other prices at the same demand pay more.
+    # No random perturbation of the reply's prices gives a higher payoff at the same demand.
     rng = np.random.default_rng(5)
     for contracts, tables in (unicast_example(True), multicast_example(True), linear_example("everywhere")):
         for i, c in contracts.items():
@@ -260,7 +260,7 @@ def test_a_load_that_just_fits_is_not_carried_over_the_capacity_by_the_rounding_
         factor = contracts["c"].factor(min(limits(contracts, tables).values()))
         amounts = {i: c.allocation({n: tables[n] for n in c.channels}, factor) for i, c in contracts.items()}
         assert checks.overshoot(contracts, amounts) == 0.0
-        # Met as they are, means and all, some would exceed it.
+        # Count the cases that would exceed the capacity without the rounding margin.
         mean = group.level(y)
         near += row.load({"a": mean, "b": mean, "c": y["c"]}) > capacity
     assert near > 10

@@ -1,4 +1,4 @@
-"""Sums by convergecast: the bits of flooded tables, whatever the network does, with less to carry."""
+"""Convergecast sends less data than flooding and gives bit-identical results, also under faults."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ def test_relays_add_nothing_and_pass_sums_on(tmp_path):
     tables = played(load_scenario(path, ["mechanism.moves=1"]))
     added = played(load_scenario(path, ["mechanism.moves=1", CONVERGECAST]))
     assert without_depth(tables) == without_depth(added)
-    assert {r.depth for r in added.results.values()} == {4}  # a - r - b: up and down two hops
+    assert {r.depth for r in added.results.values()} == {4}  # two hops up the path a - r - b, and two back
 
 
 PUBLIC = """
@@ -99,7 +99,7 @@ def test_a_group_floods_its_table_beside_the_sums_of_rows(tmp_path):
     tables, added = played(flooding), played(adding)
     assert all(r.satisfied for r in added.results.values())
     assert without_depth(tables) == without_depth(added)
-    # Row one concerns c and d by their group: a - r - b - c - d, up and down four hops.
+    # Row "one" includes c and d through their group, so sums go four hops up a - r - b - c - d and four back.
     assert {r.depth for r in added.results.values()} == {8}
     seen = set()
 
@@ -169,8 +169,8 @@ def test_on_a_link_of_many_agents_less_is_carried(tmp_path, mechanism):
         "[stopping]\nmax_rounds = 4\n"
     )
     tables, added = carried(load_scenario(path)), carried(load_scenario(path, [CONVERGECAST]))
-    assert added[0] < tables[0] / 3  # numbers
-    assert added[1] < tables[1]  # words said to a neighbour
+    assert added[0] < tables[0] / 3  # floats sent
+    assert added[1] < tables[1]  # direct messages sent
 
 
 numbers = st.floats(-1e12, 1e12, allow_nan=False)
@@ -179,7 +179,7 @@ numbers = st.floats(-1e12, 1e12, allow_nan=False)
 @settings(deadline=None, max_examples=40)
 @given(st.lists(st.tuples(numbers, numbers), min_size=2, max_size=9), st.integers(0, 10**6))
 def test_every_agent_of_a_tree_holds_the_exact_sums(values, seed):
-    # A tree by the seed: the parent of k is one before it.
+    # Derive a tree from the seed, in which each node's parent has a smaller index.
     names = [f"n{k}" for k in range(len(values))]
     parent = {k: (seed // (k + 1)) % k for k in range(1, len(values))}
     hops = {0: 0}
@@ -229,11 +229,11 @@ def test_zeros_travel_with_the_sums(demands):
         ((("l", ((1.0,), (2.0, 1e-20))),), "c", True),
         ((("l", ((1.0,), ())),), "p", True),
         ((("l", ((1.0,),)),), "c", False),  # a term is missing
-        ((("l", ((1,), (2.0,))),), "c", False),  # a whole number
-        ((("l", ((1.0,) * 49, ())),), "c", False),  # more than any sum needs
+        ((("l", ((1,), (2.0,))),), "c", False),  # an int instead of a float
+        ((("l", ((1.0,) * 49, ())),), "c", False),  # too many partial sums
         ((("l", ((1e308,), ())),), "c", False),  # would overflow
-        ((("x", ((1.0,), ())),), "c", False),  # no channel of mine
-        ((("l", ((1.0,), ())),), "s", False),  # a neighbour that is not next to me on the tree
+        ((("x", ((1.0,), ())),), "c", False),  # an unknown channel
+        ((("l", ((1.0,), ())),), "s", False),  # the sender is neither parent nor child
         ("l", "c", False),
         (7, "c", False),
     ],
@@ -244,7 +244,7 @@ def test_malformed_sums_are_not_accepted(told, src, good):
 
 
 def rounds_of(words, result):
-    """An exchange that tells these words, one a round."""
+    """Run a dummy exchange that sends one of the given messages per round."""
     heard = []
     for word in words:
         said = yield Say(to={"b": word}, kind="x", accepts_told=lambda told, src: type(told) is str)
@@ -270,7 +270,7 @@ def test_two_exchanges_ride_in_the_same_messages_until_the_longer_one_is_over():
 
 
 def test_sums_of_a_row_are_those_of_its_table_without_a_rounding():
-    row = instances.local_goods()["a1"].rows["r2"]  # a1 and a3 are in it by their group only
+    row = instances.local_goods()["a1"].rows["r2"]  # a1 and a3 affect this row only through their group
     rng = np.random.default_rng(7)
     table = {j: tuple(rng.uniform(0.0, 3.0, 4).tolist()) for j in row.carriers}
     for more, width in ((False, row_sums.TERMS), (True, row_sums.MORE_TERMS)):

@@ -1,4 +1,4 @@
-"""The published figures of one capacity shared by five, on an instance with which they come out."""
+"""Reproduce the published figures for five agents sharing one link, on an instance fitted to them."""
 
 from __future__ import annotations
 

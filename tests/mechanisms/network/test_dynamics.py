@@ -1,4 +1,4 @@
-"""Price-taking play: fixed points, convergence, the projection, and the certificate."""
+"""Tests of the price-taking dynamics: convergence, the multicast projection and the accuracy proof."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def error(step, optimum):
 
 
 def settled(contracts, optimum, dynamics, tolerance, rounds):
-    """The first round from which on the error stays below the tolerance."""
+    """Return the first round from which the error stays below the tolerance."""
     _, steps = run(contracts, dynamics, rounds)
     late = [k for k, step in enumerate(steps) if error(step, optimum) >= tolerance]
     return late[-1] + 1 if late else 0
@@ -63,7 +63,8 @@ def test_the_proved_step_comes_to_the_optimum_and_never_farther_from_it(kind):
     takers = {i: taker(c, Dynamics("proved")) for i, c in contracts.items()}
     distances = []
     for step in itertools.islice(play(takers), 150):
-        # |x - x*|^2 / tau + |p - p*|^2 / sigma - 2 (p - p*) A (x - x*), which the steps cannot raise.
+        # This Lyapunov function must not increase: |x - x*|^2 / tau + |p - p*|^2 / sigma - 2 (p - p*) A (x -
+        # x*).
         off = {i: t.demand - optimum.allocation[i] for i, t in takers.items()}
         parts = [off[i] ** 2 / (HOLD * t.spread) for i, t in takers.items()]
         prices = {name: price.price for t in takers.values() for name, price in t.prices.items()}
@@ -114,7 +115,7 @@ def test_agents_step_by_step_equal_the_matrix_form(kind, fast):
         assert found == pytest.approx(x.tolist(), rel=1e-10, abs=1e-12)
 
 
-# Those of the first seeds on which assumption (A4) holds: two agents get something on every link.
+# The first seeds that satisfy assumption (A4): two agents get a positive share on every link.
 @pytest.mark.parametrize("seed", [1, 2, 3, 4, 7, 8, 11, 12, 14, 16, 17, 18])
 def test_fast_play_settles_on_random_networks(seed):
     contracts = instances.random_unicast(seed)
@@ -124,7 +125,7 @@ def test_fast_play_settles_on_random_networks(seed):
 
 
 def test_where_too_few_agents_want_a_link_the_allocation_stays_off_and_is_not_certified():
-    # (A4) fails: only one agent of link l wants anything, so l is never used up.
+    # Assumption (A4) fails: only one agent demands anything on link l, so the published rule never fills it.
     link, other = (
         LinkConstraint("l", 1.0, {"a": 1.0, "b": 1.0}),
         LinkConstraint("m", 1.0, {"b": 1.0, "c": 1.0}),
@@ -158,13 +159,13 @@ def test_no_certificate_is_ever_wrong(kind):
                 if claim.holds(step.gap, allowed):
                     certified += 1
                     assert off <= allowed
-    assert certified > 5 * 80  # and it does certify: every agent, most of the time
+    assert certified > 5 * 80  # the test is not vacuous: many certificates were issued
 
 
 def test_a_floor_above_the_optimum_is_never_certified():
     contracts = instances.five()
     low = {i: type(c)(i, c.valuation, list(c.rows.values()), floor=0.001) for i, c in contracts.items()}
-    object.__setattr__(low["a5"], "lowest", 0.4)  # the optimum is below
+    object.__setattr__(low["a5"], "lowest", 0.4)  # a floor above a5's optimal amount
     optimum = optimum_of(contracts)
     assert optimum.allocation["a5"] < 0.4
     _, steps = run(low, Dynamics("fast"), 100)
@@ -187,7 +188,7 @@ def test_the_projection_of_multicast_prices_satisfies_its_optimality_conditions(
     sums = [math.fsum(mu[i] for i in on) for on in groups.values()]
     assert max(sums) - min(sums) <= 1e-12 * (1.0 + max(sums))
 
-    # It minimises sum (mu - u)^2 / (2 g) + c lambda: no feasible point nearby is better.
+    # The projection minimises sum (mu - u)^2 / (2 g) + c lambda, so no nearby feasible point is better.
     def cost(at):
         return sum((at[i] - points[i]) ** 2 / (2 * scales[i]) for i in members) + c * sum(
             at[i] for i in groups["g0"]
@@ -209,7 +210,7 @@ def test_the_safeguard_halves_a_step_that_makes_no_progress():
     assert [guard.watch(1.0, 0.0) for _ in range(PATIENCE)] == [False] * (PATIENCE - 1) + [True]
     assert guard.kappa == 0.5
     assert not guard.watch(0.5, 0.0)
-    # At the level of rounding there is no progress to be made and none is asked for.
+    # An excess at the level of rounding noise must not trigger the safeguard.
     assert not any(guard.watch(1e-16, 1e-13) for _ in range(3 * PATIENCE))
 
 

@@ -1,4 +1,4 @@
-"""At the claimed equilibrium nobody gains by deviating; where the theory says otherwise, somebody does."""
+"""No agent gains by deviating from the equilibrium, except in the cases that the errata describe."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ def test_multicast_play_ends_at_an_equilibrium(rules):
 
 
 def test_the_printed_multicast_redistribution_can_be_gamed_and_the_corrected_one_cannot():
-    """Erratum 1: under the printed rule an agent inflates the price that its successor is charged."""
+    """Under the printed rule, an agent gains by inflating its successor's price (erratum E1)."""
     gains = {}
     for printed in (False, True):
         contracts = instances.tree(printed=printed)
@@ -75,7 +75,7 @@ def test_the_printed_multicast_redistribution_can_be_gamed_and_the_corrected_one
             now = payoff(c, own, rest)
             for name, link in c.links.items():
                 if ring(c.groups[name], link, i)[0] == i:
-                    continue  # alone in its group: no successor to charge
+                    continue  # the only member of a group has no successor
                 for factor in np.linspace(0.1, 3.0, 30):
                     quotes = {q: table[i] for q, table in own.items()}
                     y, q1, q2, rho, *rest_of_entry = quotes[name]
@@ -105,7 +105,7 @@ def test_local_public_goods_end_balanced_and_nobody_deviates():
 
 
 def test_an_eta_that_is_too_large_leaves_no_equilibrium():
-    """Erratum 2: the slack term is not concave; with a large eta an agent gains by leaving a link slack."""
+    """With a large eta, the non-concave slack term rewards leaving capacity unused (erratum E2)."""
     for eta, gains in ((0.02, False), (3.0, True)):
         contracts = instances.line(eta=eta)
         optimum = optimum_of(contracts)
@@ -175,7 +175,7 @@ def test_the_naive_iteration_pays_an_agent_that_hides_demand_and_the_mechanism_d
         if report == 1.0:
             assert prices["corn"] == pytest.approx(optimum.prices["corn"], rel=1e-6)
     assert payoffs[0.7] > 1.1 * payoffs[1.0]
-    # At the equilibrium of the mechanism the same lie gains nothing.
+    # At the mechanism's equilibrium, understating the demand by the same factor lowers the payoff.
     tables = gather(checks.equilibrium(contracts, optimum))
     c, rest = contracts["a3"], FREE
     y = tables["corn"]["a3"][0]

@@ -1,4 +1,4 @@
-"""The fallback to proved steps, several price moves a step, and the offsets of groups."""
+"""Tests of the fallback price rule, of multiple price moves per step, and of price offsets in groups."""
 
 from __future__ import annotations
 
@@ -65,7 +65,7 @@ def test_the_fallback_is_not_called_where_fast_play_gets_on(kind):
 
 
 def _halvings(found):
-    """Moves between one halving of the gap and the next, down to rounding."""
+    """Yield the number of moves between successive halvings of the gap, until it reaches rounding level."""
     mark, since = math.inf, 0
     for gap in found:
         since += 1
@@ -78,7 +78,7 @@ def _halvings(found):
 
 @pytest.mark.parametrize("kind", ["corn", "five"])
 def test_a_step_that_never_settles_is_brought_home_by_the_fallback(monkeypatch, kind):
-    # Momentum with kappa = 1.9, without the safeguard that would halve it.
+    # Disable the safeguard, which would halve the unstable step size kappa = 1.9.
     monkeypatch.setattr("vicinal.mechanisms.network.prices.row_price.PATIENCE", 10**9)
     contracts = getattr(instances, kind)()
     wild = Dynamics("fast", kappa=1.9)
@@ -136,7 +136,7 @@ def test_offsets_settle_a_group_in_fewer_steps_than_pairs_of_prices(monkeypatch)
         takers = {i: taker(c, Dynamics("fast")) for i, c in contracts.items()}
         if pairs:
             for i, c in contracts.items():
-                takers[i] = taker(c, Dynamics("padr"))  # makes pairs
+                takers[i] = taker(c, Dynamics("padr"))  # this rule creates pair prices instead of offsets
                 takers[i].follow(Dynamics("fast"))
         late = 0
         for k, step in enumerate(itertools.islice(play(takers), 300)):

@@ -1,4 +1,4 @@
-"""Leaving a network mechanism for good: links are unwound, or it is said why they cannot be."""
+"""When agents leave a network mechanism, the others continue without them or report why they cannot."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def loaded(name, *overrides):
 
 
 def without(parts, gone):
-    """The parts of those that stay."""
+    """Return the configurations of the remaining agents after those in ``gone`` have left."""
     return {
         i: replace(
             part,
@@ -41,7 +41,7 @@ def in_lockstep(parts):
 
 
 def reason(parts):
-    """Why those cannot play; the same at every agent, in the same round."""
+    """Return the reason why the agents cannot continue, asserting that all give it in the same round."""
     protocols, told = {i: network(part) for i, part in parts.items()}, {}
 
     def caught(i):
@@ -53,14 +53,15 @@ def reason(parts):
 
         return run()
 
-    lockstep.run({i: caught(i) for i in parts}, {i: p.hears for i, p in parts.items()})  # all in one round
+    # Lockstep requires all agents to finish in the same round.
+    lockstep.run({i: caught(i) for i in parts}, {i: p.hears for i, p in parts.items()})
     assert sorted(told) == sorted(parts)
     (said,) = set(told.values())
     return said
 
 
 def rewritten(scenario, gone, path):
-    """The scenario as somebody would have written it who never knew of those."""
+    """Write and load a copy of the scenario that omits the agents in ``gone``."""
     plain = json.loads(json.dumps(scenario.resolved()))
     environment, topology = plain["environment"], plain["topology"]
     for name, link in list(environment["links"].items()):
@@ -89,7 +90,7 @@ def rewritten(scenario, gone, path):
         ("network-abilene-18", ("f12",), "newton"),
         ("network-abilene-18", ("f06", "f12"), "fast"),
         ("network-multicast-9", ("game-3",), "fast"),
-        ("network-microgrid-7", ("house-2",), "fast"),  # of the three that share the battery
+        ("network-microgrid-7", ("house-2",), "fast"),  # one of the three agents that share the battery
         ("network-microgrid-7", ("house-2",), "newton"),
         ("network-microgrid-7", ("school", "house-4"), "fast"),
     ],
@@ -100,7 +101,7 @@ def test_those_that_are_left_play_the_scenario_without_the_others_bit_for_bit(tm
     expected = in_lockstep(written.parts("test"))
     found = in_lockstep(without(scenario.parts("test"), gone))
     assert found.results == expected.results
-    # Who has left, and whether all can play, takes a diameter each; the links are measured once more.
+    # Handling departures takes two extra floods and a second measurement of the links.
     assert found.rounds > expected.rounds
 
 
@@ -189,16 +190,17 @@ def test_a_share_of_a_member_that_is_cut_off_is_not_handed_out(tmp_path):
     cut_off = {i: part for i, part in parts.items() if i != "e"}
     said = reason(cut_off)
     assert "agent a: link long: e cannot be reached and is not known to have left" in said
-    # The other part is e alone, which knows no more of the others.
+    # Agent e is alone in the other component, and does not know what happened to a and b.
     assert "agent e: link long: a, b cannot be reached" in reason({"e": parts["e"]})
 
 
 def test_a_share_of_a_member_that_all_know_has_left_is_handed_out(tmp_path):
     ended = in_lockstep(
         without(path_parts(tmp_path), ("e",))
-    )  # a neighbour of d, which is on no link with it
+    )  # only d, which is not a member of e's link, knows that e has left
     assert all(r.satisfied and r.agents == 4 for r in ended.results.values())
-    assert sum(ended.results[i].allocation for i in "ab") == pytest.approx(1.0, rel=1e-3)  # as asked for
+    # the scenario's tolerance
+    assert sum(ended.results[i].allocation for i in "ab") == pytest.approx(1.0, rel=1e-3)
 
 
 def test_a_relay_that_has_left_is_missed_only_where_no_other_way_is_left(tmp_path):
@@ -206,7 +208,7 @@ def test_a_relay_that_has_left_is_missed_only_where_no_other_way_is_left(tmp_pat
     closer = {
         i: replace(part, hears=more, heard_by=more) for i, part in parts.items() if (more := part.hears)
     }
-    # Another way from e to a: without d and c the members of the long link reach each other over it.
+    # Add an edge between e and a, so that the members of link "long" no longer need the relays c and d.
     closer["e"] = replace(parts["e"], hears=("a", "d"), heard_by=("a", "d"))
     closer["a"] = replace(parts["a"], hears=("b", "c", "e"), heard_by=("b", "c", "e"))
     ended = in_lockstep(without(closer, ("d",)))
@@ -247,7 +249,7 @@ def test_whoever_leaves_is_unwound_and_no_capacity_is_exceeded_at_any_instant(na
         ledger.leaves(i)
         net.leave(i)
         net.advance(0.3)
-        net.kill(sorted(net.agents)[seed], 0.4)  # one that stays; it comes back
+        net.kill(sorted(net.agents)[seed], 0.4)  # crash and restart one of the remaining agents
     net.run()
     expected = in_lockstep(without(parts, gone))
     assert {i: agent.result for i, agent in net.agents.items()} == dict(expected.results)
@@ -261,7 +263,7 @@ def test_whoever_leaves_is_unwound_and_no_capacity_is_exceeded_at_any_instant(na
 
 
 class Keeps(CapacityInUse):
-    """An agent that takes part in a new computation and goes on using what the last one gave."""
+    """A faulty variant in which a3 keeps using its old share after a new epoch begins."""
 
     def _use(self, agent, stamp, amount):
         living = self._agents()
@@ -277,7 +279,8 @@ def test_an_agent_that_keeps_what_an_older_computation_gave_is_seen():
     made.append(Network(scenario.parts("test"), ledger.protocol, seed=1))
     net = made[0]
     net.run_until(lambda: min(agent.round for agent in net.agents.values()) > 20)
-    net.kill("a2", 0.3, forget=True)  # all begin anew, from prices at which they get something else
+    # State loss starts a new epoch, whose initial prices give different shares.
+    net.kill("a2", 0.3, forget=True)
     net.run_until(lambda: ledger.over > 0, limit=60.0)
 
 

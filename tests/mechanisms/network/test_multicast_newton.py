@@ -1,4 +1,4 @@
-"""Newton's prices of multicast: the model over groups, the path of points, and what agents make of it."""
+"""Tests of Newton prices in multicast: the quadratic model, the iteration and the distributed protocol."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ NEWTON = "mechanism.prices=newton"
 
 
 def model(seed):
-    """Receivers, and links with two groups or more; spreads over five powers of ten."""
+    """Sample receivers with spreads over five orders of magnitude, and links with at least two groups."""
     rng = np.random.default_rng(seed)
     n, m = int(rng.integers(3, 9)), int(rng.integers(1, 5))
     names = [f"m{k}" for k in range(n)]
@@ -57,7 +57,7 @@ def model(seed):
 
 @pytest.fixture
 def once(monkeypatch):
-    """All receivers minimise the same model; here it is done once for all of them."""
+    """Cache ``minimise`` to save time, because all receivers solve the same model."""
     known = {}
 
     def minimised(bends, links):
@@ -80,7 +80,7 @@ def test_the_model_is_minimised_over_prices_whose_groups_have_one_sum(seed):
             members[i] * mu[n][i] for n, c in links.items() for members in c.groups.values() if i in members
         )
         amounts[i] = b.demand - b.spread * (paid - b.price)
-    # What the prices make receivers want is the optimum of the other side, by the conditions for that.
+    # The demands at these prices must satisfy the KKT conditions of the primal problem.
     for name, link in links.items():
         tops = {k: max(a * amounts[i] for i, a in members.items()) for k, members in link.groups.items()}
         tiny = 1e-6 * (1.0 + max(abs(x) for x in amounts.values()))
@@ -105,7 +105,7 @@ def test_equations_that_depend_on_each_other_are_solved_all_the_same(seed, n):
     assert matrix @ x == pytest.approx(right, abs=1e-6)
 
 
-# Of the first thirty those in which every link is used by two groups that get something (A4).
+# The seeds below 30 that satisfy assumption (A4): two groups get a positive share on every link.
 USED = (0, 3, 7, 12, 15, 20, 26, 29)
 
 
@@ -194,14 +194,14 @@ GOOD = (4.0, (("a", ONE), ("b", TWO)))
         (GOOD, True),
         ((0.0, GOOD[1]), False),  # no capacity
         ((math.inf, GOOD[1]), False),
-        ((4, GOOD[1]), False),  # a whole number
+        ((4, GOOD[1]), False),  # an int instead of a float
         ((4.0, GOOD[1][:1]), False),  # one group alone
         ((4.0, (("a", ONE), ("a", TWO))), False),  # one receiver twice
         ((4.0, (("a", ONE), (7, TWO))), False),
         ((4.0, (("a", ONE), ("b", TWO[:6]))), False),
-        ((4.0, (("a", ONE), ("b", (*TWO[:5], 0.0, TWO[6])))), False),  # it does not bend
-        ((4.0, (("a", ONE), ("b", (*TWO[:4], 0.5, *TWO[5:])))), False),  # half clipped
-        ((4.0, (("a", ONE), ("b", (TWO[0], 0.0, *TWO[2:])))), False),  # no weight
+        ((4.0, (("a", ONE), ("b", (*TWO[:5], 0.0, TWO[6])))), False),  # a spread of 0
+        ((4.0, (("a", ONE), ("b", (*TWO[:4], 0.5, *TWO[5:])))), False),  # a clipping flag other than 0 or 1
+        ((4.0, (("a", ONE), ("b", (TWO[0], 0.0, *TWO[2:])))), False),  # a coefficient of 0
         ((4.0, (("a", ONE), ("b", (*TWO[:2], -0.5, *TWO[3:])))), False),  # a negative price
         ((4.0, (("a", ONE), ("b", (*TWO[:6], math.nan)))), False),
         (GOOD[:1], False),

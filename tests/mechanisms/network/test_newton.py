@@ -1,4 +1,4 @@
-"""Newton's prices: the model, the path of points, and what agents make of it."""
+"""Tests of Newton prices: the quadratic model, the iteration and the distributed protocol."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ def positive(seed, n):
 )
 @given(st.integers(0, 10**6), st.integers(1, 8), st.booleans())
 def test_the_model_is_minimised_over_prices_that_are_not_negative(monkeypatch, sets, seed, n, equalities):
-    monkeypatch.setattr(active_set, "ACTIVE_SETS", sets)  # with 0 one price after the other
+    monkeypatch.setattr(active_set, "ACTIVE_SETS", sets)  # 0 forces the Lawson-Hanson method
     rng, hessian = positive(seed, n)
     signed = rng.random(n) < (0.4 if equalities else 0.0)
     start = rng.normal(size=n)
@@ -65,8 +65,8 @@ def test_the_model_is_minimised_over_prices_that_are_not_negative(monkeypatch, s
     point, d = np.array(point), np.array(point) - start
     slope, tiny = hessian @ d - excess, 1e-8 * (1.0 + abs(excess).max()) * (1.0 + abs(np.array(point)).max())
     assert point[~signed].min(initial=0.0) >= 0.0
-    assert slope[~signed].min(initial=0.0) >= -tiny  # nothing falls by a price that rises
-    assert abs(slope[signed]).max(initial=0.0) <= tiny  # nor by any change of one that may be negative
+    assert slope[~signed].min(initial=0.0) >= -tiny  # raising a price cannot lower the objective
+    assert abs(slope[signed]).max(initial=0.0) <= tiny  # the gradient is 0 for unconstrained prices
     assert abs(slope[~signed] @ point[~signed]) <= tiny
     assert lower == pytest.approx(excess @ d - 0.5 * d @ hessian @ d, abs=1e-9)
     assert lower >= -1e-12
@@ -89,10 +89,12 @@ def test_a_point_at_which_the_dual_does_not_fall_is_left_again():
     first = path.move(summary(1.0, 10.0))["l"]
     assert first == pytest.approx(1.0 + 1.0 / (1.0 + 0.5 * LEAST_PART))
     tried = [path.move(summary(first, 11.0))["l"] for _ in range(6)]
-    # From the same point, shorter and shorter: first by the part of the clipped, then by H itself.
+    # Each rejection shortens the step, first by weighting clipped agents more and then by doubling the
+    # Hessian.
     assert all(1.0 < b < a for a, b in itertools.pairwise([first, *tried]))
     assert tried[-1] - 1.0 == pytest.approx(0.5 * (tried[-2] - 1.0), rel=1e-6)
-    assert path.move(summary(tried[-1], 9.0))["l"] > tried[-1]  # kept: on from there
+    # an accepted point becomes the start of the next step
+    assert path.move(summary(tried[-1], 9.0))["l"] > tried[-1]
 
 
 def test_a_path_made_from_its_state_goes_on_with_the_same_bits():
@@ -110,7 +112,7 @@ def test_random_networks_are_settled_in_twenty_moves(seed):
     assert settled(contracts, instances.newton_takers(contracts), 40) <= 20
 
 
-# Of the first sixty those in which all optimal amounts are between the floor and the largest amount (A2).
+# The seeds below 60 that satisfy assumption (A2): all optimal amounts lie strictly between their bounds.
 INNER = (4, 6, 11, 12, 16, 19, 21, 22, 23, 24, 38, 41, 42, 47, 48, 49, 51, 56, 57)
 
 
@@ -127,14 +129,15 @@ def test_the_dual_of_the_kept_points_falls_and_bounds_the_welfare(kind):
     contracts = getattr(instances, kind)()
     optimum = plan(program(contracts), {i: c.valuation for i, c in contracts.items()})
     takers, kept = instances.newton_takers(contracts), []
-    # Told is what is gained over the floors; nothing in unicast, where they are 0.
+    # Agents report their surplus over the floor, so add the value of the floors back. It is 0 in unicast.
     least = math.fsum(c.valuation.value(c.lowest) for c in contracts.values())
     for step in itertools.islice(play(takers), 15):
         path = takers["a1"]._path
         kept.append(least + path.value(path._kept))
         assert kept[-1] >= optimum.welfare - 1e-12
         welfare = math.fsum(c.valuation.value(step.shares[i].allocation) for i, c in contracts.items())
-        assert optimum.welfare - welfare <= step.gap + 2e-12 * optimum.welfare  # the guard, as in a run
+        # allow for the rounding margin on shares
+        assert optimum.welfare - welfare <= step.gap + 2e-12 * optimum.welfare
     assert all(b <= a + 1e-13 * abs(a) for a, b in itertools.pairwise(kept))
     assert kept[-1] == pytest.approx(optimum.welfare, rel=1e-9)
 
@@ -200,14 +203,15 @@ GOOD = (1.0, -2.0, 3.0, (("l", 1.0, 0.0), ("m", 0.0, -2.0)), False)
         (((1.0, 2.0), ()), True),
         (((1.0, 2.0), (("l", GOOD),)), True),
         (((1.0,), ()), False),  # a number is missing
-        (((1.0, 2), ()), False),  # a whole number
-        (((1.0, 2.0), (("n", GOOD),)), False),  # curvature with links before it
+        (((1.0, 2), ()), False),  # an int instead of a float
+        (((1.0, 2.0), (("n", GOOD),)), False),  # curvature entries for links that sort before "n"
         (((1.0, 2.0), (("l", GOOD[:3]),)), False),
         (((1.0, 2.0), (("l", (-1.0, *GOOD[1:])),)), False),  # a negative price
-        (((1.0, 2.0), (("l", (-1.0, *GOOD[1:4], True)),)), True),  # that of an equality
+        (((1.0, 2.0), (("l", (-1.0, *GOOD[1:4], True)),)), True),  # an equality's price may be negative
         (((1.0, 2.0), (("l", (*GOOD[:4], 0.0)),)), False),
         (((1.0, 2.0), (("l", (*GOOD[:3], (("l", -1.0, 0.0),), False)),)), False),  # negative curvature
-        (((1.0, 2.0), (("l", (*GOOD[:3], (("m", 1.0, 0.0),), False)),)), False),  # without its own
+        # the link's own curvature is missing
+        (((1.0, 2.0), (("l", (*GOOD[:3], (("m", 1.0, 0.0),), False)),)), False),
         (((1.0, 2.0), (("", GOOD),)), False),
         ((1.0, 2.0), False),
         (7, False),

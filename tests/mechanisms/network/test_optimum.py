@@ -1,4 +1,4 @@
-"""The planner against an independent solver and its own optimality conditions."""
+"""Check the planner's optimum against independent solvers and the KKT conditions."""
 
 from __future__ import annotations
 
@@ -36,13 +36,14 @@ def test_the_planner_agrees_with_scipy(kind):
         constraints=LinearConstraint(problem.rows, -np.inf, problem.limits),
         options={"ftol": 1e-14, "maxiter": 1000},
     )
-    # SLSQP may stop in its line search when rounding is all that is left: judged by its value, not its flag.
+    # SLSQP can report a line-search failure at rounding level, so check its value and ignore its status.
     assert (problem.rows @ theirs.x - problem.limits).max() <= 1e-9
     assert found.welfare == pytest.approx(-theirs.fun, abs=1e-7)
     assert found.welfare >= -theirs.fun - 1e-8
     for t, members in zip(theirs.x, problem.sharing, strict=True):
         for i in members:
-            assert found.allocation[i] == pytest.approx(t, abs=2e-4)  # flat at the optimum
+            # loose, because welfare is flat near the optimum
+            assert found.allocation[i] == pytest.approx(t, abs=2e-4)
 
 
 @pytest.mark.parametrize("seed", range(40))
@@ -67,7 +68,7 @@ def test_a_saturating_utility_does_not_send_the_planner_in_circles():
     values = {"a0": Log(3.0, 0.5), "a1": Exponential(10.0), "a2": SquareRoot(9.0, 2.0)}
     contracts = {i: UnicastContract(i, v, [one] if i == "a1" else [one, two]) for i, v in values.items()}
     found = solve(program(contracts), values)
-    # Link l1 is shared where slopes are equal; a1 gets the rest of l0.
+    # a0 and a2 split link l1 at equal marginal values, and a1 gets the rest of l0.
     assert found.allocation["a0"] + found.allocation["a2"] == pytest.approx(2.0, rel=1e-14)
     assert found.allocation["a1"] == pytest.approx(8.0, rel=1e-14)
     assert found.prices["l0"] == pytest.approx(10.0 * np.exp(-8.0), rel=1e-9)
@@ -77,7 +78,7 @@ def test_a_saturating_utility_does_not_send_the_planner_in_circles():
 
 
 def test_equal_agents_share_a_link_equally():
-    # Predictor and corrector steps end far away here, and the central path has to take over.
+    # Predictor-corrector steps fail on this problem, so it exercises the central-path method.
     agents = [f"n{k:02d}" for k in range(34)]
     link = LinkConstraint("l", 100.0, dict.fromkeys(agents, 1.0))
     contracts = {i: UnicastContract(i, Log(1.0), [link]) for i in agents}

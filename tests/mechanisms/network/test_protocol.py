@@ -1,4 +1,4 @@
-"""The mechanisms among agents without a coordinator: against sequential play, faults, crashes, and lies."""
+"""Tests of the distributed protocol against the centralised reference, and under faults and bad messages."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def test_the_agents_do_what_sequential_play_does_bit_for_bit(name, prices):
     steps = list(itertools.islice(play(takers, first.moves), first.steps - 1))
     more = (first.steps - 1) * (first.moves - 1) * first.depth
     assert ended.rounds > first.steps * (first.depth + first.diameter) + more
-    # Proved: of the step two before the last one; else of the last but one.
+    # The outcome is the third-to-last step if its accuracy was proved, and otherwise the second-to-last.
     step = steps[-2 if first.satisfied else -1]
     tables, shares = settle(takers, step)
     for i, result in ended.results.items():
@@ -74,10 +74,11 @@ def test_agents_stop_when_the_accuracy_is_proved_and_it_is_there(name):
     off = max(abs(r.allocation - optimum.allocation[i]) for i, r in ended.results.items())
     assert off <= scenario.contract()["stopping"]["tolerance"] * max(optimum.allocation.values())
     welfare = math.fsum(contracts[i].valuation.value(r.allocation) for i, r in ended.results.items())
-    assert optimum.welfare - welfare <= next(iter(ended.results.values())).gap + 1e-12 * welfare  # the guard
+    # allow for the rounding margin on shares
+    assert optimum.welfare - welfare <= next(iter(ended.results.values())).gap + 1e-12 * welfare
 
 
-# An accuracy that is never proved, so that all steps are played.
+# The tolerance is unreachable, so all twelve steps run.
 TWELVE = ("stopping.max_rounds=12", "stopping.tolerance=1e-14", "mechanism.moves=2")
 STORM = {"loss": 0.2, "duplicate": 0.2, "delay": [0.001, 0.08]}
 
@@ -104,7 +105,7 @@ def test_no_capacity_is_exceeded_at_any_instant_whatever_the_network_does(name, 
 
 
 class Late(CapacityInUse):
-    """One agent makes room only when it should take more."""
+    """A faulty variant in which a1 delays decreases of its share until the time for increases."""
 
     def _use(self, agent, stamp, amount):
         super()._use(
@@ -123,7 +124,7 @@ def test_an_agent_that_makes_room_too_late_is_seen():
 
 
 def test_using_allocations_at_once_would_exceed_a_capacity():
-    # What the test above would see without the order of decreases and increases: old and new at a time.
+    # If decreases did not precede increases, agents could use a mix of old and new shares at the same time.
     scenario = loaded("network-corn-5")
     contracts = contracts_of(scenario)
     takers = {i: taker(c, dynamics_of(scenario.contract())) for i, c in contracts.items()}
@@ -159,7 +160,7 @@ def test_a_life_made_from_a_snapshot_goes_on_with_the_same_words(name):
 
     def observe(round_, says):
         words.append({i: (s.kind, s.body, dict(s.to)) for i, s in says.items()})
-        # Only what the outermost generator yields itself counts.
+        # Snapshots are taken only in rounds in which the outermost generator yields directly.
         if all(p.gi_yieldfrom is None for p in protocols.values()):
             assert all(s.snapshot is not None for s in says.values())
             snapshots[round_] = {i: (s.snapshot, dict(s.record)) for i, s in says.items()}
@@ -239,7 +240,7 @@ def test_members_that_cannot_reach_one_another_are_named(tmp_path):
     path = tmp_path / "relayed.toml"
     path.write_text(RELAYED)
     parts = load_scenario(path).parts("test")
-    # Somebody took the relay out of everybody's facts.
+    # Remove the relay from every agent's private input.
     lamed = {}
     for i, part in parts.items():
         own = dict(part.utility)
@@ -300,11 +301,11 @@ def flooding(me="a", rounds=2):
         ((("l", (("b", (1.0, 2.0)),)),), True),
         ((("l", (("b", (1.0, 2.0)), ("c", (0.0, 0.0)))), ("m", (("c", (3.0,)),))), True),
         ((("l", (("b", (1.0,)),)),), False),  # a number is missing
-        ((("l", (("z", (1.0, 2.0)),)),), False),  # no member
+        ((("l", (("z", (1.0, 2.0)),)),), False),  # a quote from a non-member
         ((("l", (("b", (1.0, -2.0)),)),), False),  # a negative price
-        ((("l", (("b", (1, 2)),)),), False),  # whole numbers
-        ((("x", ()),), False),  # no channel of mine
-        ((("l", (([], (1.0, 2.0)),)),), False),  # no id at all
+        ((("l", (("b", (1, 2)),)),), False),  # ints instead of floats
+        ((("x", ()),), False),  # an unknown channel
+        ((("l", (([], (1.0, 2.0)),)),), False),  # a list instead of an agent id
         ((("l", ((("b",), (1.0, 2.0)),)),), False),
         (((7, ()),), False),
         ((("l",),), False),

@@ -1,4 +1,4 @@
-"""Strategic agents: best responses as a rule of play, among agents and without convergence."""
+"""Tests of strategic agents, whose best responses stay feasible but do not converge."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ def test_every_message_is_the_best_response_to_the_last_tables(kind):
     every = best_response.limits(contracts, one.tables)
     for i, c in contracts.items():
         own = {name: one.tables[name] for name in c.channels}
-        # What an agent can know of the rest: the least of all, unless that is its own.
+        # An agent knows the other links' limit only if it is below the limit of its own links.
         mine = min(every[name] for name in c.channels if name in every)
         rest = least if (least := min(every.values())) < mine else FREE
         best = best_response.best_response(c, own, rest, best_response.MOST * c.highest)
@@ -76,7 +76,7 @@ def test_best_responses_stay_away_from_the_optimum_and_regret_does_not_vanish(st
 
 
 def distances(contracts, steps):
-    """The error of every step, relative to the largest share; no capacity is exceeded in any."""
+    """Return each step's error relative to the largest share, asserting that every step is feasible."""
     optimum = solve(program(contracts), {i: c.valuation for i, c in contracts.items()})
     found = []
     for step in steps:
@@ -89,15 +89,15 @@ def distances(contracts, steps):
 
 
 def group_price(step, contracts, name):
-    """The largest sum of q1 of a group on a link."""
+    """Return the largest sum of q1 of any group on a link."""
     members = next(iter(contracts.values())).groups[name].values()
     return max(math.fsum(step.tables[name][j][Q1] for j in group) for group in members)
 
 
 def test_two_members_of_a_group_close_the_gap_of_its_price_twice():
-    # l1 has groups {a1, a2}, {a3, a4} and {a5}. Group A quotes 3 in all, B 2, C 1. Each
-    # of A answers as if the other stayed: q1 = wbar - the other's = 1.5 - 1.5 = 0, so A falls from 3 to 0:
-    # twice the way to 1.5. That is w - wbar times 1 - G, G = 2 members (but for the small slack terms).
+    # On l1, the groups A = {a1, a2}, B = {a3, a4} and C = {a5} quote totals of 3, 2 and 1. Each member of A
+    # assumes that the other keeps its price, and quotes q1 = wbar - 1.5 = 0. A's total thus falls from 3 to
+    # 0, overshooting 1.5. With G members, w - wbar is multiplied by 1 - G, ignoring the small slack terms.
     contracts = instances.tree(eta=1e-9, xi=1e-9)
     said = {"a1": 1.5, "a2": 1.5, "a3": 1.0, "a4": 1.0, "a5": 1.0}
     tables = {
@@ -116,7 +116,7 @@ def test_full_best_responses_make_multicast_prices_diverge_and_quarter_steps_lea
     assert min(distances(contracts, steps)) > 0.1
     assert group_price(steps[-1], contracts, "l2") > 1e34
     every = [q for step in steps for table in step.tables.values() for entry in table.values() for q in entry]
-    assert max(every) <= MOST_PRICE  # finite, whatever happens
+    assert max(every) <= MOST_PRICE  # diverging prices are capped
     damped = Dynamics("strategic", start=2.0, kappa=0.25)
     steps = list(itertools.islice(play(responders(contracts, damped)), 120))
     assert min(distances(contracts, steps)) > 0.1
@@ -126,7 +126,7 @@ def test_full_best_responses_make_multicast_prices_diverge_and_quarter_steps_lea
 def test_linear_prices_that_start_too_low_are_never_raised():
     contracts = instances.five()
     steps = list(itertools.islice(play(responders(contracts, Dynamics("strategic", start=1.0))), 40))
-    assert {entry[1] for entry in steps[-1].tables["row"].values()} == {1.0}  # 1.599 at the optimum
+    assert {entry[1] for entry in steps[-1].tables["row"].values()} == {1.0}  # the optimal price is 1.599
     assert max(entry[0] for entry in steps[-1].tables["row"].values()) > 1e3 * 4.0
     errors = distances(contracts, steps)
     assert min(errors[5:]) > 0.3
@@ -139,7 +139,7 @@ def test_linear_prices_that_start_too_high_creep_down():
     prices = [max(entry[1] for entry in step.tables["row"].values()) for step in steps]
     assert all(b <= a for a, b in itertools.pairwise(prices))
     assert 1.599 < prices[-1] < 1.7
-    # What is left of the slack takes a part of it away that falls with its square.
+    # Convergence is slow, because the price falls in proportion to the square of the remaining slack.
     assert max(distances(contracts, steps)[80:]) > 1e-2
 
 

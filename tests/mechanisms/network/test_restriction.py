@@ -1,4 +1,4 @@
-"""What an agent is told, restricted to those that take part: as if the scenario had never had the others."""
+"""Restricting an agent's input to some agents gives the same input as a scenario with only those agents."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ FLOOR = 1e-3
 
 
 def drawn(mechanism, rng):
-    """A random network: links, groups, relays; and which of its agents stay."""
+    """Sample a network, and return its links, groups and agents, and the subset of agents that stay."""
     agents = [f"a{k:02d}" for k in range(rng.randint(5, 9))]
     links = {}
     for k in range(rng.randint(2, 5)):
@@ -61,7 +61,7 @@ def test_it_is_what_the_scenario_tells_without_the_others(mechanism, prices):
         }
         left = {name: link for name, link in left.items() if link["coefficients"]}
         if any(len(link["coefficients"]) == 1 for link in left.values()):
-            continue  # one user alone is refused, or its link dropped: below
+            continue  # links with a single user are covered by the next test
         kept = {k: tuple(i for i in members if i in there) for k, members in groups.items()}
         kept = {k: members for k, members in kept.items() if len(members) > (mechanism == "linear")}
         expected = told(mechanism, prices, left, kept, sorted(there))
@@ -93,9 +93,9 @@ def flow(narrow):
 @pytest.mark.parametrize(
     ("rule", "narrow", "kept"),
     [
-        ("fast", 1.0, ["wide"]),  # wide allows a 2.0 / 2 = 1.0
+        ("fast", 1.0, ["wide"]),  # "wide" already limits agent a to 2.0 / 2 = 1.0
         ("fast", 0.999, ["narrow", "wide"]),
-        ("newton", 1.0, ["narrow", "wide"]),  # the others know of it, so it cannot just be dropped
+        ("newton", 1.0, ["narrow", "wide"]),  # other agents know a's route, so the link must stay
     ],
 )
 def test_a_link_that_one_agent_is_left_on_is_dropped_if_it_cannot_bind_and_refused_otherwise(
@@ -115,7 +115,7 @@ def test_a_group_with_one_member_left_is_none_and_its_rows_are_only_those_with_a
     scenario = load_scenario("network-microgrid-7")
     own = scenario.utilities["bakery"]
     left = among("bakery", scenario.contract(), own, set(scenario.agents) - {"house-1", "house-2"})
-    # The bakery knew of the branch by house-1 alone, with which it shared the battery.
+    # The bakery was in the row "branch" only because it shared the battery with house-1.
     assert own["group"]["name"] == "battery"
     assert left["group"] is None
     assert sorted(own["rows"]) == ["branch", "transformer"]

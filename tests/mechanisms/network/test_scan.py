@@ -1,4 +1,4 @@
-"""The quick scan of demands agrees with the contracts, and finds what a slow search finds."""
+"""The vectorised payoffs agree with the contracts, and the search matches a fine grid."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The settlement: with strong balance taxes add up to zero, and nothing else changes."""
+"""The settlement makes taxes with strong balance sum to zero, without changing the allocation."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def loaded(name, *overrides):
 
 @cache
 def played(name, *overrides):
-    """(contracts, results, kinds of all rounds)."""
+    """Run a scenario, and return its contracts, its results, and the message kind of each round."""
     scenario = loaded(name, *overrides)
     parts, kinds = scenario.parts("test"), []
     ended = lockstep.run(
@@ -56,7 +56,7 @@ def test_taxes_with_strong_balance_add_up_to_rounding(name):
     _, results, kinds = played(name)
     assert all(r.satisfied for r in results.values())
     assert imbalance(results) <= 1e-14
-    # One exchange more than play, in place of one without a word that made room.
+    # The settlement is exactly one exchange, at the end of the run.
     depth = next(iter(results.values())).depth
     assert kinds[-depth:] == ["settlement"] * depth
     assert kinds.count("settlement") == depth
@@ -89,7 +89,7 @@ def test_allocations_and_taxes_are_what_the_contract_makes_of_the_last_quotes(na
     for i, c in contracts.items():
         share = c.share({n: tables[n] for n in c.channels}, c.factor(least))
         assert c.factor(least) == results[i].factor
-        # A mean of equal amounts, in a group, may be off in the last place.
+        # The mean of a group's equal amounts may differ from them in the last bit.
         assert share.allocation == pytest.approx(results[i].allocation, rel=3e-16)
         assert share.tax == results[i].tax
 
@@ -123,7 +123,7 @@ def test_who_says_another_guess_in_the_settlement_pays_for_it_itself():
     )
     lied = ended.results
     assert {i: r.allocation for i, r in lied.items()} == {i: r.allocation for i, r in honest.items()}
-    # The demand is none of what can be said anew.
+    # The settlement ignores an attempt to change the demand.
     assert lied["a2"].quotes["corn"][0] == honest["a2"].quotes["corn"][0]
     assert lied["a2"].tax == pytest.approx(honest["a2"].tax + 0.25, abs=1e-9)
     assert all(lied[i].tax < honest[i].tax for i in lied if i != "a2")
@@ -144,7 +144,7 @@ def test_under_linear_constraints_the_settled_demand_is_feasible_and_changes_nob
 
 
 def test_agents_go_on_until_nothing_of_what_they_pay_would_get_lost():
-    # At this accuracy the last allocation alone would leave a slack that is charged for and given to nobody.
+    # At this loose tolerance, stopping on accuracy alone would leave a slack penalty that is not refunded.
     contracts, results, _ = played(
         "network-microgrid-7", "stopping.tolerance=0.1", "mechanism.eta=0.05", "mechanism.start=1.0"
     )
