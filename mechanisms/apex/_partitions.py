@@ -1,4 +1,4 @@
-"""Items when the network splits into components."""
+"""Measure the use of item capacities when the network splits into components."""
 
 from __future__ import annotations
 

@@ -39,7 +39,7 @@ class ScoreTable:
         names: the headers of the score columns.
         rows: each voter's name ("" if the table has none) and scores.
         voter_column: the header of the column that names the voters.
-        notes: what was ignored or filled in.
+        notes: notices about data that was ignored or filled in.
     """
 
     names: tuple[str, ...]

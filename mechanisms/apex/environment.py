@@ -288,8 +288,7 @@ class Partners(Environment):
         """Return a heading and the agent's scores, for display."""
         shown: dict[str, Any] = {key: own[key] for key in ("scores", "alone") if key in own}
         return (
-            "[environment.scores]  for the other side, by ascending id; sent to all agents before the "
-            "first bid",
+            "[environment.scores]  for the other side, by ascending id; broadcast before the first bid",
             shown,
         )
 

@@ -32,7 +32,7 @@ SNAPSHOT = 64
 # APART: the two neighbours hold different sums.
 Alarm = tuple[int, int, str, str]
 FALSE, ALTERED, APART = 0, 1, 2
-# An aggregate. It holds integers, or other values that hash identically on every machine.
+# A partial or total sum. It holds integers, or other values that hash identically on every machine.
 Sum = tuple[Any, ...]
 Snapshot = tuple[int, tuple[Any, ...], tuple[Any, ...], Alarm | None]
 
@@ -155,7 +155,8 @@ def waves(
     """
     up, down = schedule.depth - tree.hops, schedule.depth + tree.hops
     begin, below, totals = 0, (), list[Any]()
-    # strange: child -> first round in which it forwarded a wrong sum. parted: neighbours with another hash.
+    # `strange` maps a child to the first round in which it forwarded a wrong sum.
+    # `parted` holds the neighbours whose running hash differs from ours.
     strange, parted = dict[str, int](), set[str]()
     mark, measured = beginning(rules) if isinstance(rules, str) else rules, facts
     if resume is not None:

@@ -89,8 +89,8 @@ def bayesian(game: Game, *, thorough: bool = False) -> Precheck:
         limit = bound(setting_of(game.rules), beliefs, agents)
         if nudge and not nudge < limit:
             return Precheck(
-                refuse=f"mechanism.nudge: got {nudge:g}; expected less than {limit:.6g}: with a larger nudge, "
-                "a misreport may be profitable or form an equilibrium"
+                refuse=f"mechanism.nudge: got {nudge:g}; expected less than {limit:.6g}: with a larger "
+                "nudge, a misreport may be profitable or form an equilibrium"
             )
         facts["nudge"] = (
             f"{nudge:g}  (below {limit:.6g} truthful reporting is the only equilibrium, if nudges are "
