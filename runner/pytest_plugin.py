@@ -60,7 +60,7 @@ def virtual_network() -> Callable[..., Network]:
         from vicinal.runner.testing import Network, _read_graph, parts_of
 
         graph, ids = _read_graph(edges, directed)
-        times = {"tick": tick, "grace": grace}
+        times: dict[str, Any] = {"tick": tick, "grace": grace}
         parts = parts_of(
             graph,
             rules=rules,
