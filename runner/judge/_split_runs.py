@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
@@ -9,7 +10,9 @@ import networkx as nx
 import numpy as np
 
 from vicinal.interface._members_share import component_rules
+from vicinal.runner.errors import RunFailed
 from vicinal.runner.judge._shared_capacity import judge_shared_capacity, measure_shared_capacity
+from vicinal.runner.judge.components import components_of
 from vicinal.topologies.membership import leavers
 from vicinal.topologies.scenario import LoadedScenario
 
@@ -41,7 +44,7 @@ class _RestrictedScenario(LoadedScenario):
 
 
 def find_components(loaded: LoadedScenario, reports: Reports) -> list[list[str]]:
-    """Return the connected components of the agents with up-to-date results, as sorted lists."""
+    """Return the connected components of the agents with up-to-date reports, as sorted lists."""
     events = loaded.spec.faults.event if loaded.spec.faults is not None else ()
     absences = [(i, j) for i, report in reports.items() for j in report["absent"] if j in reports]
     # j finished together with i, and i has since restarted without it. Across a partition each counts the
@@ -53,6 +56,23 @@ def find_components(loaded: LoadedScenario, reports: Reports) -> list[list[str]]
     outdated |= {j for i, j in absences if j in gone and i not in gone}
     graph = _played_graph(loaded, reports, reports.keys() - outdated)
     return sorted(map(sorted, nx.weakly_connected_components(graph)))
+
+
+def find_stranded(loaded: LoadedScenario, reports: Reports) -> dict[str, str]:
+    """Return the reason for each agent that has no result, or one that other participants have discarded."""
+    stranded = {
+        i: report.get("stranded") or "no reason given"
+        for i, report in reports.items()
+        if report["result"] is None
+    }
+    # Malformed or contradictory results are left to the accounts check, which names the agent and field.
+    with suppress(RunFailed, LookupError, TypeError, ValueError, OverflowError):
+        for component in components_of(
+            reports, loaded.graph.edges, free=loaded.spec.synchrony.mode == "free"
+        ):
+            if component.stranded is not None:
+                stranded |= dict.fromkeys(component.reported, component.stranded)
+    return dict(sorted(stranded.items()))
 
 
 def _played_graph(loaded: LoadedScenario, reports: Reports, agents: Collection[str]) -> nx.DiGraph:

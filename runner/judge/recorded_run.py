@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
 from vicinal.runner import given
 from vicinal.runner.errors import UserError
-from vicinal.runner.judge._split_runs import find_components, restrict
+from vicinal.runner.judge._split_runs import find_components, find_stranded, restrict
 from vicinal.runner.judge.facts import RunReports
 from vicinal.runner.judge.result import judge
 from vicinal.runner.record import accounts
@@ -40,6 +40,7 @@ class RecordedRun:
         accounts: each agent's final report, in ascending order of ids.
         record: the measurements; empty if nothing was recorded.
         components: one ``RecordedRun`` per component if the network ended split; otherwise empty.
+        stranded: for each agent that ended without a valid result, the reason.
     """
 
     directory: Path
@@ -51,6 +52,7 @@ class RecordedRun:
     accounts: dict[str, dict[str, Any]]
     record: Record
     components: tuple[RecordedRun, ...] = ()
+    stranded: dict[str, str] = field(default_factory=dict)
 
     @property
     def agents(self) -> tuple[str, ...]:
@@ -122,18 +124,21 @@ def gather(directory: Path) -> RecordedRun:
     spec = loaded.spec
     events = spec.faults.event if spec.faults is not None else ()
     may_split = spec.recovery.on_down == "continue" or any(event.kind == "leave" for event in events)
-    reports = accounts.read(directory, loaded.agents, some=may_split)
+    reports = accounts._read_all(directory, loaded.agents, some=may_split)
     run, mode = str(meta.get("run")), str(result.get("mode"))
     evidence = RecordedRun(directory, run, mode, loaded, loaded, loaded.contract(), reports, recorded)
     if not may_split:
         return evidence
     groups = find_components(loaded, reports)
+    stranded = find_stranded(loaded, {i: reports[i] for group in groups for i in group})
+    groups = [finished for group in groups if (finished := [i for i in group if i not in stranded])]
     if not groups:
         raise UserError(f"{directory / accounts.NAME}: no agent has a result; expected a finished run")
     components = tuple(restrict(evidence, group) for group in groups)
     if len(components) == 1:
-        return components[0]
-    return replace(restrict(evidence, [i for group in groups for i in group]), components=components)
+        return replace(components[0], stranded=stranded)
+    remaining = restrict(evidence, [i for group in groups for i in group])
+    return replace(remaining, components=components, stranded=stranded)
 
 
 def _result(directory: Path) -> dict[str, Any]:

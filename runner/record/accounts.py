@@ -56,6 +56,12 @@ def read(directory: Path, agents: Sequence[str], *, some: bool = False) -> dict[
     Raises:
         UserError: if the file is unreadable, malformed or incomplete, naming the line or the agent.
     """
+    reports = _read_all(directory, agents, some=some)
+    return {agent: report for agent, report in reports.items() if report["result"] is not None}
+
+
+def _read_all(directory: Path, agents: Sequence[str], *, some: bool) -> dict[str, dict[str, Any]]:
+    """Return the reports as ``read`` does, but include those of agents that ended without a result."""
     path = directory / NAME
     try:
         lines = path.read_text("utf-8").splitlines()
@@ -63,16 +69,15 @@ def read(directory: Path, agents: Sequence[str], *, some: bool = False) -> dict[
         raise UserError(f"{path}: {error.strerror}; expected the agents' final reports") from None
     except UnicodeDecodeError:
         raise UserError(f"{path}: not UTF-8; expected one line of JSON per agent") from None
+    needed: dict[str, Any] = {**_NEEDED, "result": dict | None if some else dict}
     found: dict[str, dict[str, Any]] = {}
     for number, line in enumerate(lines, 1):
         try:
             account = json.loads(line)
         except ValueError as error:
             raise UserError(f"{path}: line {number}: not JSON: {error}") from None
-        if some and isinstance(account, dict) and account.get("result", ()) is None:
-            continue
         if not isinstance(account, dict) or not all(
-            isinstance(account.get(name), kind) for name, kind in _NEEDED.items()
+            name in account and isinstance(account[name], kind) for name, kind in needed.items()
         ):
             raise UserError(f"{path}: line {number}: expected a report with {', '.join(_NEEDED)}")
         found[account["agent"]] = account

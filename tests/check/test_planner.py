@@ -14,6 +14,7 @@ from vicinal.mechanisms.goods.optimum import PrivateGoodsProblem, PublicGoodsPro
 from vicinal.mechanisms.network.contracts.links import LinkConstraint
 from vicinal.mechanisms.network.contracts.unicast import UnicastContract
 from vicinal.mechanisms.network.contracts.valuations import build as valuation
+from vicinal.mechanisms.network.judging import _convex
 from vicinal.mechanisms.network.judging.judge import contracts_of
 from vicinal.node.utilities import build
 from vicinal.runner.errors import UserError
@@ -106,7 +107,7 @@ def test_a_link_is_shared_where_slopes_are_equal(spec):
         "a": UnicastContract("a", valuation(spec), [link]),
         "b": UnicastContract("b", valuation(other), [link]),
     }
-    x = planner.network(sides, {"a": spec, "b": other})
+    x = _convex.network(sides, {"a": spec, "b": other})
     assert x["a"] + 2.0 * x["b"] == pytest.approx(3.0, abs=1e-7)
     assert min(x.values()) > 1e-3
     assert sides["a"].valuation.slope(x["a"]) == pytest.approx(
@@ -118,7 +119,7 @@ def test_a_group_counts_once_and_shares_one_amount():
     multicast, linear = load_scenario("network-multicast-9"), load_scenario("network-microgrid-7")
     for loaded in (multicast, linear):
         sides = contracts_of(loaded.game())
-        x = planner.network(sides, {i: own["valuation"] for i, own in loaded.utilities.items()})
+        x = _convex.network(sides, {i: own["valuation"] for i, own in loaded.utilities.items()})
         assert all(math.isfinite(amount) and amount >= -1e-9 for amount in x.values())
     shared = {i for i, side in sides.items() if side.group is not None}
     assert len({round(x[i], 6) for i in shared}) == 1

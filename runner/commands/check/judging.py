@@ -45,6 +45,7 @@ Line = Check  # former name of Check
 STOP = "stop-round"
 DISTRIBUTED = "distributedness"
 PROBE = "probe"
+_RESULTS = "missing-results"  # listed only if it fails
 # Check names in print order. Mechanism-specific checks are printed just before STOP.
 NAMES = (
     EFFICIENCY,
@@ -139,7 +140,13 @@ def lines_of(evidence: RecordedRun) -> list[Line]:
     Raises:
         UserError: see ``judge``.
     """
-    return list(_account_lines(evidence))
+    lines = list(_account_lines(evidence))
+    if stranded := evidence.stranded:
+        flaw = f"no result for {_some([*stranded])} ({next(iter(stranded.values()))})"
+        lines.append(
+            measured(_RESULTS, float(len(stranded)), 0.0, "agents that ended without a result", flaw)
+        )
+    return lines
 
 
 def _account_lines(evidence: RecordedRun) -> Iterator[Line]:

@@ -1,0 +1,43 @@
+"""Test that ``vicinal check`` fails, as ``vicinal run`` does, if an agent ends without a valid result."""
+
+from __future__ import annotations
+
+import pytest
+
+from vicinal.runner import run
+from vicinal.runner.commands.check.judging import judge
+from vicinal.runner.judge._split_runs import find_stranded
+from vicinal.topologies import load_scenario
+
+
+@pytest.mark.parametrize(
+    ("departures", "stranded"),
+    [
+        ({"a01": 0.1, "a03": 0.1}, ["a02"]),
+        ({"a01": 0.1, "a03": 0.1, "a07": 0.1}, ["a02"]),  # two other components finish
+        ({"a01": 0.1}, []),
+    ],
+)
+def test_an_isolated_agent_fails_both_run_and_check(tmp_path, departures, stranded):
+    pytest.importorskip("cvxpy", reason="the convex program of `vicinal check`")
+    events = [{"kind": "leave", "at": at, "agents": [agent]} for agent, at in departures.items()]
+    overrides = {"topology.agents": 10, "faults.event": events, "stopping.tolerance": 1e-3}
+    result = run("ring-12", overrides=overrides, virtual=True, plot=False, out=tmp_path / "run")
+    assert (result.stranded, result.passed) == (stranded, not stranded)
+    flaws = {line.name: line.flaw for line in judge(tmp_path / "run").lines if line.verdict == "fail"}
+    if stranded:
+        assert flaws["missing-results"].startswith("no result for a02 (")
+    else:
+        assert flaws == {}
+
+
+def test_a_result_that_other_participants_discarded_counts_as_missing():
+    """On the path a-b-c-d, b left without a report. c and d restarted, and a kept the old result."""
+    path = 'topology={nodes=["a","b","c","d"], edges=[["a","b"],["b","c"],["c","d"]]}'
+
+    def report(epoch, agents, neighbour, **absent):
+        common = {"result": {"agents": agents, "diameter": agents - 1}, "rounds": 9, "stranded": None}
+        return {**common, "epoch": epoch, "neighbours": [neighbour], "absent": absent}
+
+    reports = {"a": report(0, 4, "b"), "c": report(1, 2, "d", b="left"), "d": report(1, 2, "c")}
+    assert list(find_stranded(load_scenario("ring-12", [path]), reports)) == ["a"]
