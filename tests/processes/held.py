@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import math
 import os
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.registry import protocol_of
+from vicinal.node.driver import _rejections
 
 if TYPE_CHECKING:
     from collections.abc import Generator
@@ -21,6 +23,8 @@ GATE = "VICINAL_TESTS_GATE"
 
 def held(part: AgentConfig, resume: Any = None) -> Generator[Say, Heard, Any]:
     """Run the normal protocol, but reject all messages in the blocking round, so that the agent waits."""
+    # The stall is deliberate, so the blocked agent's own process must not report it.
+    _rejections.SECONDS = math.inf
     gate = Path(os.environ[GATE])
     play = protocol_of(part, resume)
     say, round_ = next(play), 0
