@@ -55,7 +55,14 @@ def find_components(loaded: LoadedScenario, reports: Reports) -> list[list[str]]
     gone = leavers(events)
     outdated |= {j for i, j in absences if j in gone and i not in gone}
     graph = _played_graph(loaded, reports, reports.keys() - outdated)
-    return sorted(map(sorted, nx.weakly_connected_components(graph)))
+    # Agents that died after their last message have no report, but still connect their neighbours.
+    graph.add_edges_from(
+        [(i, j) for i in graph for j in reports[i].get("neighbours", ()) if j not in reports]
+    )
+    known = {*reports, *(j for report in reports.values() for j in report["absent"])}
+    graph.add_edges_from(edge for edge in loaded.graph.edges if known.isdisjoint(edge))
+    groups = (group & reports.keys() for group in nx.weakly_connected_components(graph))
+    return sorted(sorted(group) for group in groups if group)
 
 
 def find_stranded(loaded: LoadedScenario, reports: Reports) -> dict[str, str]:

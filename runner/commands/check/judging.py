@@ -31,6 +31,7 @@ from vicinal.runner.commands.check._consistency import (
     check_stored_result,
     find_unusual_fields,
 )
+from vicinal.runner.commands.check._unreported import verify_reported
 from vicinal.runner.errors import UserError
 from vicinal.runner.judge._split_runs import judge_components
 from vicinal.runner.judge.recorded_run import gather
@@ -159,7 +160,7 @@ def _account_lines(evidence: RecordedRun) -> Iterator[Line]:
     try:
         yield stop_round(evidence, lambda result: bool(result.get("satisfied")))
         yield distributed(evidence)
-        for law in family.verify(evidence):
+        for law in verify_reported(evidence):
             laws.append(law)
             if law.verdict != "shown":
                 yield law

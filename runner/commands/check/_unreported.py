@@ -1,0 +1,33 @@
+"""Check runs in which an agent died after its last message, but before it reported its result.
+
+Such an agent took part in the computation, so the others' results belong to the game that includes it.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from vicinal.interface.checks import unchecked
+from vicinal.runner.judge.components import MembershipLog
+from vicinal.runner.judge.facts import RunReports
+from vicinal.runner.judge.result import judge
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from vicinal.interface.checks import Check
+    from vicinal.runner.judge.recorded_run import RecordedRun
+
+
+def verify_reported(evidence: RecordedRun) -> Iterator[Check]:
+    """Yield the mechanism's checks of one component, as far as the available reports allow."""
+    mechanism, reports = evidence.loaded.family, evidence.accounts
+    missing = {j for report in reports.values() for j in report.get("neighbours", ())} - reports.keys()
+    if not missing:
+        yield from mechanism.verify(evidence)
+        return
+    gone = MembershipLog(died={i: 0.0 for i in evidence.whole.agents if i not in reports})
+    ended = RunReports(evidence.run, evidence.mode, reports, 0.0, roll=gone)
+    yield from mechanism.checks(judge(evidence.whole, ended))
+    names = ", ".join(sorted(missing))
+    yield unchecked("reported-results", f"cannot be recomputed: {names} took part but reported no result")

@@ -1,0 +1,43 @@
+"""``vicinal check`` when an agent died after its last message and left no report."""
+
+import json
+
+import pytest
+
+import vicinal
+from vicinal.runner.commands.check.judging import judge
+
+
+def run_and_lose_reports(out, scenario, lost, **altered):
+    """Run a scenario, delete the reports of some agents, and alter the first remaining result."""
+    vicinal.run(scenario, overrides=["recovery.on_down=continue"], lockstep=True, plot=False, out=out)
+    path = out / "accounts.jsonl"
+    reports = [r for r in map(json.loads, path.read_text().splitlines()) if r["agent"] not in lost]
+    reports[0]["result"].update(altered)
+    path.write_text("".join(json.dumps(report) + "\n" for report in reports))
+    return judge(out)
+
+
+@pytest.mark.parametrize(
+    ("scenario", "lost"),
+    [
+        ("two-sided-log-15", ["s4"]),
+        ("two-sided-log-15", ["market", "c0"]),
+        ("two-sided-network-15", ["ab", "ben"]),
+        ("trading-lie-5", ["a1"]),
+        ("maxmin-links-10", ["l00"]),
+        ("consensus-set-er-31", ["a00"]),
+    ],
+)
+def test_the_remaining_results_pass(tmp_path, scenario, lost):
+    judgement = run_and_lose_reports(tmp_path / "run", scenario, lost)
+    assert not judgement.failed
+    (line,) = (line for line in judgement.lines if line.name == "reported-results")
+    assert line.verdict == "not checked"
+    assert lost[0] in line.reason
+
+
+def test_a_wrong_result_still_fails(tmp_path):
+    assert (
+        "nash-message" in run_and_lose_reports(tmp_path / "run", "two-sided-log-15", ["s4"], bid=9.0).failed
+    )
