@@ -155,7 +155,10 @@ def no_tax(copy):
         (torn_record, "telemetry.parquet: not a record in Parquet, or torn"),
         (no_record, "telemetry.parquet: not there"),
         (torn_accounts, "accounts.jsonl: line 9: not JSON"),
-        (an_account_missing, "accounts.jsonl: no report from a03; expected one line for each of the 9 agents"),
+        (
+            an_account_missing,
+            "accounts.jsonl: no report from a03; expected one line for each of the 9 agents",
+        ),
         (of_another_run, "telemetry.parquet: of run"),
         (no_message, "agent a03: the last message is missing"),
         (another_shape, "agent a03: its last message has shape (1, 1)"),

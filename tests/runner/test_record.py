@@ -347,9 +347,7 @@ def test_the_recorder_counts_what_it_refuses_by_kind(tmp_path: Path, monkeypatch
     assert one.rejected == {"undecodable": 1, "foreign": 1, "topic": 3, "not-finite": 1, "overflow": 1}
     assert (one.rows, writer.rows, sorted(one.ledger.missing), calls) == (4, 4, ["a", "b"], [])
     monkeypatch.undo()
-    one.receive(
-        topics.telemetry("r1", "a"), payload(first=2)
-    )  # the unacknowledged batch is retransmitted
+    one.receive(topics.telemetry("r1", "a"), payload(first=2))  # the unacknowledged batch is retransmitted
     assert one.rows == 8
 
 

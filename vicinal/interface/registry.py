@@ -28,7 +28,7 @@ _LIVES: Mapping[str, tuple[str, str | None]] = {
 # The protocols of deviating agents for the same mechanisms, called with (config, resume, strategy).
 _LYING: Mapping[str, str] = {
     **dict.fromkeys(("private-goods", "public-goods"), "goods.strategies:allocating"),
-    "summary": "goods.strategies:scaling",
+    "summary": "summary.strategies:scaling",
     **dict.fromkeys(("unicast", "multicast", "linear"), "network.strategies:quoting"),
 }
 
