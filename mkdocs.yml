@@ -155,7 +155,7 @@ nav:
       - Check a recorded run: check.md
       - Measure gains from deviating: deviate.md
       - Sweep parameters and seeds: sweep.md
-      - Draw figures of runs: plot.md
+      - Plot runs: plot.md
       - Watch a run in a browser: page.md
   - How it works:
       - architecture.md

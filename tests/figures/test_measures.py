@@ -36,6 +36,7 @@ def test_an_agent_without_an_optimum_does_not_count(tmp_path: Path):
     del best["n03"]
     assert allocation_errors(record, best).values[0] == pytest.approx(1 / 3)
     assert np.isnan(allocation_errors(record, {}).values).all()
+    assert np.isnan(allocation_errors(record, optimum(4, goods=2)).values).all()
 
 
 @pytest.mark.parametrize("rate", [0.5, 0.9, 0.976, 0.999])

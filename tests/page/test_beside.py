@@ -51,7 +51,7 @@ def test_page_of_a_run_stays_until_ctrl_c_and_the_exit_code_is_that_of_the_run(t
                 for line in iter(process.stderr.readline, f"page: {url} is served until Ctrl-C\n")
                 if line
             ]
-            assert "the promise was not kept" in "".join(said)
+            assert "the run failed its checks" in "".join(said)
             with urllib.request.urlopen(f"{url}run", timeout=WAIT) as answer:
                 assert json.load(answer)["sketch"]["verdict"]["kept"] is False
             process.send_signal(signal.SIGINT)

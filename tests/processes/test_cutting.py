@@ -31,14 +31,14 @@ async def test_link_is_cut_and_healed_while_a_run_goes_on(spy, tmp_path, capsys)
         await live.until(lambda: events() == [("cut", ["a00", "a02"])], "the link is cut")
         spy.let_go()
         assert await vicinal("cut", "a01", "a02") == 2
-        assert "a01 and a02 are no neighbours; expected a01 and one of a00" in capsys.readouterr().err
+        assert "a01 and a02 are not neighbours; expected a01 and one of a00" in capsys.readouterr().err
         await live.until(lambda: live.progress["a00"]["suspects"], "a02 is missed")
         assert await vicinal("heal") == 0
         result = await live.result()
     assert [kind for kind, _ in events()] == ["cut", "heal"]
     assert outcome(result) == outcome(await run_async("star-9", lockstep=True, plot=False))
     assert await vicinal("cut", "a00", "a02") == 2
-    assert "has ended; expected a run that goes on" in capsys.readouterr().err
+    assert "has ended; links can be changed only in an active run" in capsys.readouterr().err
 
 
 async def test_process_without_a_runner_cuts_what_a_file_says(tmp_path, monkeypatch):

@@ -113,7 +113,7 @@ async def test_run_whose_directory_is_full_says_so_and_gives_its_result(spy, tmp
     assert outcome(result) == outcome(calm)
     assert len(warnings) == 2
     assert "the record is incomplete" in warnings[0]
-    assert "the result is not on file" in warnings[1]
+    assert "the result could not be saved" in warnings[1]
 
 
 @pytest.mark.broker

@@ -101,7 +101,7 @@ def test_a_sweep_that_is_killed_goes_on_where_it_was_and_survives_the_death_of_a
     (tmp_path / "closed").unlink()
     ended = second.wait(PATIENCE)
     assert ended.code == 0, ended.err
-    assert f"{len(SEEDS)} of {2 * len(SEEDS)} runs are there" in ended.err
+    assert f"{len(SEEDS)} of {2 * len(SEEDS)} runs are already done" in ended.err
     # Earlier results are unchanged, and each run appears exactly once.
     assert kept(out)[: len(before)] == before
     rows = pq.read_table(out / "sweep.parquet").to_pylist()
@@ -133,6 +133,6 @@ def test_a_run_that_kills_its_process_is_recorded_and_the_others_are_played(ring
     errors = {cell.values[0][1]: row["error"] for cell, row in found.items()}
     assert errors == {
         "cournot": None,
-        "deadly:Deadly": "the process that played it was killed, twice",
+        "deadly:Deadly": "the worker process was killed twice during this run",
         "exponential": None,
     }

@@ -73,7 +73,7 @@ def test_two_neighbours_that_are_both_gone_have_taken_part_if_the_count_says_so(
 
 
 def test_a_count_that_is_not_the_number_of_those_connected_is_refused():
-    with pytest.raises(RunFailed, match=r"counted 5 of themselves, but there are 4"):
+    with pytest.raises(RunFailed, match=r"counted 5 members, but there are 4"):
         components_of({i: {**r, "result": {"agents": 5, "diameter": 2}} for i, r in WHOLE.items()}, RING)
 
 
@@ -110,7 +110,7 @@ def test_a_result_that_others_gave_up_unheard_is_no_result(left):
     parts = components_of(reports, LINE)
     assert [(p.agents, p.heard) for p in parts] == [(("a", "b", "f"), ("a", "b", "f")), (("d", "e"), ("d",))]
     assert parts[0].stranded is None
-    assert "f has begun again in epoch 2; nobody was left to tell agent d" in parts[1].stranded
+    assert "f has restarted in epoch 2; no agent remained to inform agent d" in parts[1].stranded
 
 
 def test_it_is_seen_through_two_that_are_gone_as_well():
@@ -118,13 +118,13 @@ def test_it_is_seen_through_two_that_are_gone_as_well():
     anew = {**ANEW, "f": report("a", 2, 3, absent="x"), "a": report("bf", 2, 3)}
     parts = components_of({**anew, "d": report("e", 1, 4)}, line)
     assert parts[1].agents == ("d", "e")
-    assert "f has begun again" in parts[1].stranded
+    assert "f has restarted" in parts[1].stranded
 
 
 def test_a_count_that_nobody_explains_by_a_later_epoch_is_refused():
     for f in (report("a", 1, 3, absent="e"), report("a", 2, 3)):
         reports = {"a": report("bf", f["epoch"], 3), "b": report("a", f["epoch"], 3), "f": f}
-        with pytest.raises(RunFailed, match=r"agent d .* counted 4 of themselves, but there are 2"):
+        with pytest.raises(RunFailed, match=r"agent d .* counted 4 members, but there are 2"):
             components_of({**reports, "d": report("e", 1, 4)}, LINE)
 
 

@@ -122,7 +122,7 @@ def test_a_mechanism_of_one_s_own_gets_what_the_bundled_ones_have(tmp_path, monk
     result = vicinal.run(RING, utilities=claims, **own, lockstep=True, plot=False)
     assert result.passed
     assert result.to_frame("pyarrow").column("allocation").to_pylist() == [0.5, 1.0, 0.25, 1.0]
-    assert "largest |amount - optimum|" in result._repr_html_()
+    assert "<td>✓</td><td>efficiency</td>" in result._repr_html_()
     assert result.plot("graph", nodes="allocations").axes
     again = vicinal.run(Path(result.run_dir) / "scenario.json", lockstep=True, plot=False)
     assert again.allocation == result.allocation
@@ -133,12 +133,12 @@ def test_a_mechanism_of_one_s_own_gets_what_the_bundled_ones_have(tmp_path, monk
 
 
 def test_the_verdict_is_in_one_line(result, tmp_path):
-    assert repr(result) == f"<graph: 4 agents, {result.rounds} rounds, promise kept; {result.run_dir}>"
+    assert repr(result) == f"<graph: 4 agents, {result.rounds} rounds, passed; {result.run_dir}>"
     cut = vicinal.run(
         "star-9", overrides="stopping.max_rounds=5", lockstep=True, plot=False, out=tmp_path / "r"
     )
     assert repr(cut).startswith("<star-9: 9 agents, ")
-    assert "PROMISE BROKEN: efficiency" in repr(cut)
+    assert "FAILED: efficiency" in repr(cut)
     assert "\n" not in repr(cut)
 
 

@@ -186,7 +186,7 @@ def test_trimmed_averaging_is_refused_where_nobody_can_tell_whether_the_graph_be
     )
     with pytest.raises(UserError, match=r"neither proven nor refuted.*--unguaranteed") as caught:
         guarantee.require(load_scenario(path), pytest.fail)
-    assert "f = 2 liars need a 5-robust graph" in str(caught.value)
+    assert "f = 2 Byzantine agents need a 5-robust graph" in str(caught.value)
     warned: list[str] = []
     guarantee.require(load_scenario(path, ["mechanism.unguaranteed=true"]), warned.append)
     assert len(warned) == 1

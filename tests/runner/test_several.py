@@ -26,7 +26,7 @@ def test_a_line_at_the_end_says_how_each_ended(tmp_path, capsys):
     end = capsys.readouterr().out.splitlines()[-3:]
     assert end[0] == "2 scenarios"
     assert [line.split()[0] for line in end[1:]] == names
-    assert all("kept its promise" in line for line in end[1:])
+    assert all("passed" in line for line in end[1:])
 
 
 def test_two_scenarios_of_one_name_cannot_share_a_directory(tmp_path, capsys):

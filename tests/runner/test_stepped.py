@@ -71,7 +71,7 @@ def test_lockstep_refuses_what_needs_a_network(override, tmp_path):
 @pytest.mark.parametrize("asked", [{"hosts": 2}, {"broker": "mqtt://u:secret@127.0.0.1:1"}])
 def test_processes_and_brokers_are_refused_where_there_are_none(here, asked, tmp_path):
     (option,) = asked
-    with pytest.raises(UserError, match=f"--{option}.*: --{here} plays in one process") as caught:
+    with pytest.raises(UserError, match=f"--{option}.*: --{here} runs in one process") as caught:
         run("star-9", out=tmp_path / "run", **{here: True}, **asked)
     assert "secret" not in str(caught.value)
     assert not (tmp_path / "run").exists()

@@ -26,7 +26,7 @@ def printed(encoding: str = "utf-8", width: int = 80, agents: bool = False, **ot
 
 
 def line(text: str, name: str) -> str:
-    (found,) = [line for line in text.splitlines() if line[2:].strip().startswith(name)]
+    (found,) = [line for line in text.splitlines() if line[4:].startswith(name)]
     return " ".join(found.split())
 
 

@@ -44,11 +44,11 @@ def deviations(
     Args:
         record: a record with the measurement ``name``, or ``name.0``, ``name.1``, ...
         name: the measurement, such as ``allocation`` or ``price``.
-        optimal: agent -> target, shape (K,). Agents without a target are ignored.
+        optimal: agent -> target, shape (K,). Agents without a target of that shape are ignored.
         relative: divide by max |optimum|.
     """
     rounds, values, agents = record.goods(name)
-    known = [n for n, agent in enumerate(agents) if agent in optimal]
+    known = [n for n, agent in enumerate(agents) if len(optimal.get(agent, ())) == values.shape[2]]
     if not known:
         return Errors(rounds, np.full(rounds.size, np.nan))
     target = np.array([optimal[agents[n]] for n in known], float)

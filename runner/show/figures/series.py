@@ -80,7 +80,9 @@ def measured(run: Run, quantity: Quantity) -> list[Series]:
         return []
     count = values.shape[2]
     nothing = [math.nan] * count
-    targets = np.array([quantity.targets.get(name, nothing) for name in names], float).reshape(-1, count)
+    # A protocol may record a different number of entries than its result has. The target then does not apply.
+    matching = {name: target for name, target in quantity.targets.items() if len(target) == count}
+    targets = np.array([matching.get(name, nothing) for name in names], float).reshape(-1, count)
     return [
         _known(
             Series(
