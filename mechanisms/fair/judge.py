@@ -16,6 +16,7 @@ from vicinal.interface.checks import (
     Check,
     measured,
     shown,
+    unchecked,
 )
 from vicinal.mechanisms.fair import alone
 from vicinal.mechanisms.fair.allocation import allocate
@@ -209,7 +210,9 @@ def laws(found: Result) -> Iterator[Check]:
         yield _not_promised(RATIONALITY, found.loss, text, found.compulsory)
     else:
         yield measured(RATIONALITY, found.loss, EXACT, f"{text}; only rounding is allowed")
-    if found.balanced:
+    if found.balanced and any(part.unheard for part in found.components):
+        yield unchecked(TAXES, "some agents did not report, so the sum of all taxes is unknown")
+    elif found.balanced:
         text = "sum of taxes, relative to total transfers or the value of a share; only rounding is allowed"
         yield measured(TAXES, relative(found.tax_sum, found.tax_scale), EXACT, text)
     if found.minimum_holds:

@@ -25,6 +25,7 @@ def run_and_lose_reports(out, scenario, lost, **altered):
         ("two-sided-log-15", ["market", "c0"]),
         ("two-sided-network-15", ["ab", "ben"]),
         ("trading-lie-5", ["a1"]),
+        ("fair-unique-6", ["a04"]),
         ("maxmin-links-10", ["l00"]),
         ("consensus-set-er-31", ["a00"]),
     ],
