@@ -2,7 +2,7 @@
 
     python docs/pictures/make.py
 
-This takes a few minutes. The runs use virtual time and give the same bits as runs over processes. Between
+The runs use virtual time or lockstep and give the same bits as runs over processes. Between
 machines, only rounding in the floating-point library can differ.
 """
 
@@ -50,7 +50,7 @@ def main() -> None:
             shutil.copy(out / "convergence.png", HERE / picture)
         for scenario in GALLERY:
             out = Path(scratch) / "gallery" / scenario
-            run(scenario, virtual=True, plot=False, out=out)
+            run(scenario, lockstep=True, plot=False, out=out)
             draw(open_runs([out]), ["graph"], out / "graph.png")
             small(out / "graph.png", HERE / f"gallery-{scenario}.png")
 
