@@ -118,8 +118,8 @@ def gather(directory: Path) -> RecordedRun:
     recorded = _record(directory, loaded)
     if recorded.run is not None and recorded.run != meta.get("run"):
         raise UserError(
-            f"{directory / 'telemetry.parquet'}: of run {recorded.run}; expected {meta.get('run')}, as "
-            "meta.json"
+            f"{directory / 'telemetry.parquet'}: belongs to run {recorded.run}; "
+            f"expected {meta.get('run')}, as in meta.json"
         )
     spec = loaded.spec
     events = spec.faults.event if spec.faults is not None else ()
@@ -148,7 +148,7 @@ def _result(directory: Path) -> dict[str, Any]:
         raise UserError(f"{directory / 'failed.json'}: the run did not end: {error}; expected a finished run")
     if not (directory / "result.json").exists():
         raise UserError(
-            f"{directory / 'result.json'}: not there: the run is still being written, or was killed; "
+            f"{directory / 'result.json'}: missing: the run is still being written, or was killed; "
             "expected a finished run"
         )
     return read_object(directory / "result.json")
@@ -163,5 +163,5 @@ def _record(directory: Path, loaded: LoadedScenario) -> Record:
         if not parts.is_dir():
             if loaded.family.silent(loaded.contract()) and not len(found):
                 return found
-            raise UserError(f"{directory / 'telemetry.parquet'}: not there; expected the record of the run")
+            raise UserError(f"{directory / 'telemetry.parquet'}: missing; expected the record of the run")
     return found

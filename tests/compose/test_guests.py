@@ -128,7 +128,7 @@ def test_an_authority_for_a_broker_in_the_clear_is_a_mistake(refused):
 
 
 def test_and_so_is_one_for_the_embedded_broker(refused):
-    assert "the embedded broker speaks no TLS" in refused("--ca", "ca.pem")
+    assert "the embedded broker does not support TLS" in refused("--ca", "ca.pem")
 
 
 def test_faults_of_messages_cannot_be_made_inside_tls(emptied, vicinal_run):

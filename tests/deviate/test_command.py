@@ -191,3 +191,10 @@ def test_a_lie_too_small_to_change_the_payoff_still_changes_a_report(tmp_path, c
     lie = ("--agent", "a02", "--strategy", "shift", "--size", "1e-7", *PLAIN)
     _, said, _ = called(capsys, "deviate", "star-9", *lie, "--out", tmp_path / "out")
     assert [point["changes_report"] for point in json.loads(said)["points"]] == [False, True]
+
+
+@pytest.mark.parametrize("arguments", [["--help"], []])
+def test_strategies_are_listed_in_the_help_but_not_in_a_usage_error(capsys, arguments):
+    with pytest.raises(SystemExit):
+        cli.main(["deviate", *arguments])
+    assert ("free-ride: " in "".join(capsys.readouterr())) == bool(arguments)

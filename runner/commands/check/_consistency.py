@@ -137,7 +137,7 @@ def check_stored_result(evidence: RecordedRun) -> Check:
     if evidence.loaded.spec.defaults == 1:
         # Earlier versions wrote fewer fields and used different tolerances.
         names = [name for name in names if name in stored]
-    elif not gone:  # otherwise the verdict depends on why these agents have no result
+    elif not gone:  # with missing agents, the verdict depends on why they have no result
         names.append("kept_promise")
     flaws = [flaw for name in names for flaw in _differences(name, stored.get(name), expected[name])]
     return measured(STORED_RESULT, float(len(flaws)), 0.0, reason, "; ".join(flaws[:3]) or None)

@@ -32,7 +32,7 @@ EXAMPLES = """examples:
   vicinal deviate public-tree-31 --agent a07 --strategy scale --sizes 0.2:2:10 --out scaled
   vicinal deviate star-9 --agent a02 --strategy mine:Hesitant --size 0.5    # a class in mine.py
 
-strategies and what their size means:
+strategies (each mechanism supports a subset):
 """
 OVER = ("lockstep", "virtual", "broker")
 # A request for more sizes than this is probably a typing error.
@@ -80,6 +80,9 @@ class Help(argparse.RawDescriptionHelpFormatter):
     """A help formatter that lists the strategies on demand, because loading them imports NumPy."""
 
     def format_help(self) -> str:
+        text = super().format_help()
+        if not text.endswith(EXAMPLES):  # argparse also calls this method for the usage line of an error
+            return text
         from vicinal.interface import plugins
         from vicinal.interface.strategies import STRATEGIES
 
@@ -87,10 +90,10 @@ class Help(argparse.RawDescriptionHelpFormatter):
         for family in map(plugins.family, plugins.names()):
             every |= family.deviations.strategies if family.deviations is not None else {}
         for name, kind in every.items():
-            what = " ".join((kind.__doc__ or "").split("\n\n")[0].split())
+            what = " ".join((kind.__doc__ or "").split("\n\n")[0].split()).replace("``", "")
             filled = argparse.HelpFormatter._fill_text(self, f"{name}: {what}", self._width, "  ")
             lines.append(filled)
-        return super().format_help() + "\n".join(lines) + "\n"
+        return text + "\n".join(lines) + "\n"
 
 
 def main(arguments: argparse.Namespace) -> int:

@@ -291,5 +291,5 @@ def interval_text(found: Any) -> str:
         return f"{found.mean:.4g}"
     below, above = found.mean - found.low, found.high - found.mean
     if abs(below - above) <= 0.005 * max(below, above):
-        return f"{found.mean:.4g} ± {above:.2g}"
+        return f"{found.mean:.4g} ± {float(f'{above:.2g}'):g}"
     return f"{found.mean:.4g} [{found.low:.4g}, {found.high:.4g}]"
