@@ -95,7 +95,7 @@ def test_on_one_link_every_eta_is_good():
 def test_show_says_whether_there_is_an_equilibrium():
     assert "[forecast]  none of the 9 agents was found" in describe(load_scenario("network-multicast-9"))
     bad = load_scenario("network-multicast-9", ["mechanism.xi=50.0"])
-    assert "[forecast]  none to play: mechanism.xi: is 50.0" in describe(bad)
+    assert "[forecast]  cannot run: mechanism.xi: is 50.0" in describe(bad)
 
 
 def test_a_run_without_an_equilibrium_breaks_its_promise_and_has_a_cross(tmp_path, monkeypatch):
