@@ -4,7 +4,7 @@ PYTHON ?= $(shell for p in python3.13 python3.12 python3.11 python3; do \
 VENV := .venv
 BIN := $(VENV)/bin
 
-.PHONY: demo test test-docker test-kubernetes test-machines simulate lint types check docs bench images demos docker-demo clean
+.PHONY: demo test test-quick test-docker test-kubernetes test-machines simulate lint types check docs bench images demos docker-demo clean
 
 demo: $(VENV)/.installed
 	$(BIN)/vicinal run topologies/summary-tree-31.toml
@@ -12,6 +12,13 @@ demo: $(VENV)/.installed
 # The tests of one file go to the same worker, because they share runs that take seconds.
 test: $(VENV)/.installed
 	$(BIN)/python -m pytest -n auto --maxprocesses 4 --dist loadfile
+
+# A cross-section of the tests for use while editing: every mechanism, the driver and the commands.
+QUICK := structure/test_imports.py interface topologies plugin check deviate sweep runner \
+	mechanisms/test_families.py node/test_agent.py node/test_recovery.py released/test_former_interface.py
+test-quick: $(VENV)/.installed
+	$(BIN)/python -m pytest -n auto --maxprocesses 4 --dist loadfile -m 'not processes and not broker' \
+	    $(addprefix tests/,$(QUICK))
 
 # Run 1,000 networks under random faults in virtual time. This takes minutes; SEEDS=0-9999 suits a nightly run.
 SEEDS ?= 0-999
@@ -51,7 +58,7 @@ check: test lint types
 
 # Build the documentation into site/index.html, offline and with warnings as errors.
 docs: $(VENV)/.installed
-	NO_MKDOCS_2_WARNING=1 $(BIN)/mkdocs build --strict --quiet
+	NO_MKDOCS_2_WARNING=1 $(BIN)/mkdocs build --strict
 
 bench: $(VENV)/.installed
 	$(BIN)/python -m benchmarks
