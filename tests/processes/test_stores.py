@@ -169,6 +169,6 @@ async def test_run_without_any_place_for_a_broker_is_refused_at_once(spy, tmp_pa
     monkeypatch.setattr(place, "MEMORY", tmp_path)
     monkeypatch.setattr(place, "ROOM", 1e30)
     with pytest.raises(
-        UserError, match=r"embedded broker \(nats\) cannot be used: no place .* MB free.*TMPDIR"
+        UserError, match=r"embedded broker \(nats\) cannot be used: cannot store .* MB free.*TMPDIR"
     ):
         await run_async("ring-12", overrides=PLAIN, plot=False, out=tmp_path / "run")

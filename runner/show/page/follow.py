@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 
 # Seconds between polls of the directory. The recorder writes once per second.
 LOOK_EVERY = 0.5
-# Seconds between reads of the record while the broker supplies the same data. Reading rarely leaves more CPU
+# Seconds between reads of the record while the broker supplies the same data. Fewer reads leave more CPU
 # time for the run.
 READ_EVERY = 5.0
 # Stop reconnecting after MOST_LOSSES consecutive connections that each lasted less than LASTING seconds. The
