@@ -62,7 +62,10 @@ def test_a_utility_that_breaks_its_word_ends_the_run_with_all_that_was_recorded(
 
 def test_a_value_that_only_the_judge_asks_for_ends_the_run_with_a_message_too(tmp_path):
     out = tmp_path / "run"
-    text = r"^the agents finished, but the optimum could not be computed: agent a1: \S+Fragile: value\(-4\S*\) is nan"
+    text = (
+        r"^the agents finished, but the optimum could not be computed: "
+        r"agent a1: \S+Fragile: value\(-4\S*\) is nan"
+    )
     with pytest.raises(RunFailed, match=text):
         run(write(tmp_path, 'edge = -1.0, press = 0.0, code = "blind"'), virtual=True, plot=False, out=out)
     assert len(record.read(out)) > 0
