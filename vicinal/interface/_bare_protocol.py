@@ -42,6 +42,7 @@ class BareProtocol(Mechanism):
     section = BareProtocolSection
     protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.interface._bare_agent:run_agent"}
     outcome = _OUTCOME
+    stop_text = "finished"
     measures: ClassVar[Mapping[str, str]] = {
         "mean": "mean of all numbers that the agents returned",
         "spread": "largest difference between the values of two agents",

@@ -68,6 +68,7 @@ class DirectMechanism(Mechanism, Generic[T]):
     protocols: ClassVar[Mapping[str, str]] = {"rounds": _ENTRY_POINT}
     outcome: ClassVar[OutcomeSpec | None] = OutcomeSpec(payment=Column("payment"))
     deviations: ClassVar[DeviationModel | None] = _Misreports()
+    stop_text = "finished"
 
     def protocol(self, agent: AgentId, private: T, routes: Routes) -> Generator[Say, Heard, AgentResult]:
         """Run one agent and return its result, usually an ``Allocation``.
