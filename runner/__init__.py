@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from vicinal._compat.results import RunResult as RunResult
+    from vicinal.runner.api import open_run as open_run
     from vicinal.runner.api import run as run
     from vicinal.runner.api import run_async as run_async
     from vicinal.runner.errors import RunFailed as RunFailed
@@ -30,12 +31,13 @@ _HOME = {
     "RunFailed": "vicinal.runner.errors",
     "RunResult": "vicinal._compat.results",
     "UserError": "vicinal.runner.errors",
+    "open_run": "vicinal.runner.api",
     "plot": "vicinal.runner.show.figures.python",
     "run": "vicinal.runner.api",
     "run_async": "vicinal.runner.api",
 }
 
-__all__ = ["Result", "RunFailed", "RunResult", "UserError", "plot", "run", "run_async"]
+__all__ = ["Result", "RunFailed", "RunResult", "UserError", "open_run", "plot", "run", "run_async"]
 
 
 def __getattr__(name: str) -> Any:

@@ -1,26 +1,25 @@
-"""Run a scenario from Python: ``run`` for scripts, ``run_async`` for notebooks and tests."""
+"""Run a scenario from Python: ``run`` blocks until it ends, and ``run_async`` is a coroutine."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
 import os
-import threading
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, fields, replace
-from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from vicinal.broker.transport import parse_url
 from vicinal.interface.nearest import did_you_mean
 from vicinal.node.utilities import UtilityError
+from vicinal.runner._blocking import run_blocking
+from vicinal.runner._execution import execute
+from vicinal.runner._progress import watch_run
 from vicinal.runner.errors import Interrupted, RunFailed, UserError
 from vicinal.runner.judge import guarantee
 from vicinal.runner.judge._completion import complete_reports
-from vicinal.runner.judge.components import MembershipLog
-from vicinal.runner.judge.facts import RunReports
 from vicinal.runner.judge.result import Result, judge
 from vicinal.runner.record import accounts, directory, parquet
 from vicinal.topologies import LoadedScenario, from_python
@@ -31,6 +30,7 @@ if TYPE_CHECKING:
     from vicinal.broker.transport import Address
     from vicinal.interface.mechanism import Mechanism
     from vicinal.node.protocol import Protocol
+    from vicinal.runner.judge.facts import RunReports
     from vicinal.topologies.overrides import Overrides
 
 Watch = Callable[[str, dict[str, Any]], None]
@@ -77,6 +77,7 @@ class Options:
         plot: save the convergence plot, if the scenario enables it and matplotlib is installed.
         watch: called with (agent, progress) during the run.
         warn: called with each notice; by default they are logged as warnings of the logger ``vicinal``.
+        progress: whether to show progress; by default only in a notebook.
     """
 
     out: Path | None = None
@@ -90,6 +91,7 @@ class Options:
     plot: bool = True
     watch: Watch = lambda agent, progress: None
     warn: Warn = _log_notice
+    progress: bool | None = None
 
 
 _OPTIONS = tuple(field.name for field in fields(Options))
@@ -135,11 +137,8 @@ def run(
     Raises:
         vicinal.topologies.ScenarioError, UserError: if the scenario or the options are invalid.
         RunFailed: if the run started but did not finish.
-        RuntimeError: inside a running event loop; use ``await run_async(...)`` there.
     """
-    if _in_event_loop():
-        raise RuntimeError("an event loop is running here: use `await run_async(...)` instead of `run(...)`")
-    return asyncio.run(
+    return run_blocking(
         run_async(
             source,
             utilities=utilities,
@@ -154,14 +153,6 @@ def run(
             **options,
         )
     )
-
-
-def _in_event_loop() -> bool:
-    try:
-        asyncio.get_running_loop()
-    except RuntimeError:
-        return False
-    return True
 
 
 async def run_async(source: Source, **arguments: Any) -> Result:
@@ -192,34 +183,13 @@ async def run_async(source: Source, **arguments: Any) -> Result:
     run_id = directory.new_run_id(str(loaded.spec.name))
     run_dir = directory.create(chosen.out, run_id)
     try:
-        ended = await _carry(loaded, run_id, run_dir, broker, chosen, lockstep=lockstep)
+        local = lockstep or chosen.virtual
+        with watch_run(loaded.agents, chosen.watch, progress=chosen.progress, local=local) as watch:
+            watched = replace(chosen, watch=watch)
+            ended = await execute(loaded, run_id, run_dir, broker, watched, lockstep=lockstep)
         return await asyncio.to_thread(finish, loaded, ended, foreseen, chosen)
     finally:
         directory.conclude(run_dir)
-
-
-async def _carry(
-    loaded: LoadedScenario,
-    run_id: str,
-    run_dir: Path,
-    broker: Address | None,
-    chosen: Options,
-    *,
-    lockstep: bool,
-) -> RunReports:
-    """Execute the run in the chosen mode, and record any failure or interruption in its directory."""
-    asked = {
-        "virtual": chosen.virtual,
-        "lockstep": lockstep,
-        "hosts": chosen.hosts,
-        "own_broker": broker is None,
-    }
-    with directory.traced(run_dir, chosen.warn):
-        directory.describe(run_dir, loaded, run_id, asked)
-        directory.announce(run_dir)
-        if lockstep or chosen.virtual:
-            return await _play_here(loaded, run_id, run_dir, chosen, lockstep=lockstep)
-        return await _play(loaded, run_id, run_dir, broker, chosen)
 
 
 def broker_of(loaded: LoadedScenario, chosen: Options) -> Address | None:
@@ -292,62 +262,6 @@ def _in_lockstep(loaded: LoadedScenario, chosen: Options) -> bool:
         why = "[faults]" if spec.faults is not None else f'synchrony.mode = "{spec.synchrony.mode}"'
         raise UserError(f"--lockstep: there is no network for {why} of {loaded.path}; expected --virtual")
     return chosen.lockstep or (chosen.virtual and calm and len(loaded.agents) >= LOCKSTEP_FROM)
-
-
-async def _play_here(
-    loaded: LoadedScenario, run_id: str, run_dir: Path, chosen: Options, *, lockstep: bool
-) -> RunReports:
-    """Run the agents in a thread of this process, so that the main thread still handles signals."""
-    parts, stop, roll = loaded.parts(run_id), threading.Event(), MembershipLog()
-    record_in = run_dir if loaded.spec.record.every else None
-    play: Callable[[], tuple[dict[str, dict[str, Any]], float]]
-    if lockstep:
-        from vicinal.runner.virtual.lockstep import run_stepped
-
-        play = partial(run_stepped, parts, record_in, chosen.watch, stopped=stop.is_set)
-    else:
-        from vicinal.runner.record.events import Journal
-        from vicinal.runner.virtual.virtual_time import run_virtual
-
-        play = partial(
-            run_virtual,
-            parts,
-            loaded.spec.seed,
-            record_in,
-            chosen.watch,
-            faults=loaded.spec.faults,
-            durable=loaded.spec.recovery.durable != "none",
-            stopped=stop.is_set,
-            warn=chosen.warn,
-            roll=roll,
-            happens=Journal(run_dir, chosen.warn).virtual_fault,
-        )
-    playing = asyncio.create_task(asyncio.to_thread(play))
-    try:
-        reports, seconds = await asyncio.shield(playing)
-    except asyncio.CancelledError:
-        # A thread cannot be cancelled. Ask it to stop, or the interpreter would wait for it at exit.
-        stop.set()
-        await asyncio.wait({playing})
-        playing.exception()
-        raise
-    mode = "lockstep" if lockstep else "virtual"
-    return RunReports(run_id, mode, reports, seconds, None, str(run_dir), roll)
-
-
-async def _play(
-    loaded: LoadedScenario, run_id: str, run_dir: Path, broker: Address | None, chosen: Options
-) -> RunReports:
-    """Run the agents in separate processes, over a broker."""
-    parts = loaded.parts(run_id)
-    from vicinal.runner.launch.launch import Settings, run_processes
-
-    roll = MembershipLog()
-    settings = Settings(
-        chosen.hosts, broker, run_dir, chosen.watch, chosen.warn, import_path=loaded.import_path, roll=roll
-    )
-    reports, seconds, launched_at = await run_processes(loaded, parts, run_id, settings)
-    return RunReports(run_id, "processes", reports, seconds, launched_at, str(run_dir), roll)
 
 
 def finish(loaded: LoadedScenario, ended: RunReports, foreseen: Mapping[str, Any], chosen: Options) -> Result:
@@ -424,3 +338,25 @@ def draw(loaded: LoadedScenario, result: Result, warn: Warn) -> Path | None:
     except Exception as error:  # a plotting error must not discard the result of a successful run
         warn(f"no plot: {type(error).__name__}: {error}")
     return None
+
+
+def open_run(path: str | os.PathLike[str]) -> Result:
+    """Return the stored result of a run, without running or judging it again.
+
+    Args:
+        path: a run directory, or a folder of runs, of which the newest is opened.
+    Raises:
+        UserError: if the path is not the directory of a finished run.
+    """
+    from vicinal.runner.show.figures.run import open_runs
+    from vicinal.runner.show.page.command import newest
+
+    run_dir = newest(Path(path))
+    directory.read_meta(run_dir)
+    if not (run_dir / "result.json").is_file():
+        why = "is in progress or was killed"
+        if (run_dir / "failed.json").is_file():
+            why = f"failed: {directory.read_object(run_dir / 'failed.json').get('error')}"
+        raise UserError(f"{run_dir}: no result, because the run {why}")
+    # The directory may have been moved since the result was written.
+    return replace(open_runs([run_dir])[0].result, run_dir=str(run_dir))

@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from vicinal.runner import RunFailed as RunFailed
     from vicinal.runner import RunResult as RunResult
     from vicinal.runner import UserError as UserError
+    from vicinal.runner import open_run as open_run
     from vicinal.runner import plot as plot
     from vicinal.runner import run as run
     from vicinal.runner import run_async as run_async
@@ -30,7 +31,7 @@ if not os.path.isdir(f"{__path__[0]}/node"):
 _install_former_names()
 
 __version__ = "0.2.0"
-__all__ = ["Result", "RunFailed", "RunResult", "UserError", "plot", "run", "run_async"]
+__all__ = ["Result", "RunFailed", "RunResult", "UserError", "open_run", "plot", "run", "run_async"]
 
 
 def __getattr__(name: str) -> Any:

@@ -38,6 +38,7 @@ class PrivateGoodsEnvironment(Environment):
     takes_utilities = True
     agent_table = "utilities.agents"
     capacity_rule = "capacities"
+    _sharing_keys: ClassVar[Mapping[str, Any] | None] = {"floor": 0.0, "at_most": True}
     capacity_use = later("vicinal.mechanisms.goods._partitions:capacity_use")
     why_indivisible = later("vicinal.mechanisms.goods._partitions:why_indivisible")
 
@@ -83,5 +84,6 @@ class PublicGoodsEnvironment(PrivateGoodsEnvironment):
     """A public good with one or more features, whose level is the same for all agents."""
 
     kind = "public-goods"
+    _sharing_keys = None
     section = sections.PublicGoodsSection
     mechanism = "public-goods"

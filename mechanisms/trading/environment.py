@@ -185,6 +185,8 @@ class Bandwidth(Environment):
     kind = "bandwidth"
     agent_table = "environment.needs"
     all_want = False
+    _sharing_keys: ClassVar[Mapping[str, Any] | None] = {}
+    _ignores_utilities = True
     section: ClassVar[type[Section]] = BandwidthSection
 
     def shared(self, capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, Any]:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import gc
 import json
 
 import pytest
@@ -162,12 +161,6 @@ def test_both_functions_give_the_same_result(by_function):
     _, first, second = by_function
     assert first.passed
     assert outcome(first) == outcome(second) == sequential(load_scenario("star-9"))
-
-
-async def test_blocking_function_refuses_to_block_a_running_loop(spy):
-    with pytest.raises(RuntimeError, match="run_async"):
-        run("star-9")
-    gc.collect()  # collecting a coroutine that was never awaited emits a warning, which fails the test
 
 
 def test_directory_holds_what_is_documented(by_function):

@@ -41,6 +41,10 @@ class Environment:
     agent_table: ClassVar[str | None] = None
     all_want: ClassVar[bool] = True
     capacity_rule: ClassVar[str | None] = None
+    # For ``vicinal.compare``: the keys with which the section describes non-negative shares of at most one
+    # capacity, or None if it cannot; and whether its mechanisms allocate without knowing the utilities.
+    _sharing_keys: ClassVar[Mapping[str, Any] | None] = None
+    _ignores_utilities: ClassVar[bool] = False
 
     def shared(self, capacities: Mapping[str, float], agents: Sequence[AgentId]) -> dict[str, Any]:
         """Return the section's keys for agents that share the given amount of each named good."""

@@ -1,0 +1,52 @@
+"""Translate utilities in the common spelling into the types of fair sharing."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from vicinal.interface._utility_spelling import infer_family
+from vicinal.interface.environment import Environment
+from vicinal.interface.errors import invalid
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.topologies._named_values import NamedValues
+
+_EXPECTED = (
+    "quadratic utilities of one form for all agents: theta = 0, or sigma = -2 theta, or theta = -0.25 "
+    "without a capacity"
+)
+
+
+def match_types(section: dict[str, Any], table: NamedValues) -> Mapping[str, Any]:
+    """Return each agent's type, and add the valuation and the set of types to ``section``.
+
+    A table with a single column contains the types themselves.
+    """
+    if len(table.columns) == 1 and "valuation" in section:
+        return Environment().match_names(section, table)
+    forms = ["linear", "corn", *([] if "capacity" in section else ["grid"])]
+    if "valuation" in section:
+        forms = [form for form in forms if form == section["valuation"]]
+    for agent, row in table.rows.items():
+        forms = [form for form in forms if _has_form(row, form)]
+        if not forms:
+            stated = f', matching valuation = "{section["valuation"]}"' if "valuation" in section else ""
+            raise invalid("utilities", f"{table.places[agent]}: got {dict(row)}", _EXPECTED + stated)
+    form = section["valuation"] = forms[0]
+    types = {i: float(-row["theta"] if form == "corn" else row["sigma"]) for i, row in table.rows.items()}
+    if "types" not in section:
+        section["types"] = sorted(set(types.values()))
+        prior = "" if section.keys() & {"prior", "weather"} else ", and are equally likely"
+        table.notes.append(f"the public types are the {len(section['types'])} found in the table{prior}")
+    return types
+
+
+def _has_form(row: Mapping[str, Any], form: str) -> bool:
+    if infer_family(row) != "quadratic" or row.keys() - {"family"} != {"theta", "sigma"}:
+        return False
+    theta, sigma = row["theta"], row["sigma"]
+    if not (isinstance(theta, int | float) and isinstance(sigma, int | float)):
+        return False
+    return theta == {"linear": 0.0, "corn": -sigma / 2, "grid": -0.25}[form]

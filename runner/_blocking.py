@@ -1,0 +1,42 @@
+"""Wait for a coroutine from synchronous code, even if the thread already runs an event loop."""
+
+from __future__ import annotations
+
+import asyncio
+import contextvars
+from concurrent.futures import Future, ThreadPoolExecutor
+from typing import TYPE_CHECKING, Any, TypeVar
+
+if TYPE_CHECKING:
+    from collections.abc import Coroutine
+
+T = TypeVar("T")
+
+
+def run_blocking(coroutine: Coroutine[Any, Any, T]) -> T:
+    """Return the coroutine's result. An interrupt cancels it and waits for its clean-up."""
+    if not _in_event_loop():
+        return asyncio.run(coroutine)
+    interrupted: Future[None] = Future()
+
+    async def supervise() -> T:
+        task = asyncio.create_task(coroutine)
+        asyncio.wrap_future(interrupted).add_done_callback(lambda _: task.cancel())
+        return await task
+
+    # Event loops cannot be nested, so use another thread. The context tells Jupyter which cell gets output.
+    context = contextvars.copy_context()
+    with ThreadPoolExecutor(1, "vicinal") as executor:
+        try:
+            return executor.submit(lambda: context.run(asyncio.run, supervise())).result()
+        except BaseException:
+            interrupted.cancel()
+            raise
+
+
+def _in_event_loop() -> bool:
+    try:
+        asyncio.get_running_loop()
+    except RuntimeError:
+        return False
+    return True

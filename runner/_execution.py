@@ -1,0 +1,100 @@
+"""Execute a validated scenario in this process or in separate processes."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from vicinal.runner.judge.components import MembershipLog
+from vicinal.runner.judge.facts import RunReports
+from vicinal.runner.record import directory
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from pathlib import Path
+
+    from vicinal.broker.transport import Address
+    from vicinal.runner.api import Options
+    from vicinal.topologies import LoadedScenario
+
+
+async def execute(
+    loaded: LoadedScenario,
+    run_id: str,
+    run_dir: Path,
+    broker: Address | None,
+    chosen: Options,
+    *,
+    lockstep: bool,
+) -> RunReports:
+    """Execute the run in the chosen mode, and record any failure or interruption in its directory."""
+    asked = {
+        "virtual": chosen.virtual,
+        "lockstep": lockstep,
+        "hosts": chosen.hosts,
+        "own_broker": broker is None,
+    }
+    with directory.traced(run_dir, chosen.warn):
+        directory.describe(run_dir, loaded, run_id, asked)
+        directory.announce(run_dir)
+        if lockstep or chosen.virtual:
+            return await _play_here(loaded, run_id, run_dir, chosen, lockstep=lockstep)
+        return await _play(loaded, run_id, run_dir, broker, chosen)
+
+
+async def _play_here(
+    loaded: LoadedScenario, run_id: str, run_dir: Path, chosen: Options, *, lockstep: bool
+) -> RunReports:
+    """Run the agents in a thread of this process, so that the main thread still handles signals."""
+    parts, stop, roll = loaded.parts(run_id), threading.Event(), MembershipLog()
+    record_in = run_dir if loaded.spec.record.every else None
+    play: Callable[[], tuple[dict[str, dict[str, Any]], float]]
+    if lockstep:
+        from vicinal.runner.virtual.lockstep import run_stepped
+
+        play = partial(run_stepped, parts, record_in, chosen.watch, stopped=stop.is_set)
+    else:
+        from vicinal.runner.record.events import Journal
+        from vicinal.runner.virtual.virtual_time import run_virtual
+
+        play = partial(
+            run_virtual,
+            parts,
+            loaded.spec.seed,
+            record_in,
+            chosen.watch,
+            faults=loaded.spec.faults,
+            durable=loaded.spec.recovery.durable != "none",
+            stopped=stop.is_set,
+            warn=chosen.warn,
+            roll=roll,
+            happens=Journal(run_dir, chosen.warn).virtual_fault,
+        )
+    playing = asyncio.create_task(asyncio.to_thread(play))
+    try:
+        reports, seconds = await asyncio.shield(playing)
+    except asyncio.CancelledError:
+        # A thread cannot be cancelled. Ask it to stop, or the interpreter would wait for it at exit.
+        stop.set()
+        await asyncio.wait({playing})
+        playing.exception()
+        raise
+    mode = "lockstep" if lockstep else "virtual"
+    return RunReports(run_id, mode, reports, seconds, None, str(run_dir), roll)
+
+
+async def _play(
+    loaded: LoadedScenario, run_id: str, run_dir: Path, broker: Address | None, chosen: Options
+) -> RunReports:
+    """Run the agents in separate processes, over a broker."""
+    parts = loaded.parts(run_id)
+    from vicinal.runner.launch.launch import Settings, run_processes
+
+    roll = MembershipLog()
+    settings = Settings(
+        chosen.hosts, broker, run_dir, chosen.watch, chosen.warn, import_path=loaded.import_path, roll=roll
+    )
+    reports, seconds, launched_at = await run_processes(loaded, parts, run_id, settings)
+    return RunReports(run_id, "processes", reports, seconds, launched_at, str(run_dir), roll)

@@ -1,0 +1,92 @@
+"""Progress of calls from Python: an updating line in a notebook, or the usual display on stderr."""
+
+from __future__ import annotations
+
+import contextlib
+import importlib
+import itertools
+import math
+import sys
+import time
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Iterator
+
+    from vicinal.runner.api import Watch
+
+_REDRAW_SECONDS = 0.2
+
+
+def _in_notebook() -> bool:
+    ipython = sys.modules.get("IPython")
+    return ipython is not None and hasattr(ipython.get_ipython(), "kernel")
+
+
+class _NotebookLine:
+    """One line of a cell's output that is updated in place. It needs no widget extension."""
+
+    def __init__(self, text: str) -> None:
+        display = importlib.import_module("IPython.display").display
+        self._handle = display({"text/plain": text}, raw=True, display_id=True)
+        self._drawn = -math.inf
+
+    def update(self, describe: Callable[[], str]) -> None:
+        if time.monotonic() - self._drawn >= _REDRAW_SECONDS:
+            self._handle.update({"text/plain": describe()}, raw=True)
+            self._drawn = time.monotonic()
+
+    def close(self) -> None:
+        self._handle.update({"text/plain": ""}, raw=True)
+
+
+@contextlib.contextmanager
+def watch_run(
+    agents: Collection[str], watch: Watch, *, progress: bool | None, local: bool
+) -> Iterator[Watch]:
+    """Yield a callback that shows a run's progress and also calls ``watch``."""
+    notebook = _in_notebook()
+    if not (notebook if progress is None else progress):
+        yield watch
+        return
+    from rich.console import Console
+
+    from vicinal.runner.show.progress import Progress
+
+    with contextlib.ExitStack() as stack:
+        together = "in one process" if local else None
+        state = stack.enter_context(Progress(Console(stderr=True), agents, quiet=notebook, together=together))
+
+        def describe() -> str:
+            return "; ".join(f"{name}: {text}" for name, text in state.facts().items())
+
+        line = stack.enter_context(contextlib.closing(_NotebookLine(describe()))) if notebook else None
+
+        def update(agent: str, report: dict[str, Any]) -> None:
+            state.update(agent, report)
+            if line is not None:
+                line.update(describe)
+            watch(agent, report)
+
+        yield update
+
+
+@contextlib.contextmanager
+def count_runs(total: int, *, progress: bool | None) -> Iterator[Callable[[str], None]]:
+    """Yield a function to call after each of ``total`` runs, with a remark to show."""
+    if progress is not False and _in_notebook():
+        counter = itertools.count(1)
+        with contextlib.closing(_NotebookLine(f"0 of {total} runs")) as line:
+
+            def advance(remark: str) -> None:
+                done = next(counter)
+                line.update(lambda: f"{done} of {total} runs  {remark}")
+
+            yield advance
+        return
+    from rich.console import Console
+
+    from vicinal.runner.show.count import ProgressCounter
+
+    with ProgressCounter(Console(stderr=True, emoji=False), "runs", total, quiet=not progress) as count:
+        yield count.advance

@@ -1,0 +1,84 @@
+"""Tests of the blocking interface in a real Jupyter kernel, and of opening stored runs."""
+
+from __future__ import annotations
+
+import signal
+import subprocess
+import sys
+import uuid
+
+import psutil
+import pytest
+
+import vicinal
+
+SETUP = """
+import vicinal
+pair = dict(utilities={i: {"theta": -0.5, "sigma": 5.0 + i} for i in (0, 1)}, capacities=[3.0], plot=False)
+"""
+
+
+@pytest.fixture
+def kernel(tmp_path, monkeypatch):
+    monkeypatch.setenv("JUPYTER_PLATFORM_DIRS", "1")
+    monkeypatch.setenv("IPYTHONDIR", str(tmp_path))
+    from jupyter_client import BlockingKernelClient, write_connection_file
+
+    file, _ = write_connection_file(
+        str(tmp_path / "kernel.json"), ip="127.0.0.1", key=uuid.uuid4().hex.encode()
+    )
+    client = BlockingKernelClient(connection_file=file)
+    client.load_connection_file()
+    with subprocess.Popen([sys.executable, "-m", "ipykernel", "-f", file], cwd=tmp_path) as process:
+        try:
+            client.start_channels(hb=False)
+            client.wait_for_ready(120)
+            yield process, client
+        finally:
+            client.stop_channels()
+            process.kill()
+
+
+@pytest.mark.processes
+def test_a_cell_runs_processes_shows_progress_and_can_be_interrupted(kernel, tmp_path):
+    process, client = kernel
+    shown = []
+
+    def collect(message):
+        shown.append(message["content"].get("data", {}).get("text/plain", ""))
+
+    def execute(code, hook=collect):
+        shown.clear()
+        return client.execute_interactive(code, output_hook=hook, timeout=120)["content"]
+
+    reply = execute(SETUP + "round(vicinal.run([(0, 1)], **pair).allocation['1'][0], 3)")
+    assert reply["status"] == "ok", reply
+    assert "2.0" in shown
+    assert any("round: " in text for text in shown)
+
+    def interrupt(message):
+        if not shown and message["msg_type"] == "update_display_data":
+            collect(message)
+            process.send_signal(signal.SIGINT)
+
+    slow = "vicinal.run([(0, 1)], overrides={'faults.delay': [2.0, 3.0]}, out='slow', **pair)"
+    reply = execute(slow, interrupt)
+    assert reply["ename"] == "KeyboardInterrupt", reply
+    assert psutil.Process(process.pid).children(recursive=True) == []
+    with pytest.raises(vicinal.UserError, match="interrupted"):
+        vicinal.open_run(tmp_path / "slow")
+
+
+async def test_errors_reach_a_caller_inside_an_event_loop():
+    with pytest.raises(vicinal.UserError, match="hosts = 99"):
+        vicinal.run("star-9", hosts=99)
+
+
+def test_a_moved_run_opens_with_the_same_result(tmp_path, capsys):
+    result = vicinal.run("star-9", virtual=True, plot=False, progress=True, out=tmp_path / "first")
+    assert "9 agents" in capsys.readouterr().err
+    moved = (tmp_path / "first").rename(tmp_path / "moved")
+    for path in (moved, str(tmp_path)):
+        opened = vicinal.open_run(path)
+        assert (opened.run_dir, opened.passed) == (str(moved), True)
+        assert opened.to_frame().equals(result.to_frame())
