@@ -125,6 +125,7 @@ nav:
           - Multicast: networks-multicast.md
           - Linear constraints, public goods: networks-linear.md
       - Two-sided markets: two-sided-markets.md
+      - Convex agents: convex.md
       - Trading post, maxmin: trading.md
       - Fair sharing: fair-sharing.md
       - Consensus: consensus.md

@@ -3,7 +3,7 @@
 >>> import vicinal
 >>> result = vicinal.run("topologies/binary-tree-31.toml")  # doctest: +SKIP
 
-The exported names come from ``vicinal.runner``. They are imported on first use, because agents need none.
+The exported names are imported on first use, because agents need none.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal._compat.finder import install as _install_former_names
 
 if TYPE_CHECKING:
+    from vicinal.mechanisms.convex._models import program as program
     from vicinal.runner import Result as Result
     from vicinal.runner import RunFailed as RunFailed
     from vicinal.runner import RunResult as RunResult
@@ -31,12 +32,16 @@ if not os.path.isdir(f"{__path__[0]}/node"):
 _install_former_names()
 
 __version__ = "0.2.0"
-__all__ = ["Result", "RunFailed", "RunResult", "UserError", "open_run", "plot", "run", "run_async"]
+__all__ = ["Result", "RunFailed", "RunResult", "UserError", "open_run", "plot", "program", "run", "run_async"]
 
 
 def __getattr__(name: str) -> Any:
     if name not in __all__:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    if name == "program":
+        from vicinal.mechanisms.convex._models import program
+
+        return program
     from vicinal import runner
 
     return getattr(runner, name)

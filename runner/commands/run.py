@@ -218,6 +218,8 @@ def print_judged(result: Any, arguments: argparse.Namespace, called: Path | None
 
             print_result(result, Console(emoji=False), agents=arguments.agents, called=called)
         standard_streams.flush()
+    if result.verdict.startswith("infeasible: "):
+        return say(f"the problem is {result.verdict}", EXIT_FAILED)
     if not result.passed:
         return say(f"the run failed its checks: {result.verdict}", EXIT_FAILED)
     return EXIT_OK

@@ -195,6 +195,8 @@ class Result(RunStatistics):
         """The string "kept" if the run passed, and otherwise a description of the failures."""
         if self.passed:
             return "kept"
+        if isinstance(reason := self.numbers.get("infeasible"), str):
+            return f"infeasible: {reason}{self.trouble}"
         broken = [
             f"{law.name} {law.text}, {law.flaw or f'tolerance {law.tolerance:.3g}'}" for law in self._broken
         ]

@@ -78,6 +78,7 @@ EVERY = {
     "unicast": (RING, {"utilities": LOGS, "capacities": [4.0]}),
     "linear": (ALL, {"utilities": LOGS, "capacities": [4.0]}),
     "multicast": (ALL, {"utilities": LOGS, "capacities": {"corn": 4.0}}),
+    "clearing": (RING, {"utilities": {k: {"device": "load", "power": k} for k in RING}, "capacities": [9.0]}),
     "maxmin": (ALL, {"capacities": {"a": 4.0, "b": 3.0}}),
     "trading-post": (
         ALL,

@@ -24,6 +24,7 @@ SCENARIOS = {
     "public-goods": ("public-tree-31", FIVE),
     "summary": ("summary-tree-31", FIVE),
     "consensus": ("consensus-ratio-er-31", FIVE),
+    "clearing": ("convex-street-3", ()),
     "unicast": ("network-corn-5", ()),
     "multicast": ("network-multicast-9", ()),
     "linear": ("network-microgrid-7", ()),

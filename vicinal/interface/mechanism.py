@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     import networkx as nx
     from _typeshed import DataclassInstance
 
+    from vicinal.interface._chart import PeriodChart
     from vicinal.interface.checks import Check
     from vicinal.interface.deviations import DeviationModel
     from vicinal.interface.game import (
@@ -188,6 +189,10 @@ class Mechanism:
         progress.
         """
         return None
+
+    def _charts(self, game: Game, found: Result) -> list[PeriodChart]:
+        """Return charts of the outcome over periods of time. They replace the default figure's panels."""
+        return []
 
     def verify(self, evidence: RecordedRun) -> Iterable[Check]:
         """Return the checks of ``vicinal check``, recomputed from a run's files without trusting its verdict.

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from vicinal.mechanisms.testing.round_numbers import _decisions, _goods, _links, _markets
+from vicinal.mechanisms.testing.round_numbers import _decisions, _goods, _links, _markets, _schedules
 from vicinal.mechanisms.testing.round_numbers._common import SHAPES, Sampler
 
 if TYPE_CHECKING:
@@ -20,6 +20,7 @@ _BUILDERS = {
     "public-goods": _goods.build_public,
     **dict.fromkeys(("fair", "fair-bayesian", "clarke", "peak-price"), _goods.build_types),
     **dict.fromkeys(("unicast", "multicast", "linear"), _links.build_network),
+    "clearing": _schedules.build_dispatch,
     **dict.fromkeys(("trading-post", "maxmin"), _links.build_bandwidth),
     **dict.fromkeys(("proportional", "proportional-gossip", "proportional-network"), _markets.build_market),
     "apex-voting": _decisions.build_vote,

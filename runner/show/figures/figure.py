@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -11,6 +12,7 @@ import numpy as np
 from vicinal.interface.nearest import did_you_mean
 from vicinal.runner.errors import UserError
 from vicinal.runner.show.figures import convergence, graph, lines
+from vicinal.runner.show.figures._periods import draw_chart, list_charts
 from vicinal.runner.show.figures.canvas import (
     GREY,
     FigureStyle,
@@ -68,6 +70,8 @@ def overview(run: Run) -> tuple[str, ...]:
 
     A run that recorded no progress towards a target gets its recorded quantities and its final values.
     """
+    if charts := list_charts(run):
+        return tuple(dict.fromkeys(chart.key for chart in charts))
     if not _shows_convergence(run):
         keys = _recorded_keys(run)
         return (*keys, "graph") if not keys or graph.final_values(run, graph.USUAL)[1] else keys
@@ -234,6 +238,7 @@ def known(name: str, runs: Sequence[Run] = ()) -> None:
         UserError: if it is not, suggesting the closest name.
     """
     every = dict.fromkeys([*ALWAYS, *(quantity.key for run in runs for quantity in run.quantities)])
+    every |= dict.fromkeys(chart.key for run in runs for chart in list_charts(run))
     if name not in every:
         raise UserError(f"--what {name}: expected one of {', '.join(every)}{did_you_mean(name, every)}")
 
@@ -275,6 +280,18 @@ def _panels(runs: Sequence[Run], name: str, agents: Sequence[str], nodes: str, w
             Panel(
                 title, side * high, False, lambda axes, inches: graph.draw_graphs(axes, placed, side), False
             )
+        ]
+    if charts := [(run, chart) for run in runs for chart in list_charts(run) if chart.key == name]:
+        if agents:
+            raise UserError(f"--what {name} shows all agents; omit --agents")
+        return [
+            Panel(
+                chart.title if one else f"{run.label}: {chart.title}",
+                _FLAT,
+                False,
+                partial(draw_chart, chart),
+            )
+            for run, chart in charts
         ]
     found = [_series(run, name, agents) for run in runs]
     if len({len(series) for series in found}) > 1:

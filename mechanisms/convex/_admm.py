@@ -1,0 +1,177 @@
+"""The rule "admm": sharing ADMM as a fixed-point iteration, with Anderson acceleration.
+
+Each agent keeps a ``state`` per own limit and period, and all agents know its weighted sum ``total``. Agents
+branch only on numbers that came down the tree, so they stay in step on different processors.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.mechanisms.convex._program import Array, Program, largest
+from vicinal.mechanisms.convex._search import OVERSIZED, Solution, Task, Units, agree_on_units, solve_linear
+from vicinal.mechanisms.convex._solver import prepare, respond
+from vicinal.node.consensus._waves import Reply, Wave
+
+if TYPE_CHECKING:
+    from collections.abc import Generator
+
+_MAX_STEPS = 3000
+_MEMORY = 10
+# Steps between two tests of optimality, tests of infeasibility, and changes of the penalty.
+_PROOF_WAIT, _PROBE_WAIT, _PENALTY_WAIT = 5, 25, 20
+
+
+def admm(task: Task) -> Generator[Wave | Solution, Any, None]:
+    """Run one agent's side of the method."""
+    program, limits, weights = task.program, task.limits, task.coefficients[:, None]
+    units, (squares, (scales, agents)) = yield from agree_on_units(
+        task, weights * weights, np.array([program.use_scale, 1.0])
+    )
+    if task.soft:  # the overload takes the place of money
+        units = replace(
+            units, money=largest(units.size) / agents, least_turnover=float(units.size.min()) / agents
+        )
+    method, next_proof = _Splitting(task, units, squares, scales / agents or 1.0), 0
+    for step in range(1, _MAX_STEPS + 1):
+        state = yield from method.evaluate(step)
+        excess = limits.excess(state.load)
+        feasible = task.soft or largest(np.abs(excess) / units.size) <= task.tolerance
+        slack = float(
+            np.abs(limits.worth(state.price) - state.price * state.load + task.soft * np.abs(excess)).sum()
+        )
+        allowed = task.tolerance * state.turnover
+        if feasible and slack <= allowed and step >= next_proof:
+            own, total = yield from _sum_regrets(program, state.z, task.coefficients @ state.price)
+            next_proof = step + _PROOF_WAIT
+            if total is not None and abs(total) + slack <= allowed:
+                state = replace(state, status="optimal", gap=abs(total) + slack, verified=own <= allowed)
+        yield state
+        if step % _PROBE_WAIT == 0:
+            if task.may_rescale and state.used < OVERSIZED * largest(units.size):
+                return
+            if task.suspicious and not feasible:
+                # If all agents together cannot remove the excess along its own direction, none of their
+                # schedules fits.
+                direction = excess / largest(np.abs(excess))
+                _, relief = yield from _sum_regrets(
+                    program.scale_cost(0.0), state.z, task.coefficients @ direction
+                )
+                if relief is not None and (direction * excess).sum() - relief > task.tolerance * largest(
+                    units.size
+                ):
+                    return
+        method.advance(step, state.load)
+
+
+def _sum_regrets(
+    program: Program, z: Array, price: Array
+) -> Generator[Wave, Reply, tuple[float, float | None]]:
+    """Return what this agent and all agents could save at these prices; None if a solve failed."""
+    best = respond(program, price)
+    own = (
+        program.cost(z) - program.cost(best.z) + float(price @ program.U @ (z - best.z))
+        if best.solved
+        else 0.0
+    )
+    (total,), (failed,) = yield Wave([np.array([own])], [float(not best.solved)])
+    return own, None if failed else float(total[0])
+
+
+def _weigh_history(sums: list[Array]) -> list[Array]:
+    """Replace the Gram matrix by Anderson's regularised weights. Only the root does this."""
+    load, totals, overlap, gram, (spread,) = sums
+    ridge = 1e-8 * (spread + gram.trace()) + 1e-300
+    return [load, totals, solve_linear(gram + ridge * np.eye(len(gram)), overlap)]
+
+
+class _Splitting:
+    """One agent's state. ``squares`` is the sum of the squared coefficients of each limit."""
+
+    def __init__(self, task: Task, units: Units, squares: Array, mean_use: float) -> None:
+        self.task, self.units, self.squares = task, units, squares
+        self.weights = task.coefficients[:, None]
+        self.member = self.weights != 0
+        self.state: Array = np.zeros(task.limits.lower.shape)
+        self.total: Array = np.zeros(task.limits.lower.shape)
+        self.fallback: tuple[Array, Array, float] | None = None  # the plain step that acceleration replaced
+        self.next_tuning = float(_PENALTY_WAIT)
+        self.first_penalty = units.money / (mean_use * mean_use)
+        self._set_penalty(self.first_penalty)
+
+    def _set_penalty(self, penalty: float) -> None:
+        program, self.penalty = self.task.program, penalty
+        square = program.P + penalty * self.member.sum() * program.U.T @ program.U
+        self.minimise = prepare(program, square / self.units.money)
+        self.history: list[Array] = []  # per step: the next state, the residual and the next total
+
+    def _scaled_price(self) -> Array:
+        """Return the prices divided by the penalty. A unit of overload costs at most 1."""
+        most = 1 / self.penalty if self.task.soft else np.inf
+        return np.asarray(np.clip(self.task.limits.excess(self.total) / self.squares, -most, most))
+
+    def evaluate(self, step: int) -> Generator[Wave, Reply, Solution]:
+        """Solve the agent's proximal problem, and sum the loads and the residuals."""
+        program, weights, dual = self.task.program, self.weights, self._scaled_price()
+        pull = (self.member * program.u - self.state + 2 * weights * dual).sum(0)
+        minimum = self.minimise((program.q + self.penalty * pull @ program.U) / self.units.money)
+        use, price = program.use(minimum.z), self.penalty * dual
+        residual = self.member * use - self.state + weights * dual
+        self.history = [*self.history[-_MEMORY:], np.array([self.state + residual, residual, self.total])]
+        changes = np.diff(self.history, axis=0).reshape(-1, 3, residual.size)
+        states, residuals = changes[:, 0], changes[:, 1]
+        spent = abs(program.cost(minimum.z)) + np.abs(self.task.coefficients @ price) @ np.abs(use)
+        sums = [
+            weights * use,
+            np.array(
+                [
+                    (residual * residual).sum(),
+                    self.member.sum() * use @ use,
+                    spent,
+                    largest(np.abs(weights * use)),
+                ]
+            ),
+            residuals @ residual.ravel(),
+            residuals @ residuals.T,
+            np.array([(states * states).sum()]),
+        ]
+        (load, totals, self.mix), _ = yield Wave(sums, (), _weigh_history, [part.shape for part in sums[:3]])
+        self.residual_norm, self.use_norm, turnover, used = totals.tolist()
+        self.task.observe(use, self.residual_norm**0.5 / largest(self.units.size))
+        turnover, used = max(turnover, self.units.least_turnover), max(used, self.units.resolution)
+        return Solution(minimum.z, price, load, self.units.size, steps=step, turnover=turnover, used=used)
+
+    def advance(self, step: int, load: Array) -> None:
+        """Take the next step, or undo an accelerated step that increased the residual."""
+        fallback, self.fallback = self.fallback, None
+        if fallback is not None and self.residual_norm > fallback[2]:
+            self.state, self.total, self.history = fallback[0], fallback[1], []
+            return
+        dual, before = self._scaled_price(), self.total
+        self.state, self.total = self.history[-1][0], load + self.squares * dual
+        self.history[-1][2] = self.total
+        if step >= self.next_tuning:
+            changed = self._tune_penalty(dual, self.total - before)
+            self.next_tuning = (1.2 * step if changed else step) + _PENALTY_WAIT
+        if len(self.history) > 2:
+            self.fallback = self.state, self.total, self.residual_norm
+            # Avoid BLAS here, because all agents must get the same total.
+            shift = (self.mix[:, None, None, None] * np.diff(self.history, axis=0)).sum(0)
+            self.state, self.total = self.state - shift[0], self.total - shift[2]
+
+    def _tune_penalty(self, old: Array, moved: Array) -> bool:
+        """Balance the relative primal and dual residuals. Return whether the penalty changed."""
+        new = self._scaled_price()
+        primal = (self.squares * (new - old) ** 2).sum()
+        scale = max((self.squares * new**2).sum(), 1e-30 * self.use_norm, 1e-200)
+        dual = (self.residual_norm - 2 * ((new - old) * moved).sum() + primal) / scale
+        factor = float(np.clip(np.sqrt(np.sqrt(primal / (self.use_norm or 1) / max(dual, 1e-60))), 0.2, 5))
+        if 0.5 < factor < 2 or not 1e-6 < self.penalty * factor / self.first_penalty < 1e6:
+            return False
+        self.state = self.state + self.weights * new * (1 / factor - 1)
+        self.total = self.total + self.squares * new * (1 / factor - 1)
+        self._set_penalty(self.penalty * factor)
+        return True

@@ -1,0 +1,186 @@
+"""Devices as quadratic programs. A builder's keyword parameters are the device's scenario keys."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from itertools import pairwise
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.mechanisms.convex._program import Array, Program, series
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping, Sequence
+
+Profile = float | list[float]
+Rows = list[list[float]]
+
+
+def build_program(private: Mapping[str, Any]) -> Program:
+    """Return the program of an agent's private input, with the tariff included in its cost."""
+    periods, hours, keys = private["periods"], private["hours"], dict(private["device"])
+    program = DEVICES[keys.pop("device")](periods, hours, **keys)
+    tariff = hours * series(private["tariff"], periods)
+    return replace(program, q=program.q + tariff @ program.U, r=float(program.r + tariff @ program.u))
+
+
+def _bounded(
+    low: Array,
+    high: Array,
+    use: Array,
+    *,
+    square: Array | float = 0.0,
+    linear: Array | float = 0.0,
+    equal: Sequence[tuple[Array, Array]] = (),
+    below: Sequence[tuple[Array, Array]] = (),
+) -> Program:
+    """Build a program with bounds. Equal bounds become an equation, because inequalities need an interior."""
+    n = len(low)
+    eye, free = np.eye(n), low != high
+    A, b = map(np.concatenate, zip((eye[~free], low[~free]), *equal, strict=True))
+    G, h = map(np.concatenate, zip((eye[free], high[free]), (-eye[free], -low[free]), *below, strict=True))
+    finite, P = np.isfinite(h), np.diag(2 * series(square, n))
+    return Program(P, series(linear, n), 0.0, A, b, G[finite], h[finite], use, np.zeros(len(use)))
+
+
+def _load(periods: int, hours: float, *, power: Profile) -> Program:
+    return replace(_bounded(np.zeros(0), np.zeros(0), np.zeros((periods, 0))), u=series(power, periods))
+
+
+def _vehicle(
+    periods: int,
+    hours: float,
+    *,
+    energy: float,
+    power: float,
+    arrive: int = 0,
+    depart: int | None = None,
+    efficiency: float = 1.0,
+    quadratic: float = 0.0,
+) -> Program:
+    use = np.eye(periods)[:, arrive:depart].copy()
+    n = use.shape[1]
+    charged = np.full((1, n), efficiency * hours), series(energy, 1)
+    return _bounded(np.zeros(n), series(power, n), use, square=quadratic * hours, equal=[charged])
+
+
+def _battery(
+    periods: int,
+    hours: float,
+    *,
+    capacity: float,
+    power: float,
+    start: float,
+    end: float | None = None,
+    efficiency: float = 1.0,
+    wear: float = 0.0,
+) -> Program:
+    """The variables are the charging power, the discharging power and the stored energy."""
+    eye = np.eye(periods)
+    low, high = np.zeros(3 * periods), np.repeat([power, power, float(capacity)], periods)
+    low[-1] = start if end is None else end
+    balance = np.hstack([-efficiency * hours * eye, hours / efficiency * eye, eye - np.eye(periods, k=-1)])
+    linear = np.repeat([wear * hours, wear * hours, 0.0], periods)
+    return _bounded(
+        low, high, np.hstack([eye, -eye, 0 * eye]), linear=linear, equal=[(balance, start * eye[0])]
+    )
+
+
+def _heat_pump(
+    periods: int,
+    hours: float,
+    *,
+    power: float,
+    cop: float,
+    resistance: float,
+    capacitance: float,
+    outside: Profile,
+    start: float,
+    low: Profile,
+    high: Profile,
+    discomfort: float = 0.0,
+) -> Program:
+    """The variables are the electric power and the room temperature."""
+    eye, retained = np.eye(periods), np.exp(-hours / (resistance * capacitance))
+    coldest, warmest = series(low, periods), series(high, periods)
+    dynamics = np.hstack([-(1 - retained) * resistance * cop * eye, eye - retained * np.eye(periods, k=-1)])
+    inflow = (1 - retained) * series(outside, periods) + retained * start * eye[0]
+    ideal, weight, zeros = (coldest + warmest) / 2, discomfort * hours, np.zeros(periods)
+    program = _bounded(
+        np.r_[zeros, coldest],
+        np.r_[series(power, periods), warmest],
+        np.hstack([eye, 0 * eye]),
+        square=np.repeat([0.0, weight], periods),
+        linear=np.r_[zeros, -2 * weight * ideal],
+        equal=[(dynamics, inflow)],
+    )
+    return replace(program, r=float(weight * ideal @ ideal))
+
+
+def _generator(
+    periods: int,
+    hours: float,
+    *,
+    high: Profile,
+    low: Profile = 0.0,
+    linear: Profile = 0.0,
+    quadratic: float = 0.0,
+    points: Rows | None = None,
+    ramp: float | None = None,
+) -> Program:
+    """The variables are the output and, with ``points``, the piecewise linear cost per hour."""
+    n = 2 * periods if points else periods
+    output, paid = np.eye(periods, n), np.eye(periods, n, periods)
+    below: list[tuple[Array, Array]] = []
+    if ramp is not None:
+        below += [(sign * np.diff(output, axis=0), series(ramp * hours, periods - 1)) for sign in (1, -1)]
+    for (x0, y0), (x1, y1) in pairwise(points or ()):
+        slope = (y1 - y0) / (x1 - x0)
+        below.append((slope * output - paid, series(slope * x0 - y0, periods)))
+    free = np.full(n - periods, np.inf)
+    return _bounded(
+        np.r_[series(low, periods), -free],
+        np.r_[series(high, periods), free],
+        -output,
+        below=below,
+        square=hours * quadratic * output.sum(0),
+        linear=hours * (series(linear, periods) @ output + paid.sum(0)),
+    )
+
+
+def _program(
+    periods: int,
+    hours: float,
+    *,
+    q: list[float],
+    U: Rows,
+    P: Rows | None = None,
+    r: float = 0.0,
+    A: Rows | None = None,
+    b: Sequence[float] = (),
+    G: Rows | None = None,
+    h: Sequence[float] = (),
+    u: Profile = 0.0,
+    second_order: Sequence[int] = (),
+    exponential: int = 0,
+) -> Program:
+    def matrix(rows: Rows | None) -> Array:
+        return np.array(rows or [], float).reshape(-1, len(q))
+
+    square = matrix(P) if P else np.zeros((len(q), len(q)))
+    cones = (*(("second-order", size) for size in second_order), *[("exponential", 3)] * exponential)
+    constraints = matrix(A), np.array(b, float), matrix(G), np.array(h, float)
+    return Program(
+        (square + square.T) / 2, np.array(q, float), r, *constraints, matrix(U), series(u, periods), cones
+    )
+
+
+DEVICES: Mapping[str, Callable[..., Program]] = {
+    "load": _load,
+    "vehicle": _vehicle,
+    "battery": _battery,
+    "heat-pump": _heat_pump,
+    "generator": _generator,
+    "program": _program,
+}

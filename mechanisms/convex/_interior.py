@@ -1,0 +1,146 @@
+"""The private and the shared variables of the interior-point method.
+
+Each inequality has a slack s and a multiplier m. A ``target`` is the desired change of the products s m.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+import numpy as np
+
+from vicinal.mechanisms.convex._program import Array, Program, largest
+
+RIDGE = 1e-11  # keeps the Newton systems regular when constraints are redundant
+
+
+class Direction(NamedTuple):
+    """A change of the slacks, of the multipliers and of the variables without a sign constraint."""
+
+    s: Array
+    m: Array
+    free: Array
+
+
+class Variables:
+    """Positive slacks and multipliers, and variables without a sign constraint."""
+
+    s: Array
+    m: Array
+    free: Array
+
+    def inverse_length(self, direction: Direction) -> float:
+        """Return the reciprocal of the longest step that keeps s and m positive."""
+        return largest(-direction.s / self.s, -direction.m / self.m)
+
+    def product_terms(self, direction: Direction) -> Array:
+        """Return the linear and quadratic coefficients of the sum of s m along a direction."""
+        return np.array(
+            [(self.s * direction.m + self.m * direction.s).sum(), (direction.s * direction.m).sum()]
+        )
+
+    def advance(self, direction: Direction, length: float) -> None:
+        """Take a step."""
+        self.s, self.m = self.s + length * direction.s, self.m + length * direction.m
+        self.free = self.free + length * direction.free
+
+
+class PrivateVariables(Variables):
+    """One agent's variables. ``free`` holds its schedule and then the multipliers of its equations."""
+
+    def __init__(self, program: Program) -> None:
+        self.program = program
+        self.free = np.zeros(len(program.q) + len(program.b))
+        self.s, self.m = np.ones(len(program.h)), np.ones(len(program.h))
+        # Only bounds are folded into the diagonal. Folding other rows would lose half of the digits.
+        self._bound = (program.G != 0).sum(1) <= 1
+        self._general = ~self._bound
+        self._bounds = program.G[self._bound]
+        rows = np.vstack([program.A, program.G[self._general]])
+        self.matrix = np.block([[program.P, rows.T], [rows, np.zeros((len(rows), len(rows)))]])
+
+    @property
+    def z(self) -> Array:
+        """The schedule."""
+        return self.free[: len(self.program.q)]
+
+    def linearise(self, price: Array) -> None:
+        """Compute the residuals and the Newton matrix at the agent's own price."""
+        p, z, ratio = self.program, self.z, self.m / self.s
+        y = self.free[len(z) :]
+        self._dual = p.P @ z + p.q + y @ p.A + self.m @ p.G + price @ p.U
+        self._equal, self._below = p.A @ z - p.b, p.G @ z + self.s - p.h
+        self.violation = largest(np.abs(self._equal), self._below - self.s)
+        self.residual_gap = np.abs(self._dual) @ (1 + np.abs(z)) + abs(y @ self._equal + self.m @ self._below)
+        folded = p.P.diagonal() + ratio[self._bound] @ self._bounds**2 + RIDGE
+        diagonal = [folded, np.full(len(y), -RIDGE), -1 / ratio[self._general] - RIDGE]
+        np.fill_diagonal(self.matrix, np.concatenate(diagonal))
+
+    def right_side(self, target: Array | float, *, residuals: bool = False) -> Array:
+        """Return the right-hand side that reaches the target and optionally removes the residuals."""
+        change = target + residuals * self.m * self._below
+        dual = residuals * self._dual + (change / self.s)[self._bound] @ self._bounds
+        return -np.concatenate([dual, residuals * self._equal, (change / self.m)[self._general]])
+
+    def direction(self, solution: Array, target: Array) -> Direction:
+        """Expand a solution of the Newton system."""
+        ds = -self._below - self.program.G @ solution[: len(self.program.q)]
+        dm = (target - self.m * ds) / self.s
+        if len(solution) > len(self.free):
+            dm[self._general] = solution[len(self.free) :]
+            ds = np.where(self._general & (self.m > self.s), (target - self.s * dm) / self.m, ds)
+        return Direction(ds, dm, solution[: len(self.free)])
+
+
+class SharedVariables(Variables):
+    """The variables of the limits. ``free`` holds the price of each row, that is, of a limit in a period.
+
+    Every agent keeps a copy. The copies stay identical because no operation here uses BLAS. With a
+    ``penalty`` per unit, bounds may be exceeded, and the second half of s is the excess.
+    """
+
+    def __init__(self, lower: Array, upper: Array, penalty: Array | None) -> None:
+        self._soft = penalty is not None
+        self._exact = (lower == upper) & (not self._soft)
+        above, below = (np.flatnonzero(np.isfinite(bound) & ~self._exact) for bound in (upper, lower))
+        self._row, self._sign = np.r_[above, below], np.repeat([1.0, -1.0], [len(above), len(below)])
+        self._bound, self._level = np.r_[upper[above], -lower[below]], np.where(self._exact, upper, 0.0)
+        self._sides = len(self._row)
+        self.s = np.maximum(1.0, np.abs(self._bound))
+        self.m = 1 / self.s
+        if penalty is not None:
+            first = np.minimum(self.m, penalty[self._row] / 2)
+            self.m = np.r_[first, penalty[self._row] - first]
+            self.s = 1 / self.m
+        self.free = self._sum_by_row(self._sign * self.m[: self._sides])
+
+    def _sum_by_row(self, values: Array) -> Array:
+        return np.bincount(self._row, values, len(self._exact)).astype(float, copy=False)
+
+    def _fold(self, values: Array, sign: float = -1.0) -> Array:
+        """Combine each slack's entry with that of its excess."""
+        return values[: self._sides] + sign * values[self._sides :] if self._soft else values
+
+    def linearise(self, load: Array) -> None:
+        """Compute the residuals, and the slope of each row's load with respect to its price."""
+        self._below = self._sign * load[self._row] + self._fold(self.s) - self._bound
+        self._equal, self._ratio = (load - self._level) * self._exact, 1 / self._fold(self.s / self.m, 1.0)
+        self.slope = ~self._exact / (self._sum_by_row(self._ratio) + self._exact)
+        self.residual_gap = abs((self.m[: self._sides] * self._below).sum() + (self.free * self._equal).sum())
+
+    def violation(self, size: Array) -> float:
+        """Return the largest violation of a row, relative to its size."""
+        return largest(np.abs(self._equal) / size, (self._below - self.s[: self._sides]) / size[self._row])
+
+    def right_side(self, target: Array | float, *, residuals: bool = False) -> Array:
+        """Return the rows' part of the right-hand side of the price system."""
+        pull = self._ratio * (residuals * self._below + self._fold(target / self.m))
+        return np.asarray(self.slope * self._sum_by_row(self._sign * pull) + residuals * self._equal)
+
+    def direction(self, move: Array, target: Array) -> Direction:
+        """Expand a change of the prices."""
+        change = self.slope * move - self.right_side(target, residuals=True)
+        dm = self._ratio * (self._sign * change[self._row] + self._below + self._fold(target / self.m))
+        if self._soft:
+            dm = np.concatenate([dm, -dm])
+        return Direction((target - self.s * dm) / self.m, dm, move)

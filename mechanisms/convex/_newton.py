@@ -1,0 +1,182 @@
+"""The rule "newton": Mehrotra's interior-point method, in which each agent eliminates its own variables.
+
+A step takes three waves. The agents bid linear demand curves and the root clears their sum; they correct
+that prediction; and they agree on a step length.
+"""
+
+from __future__ import annotations
+
+from functools import lru_cache
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.mechanisms.convex._interior import RIDGE, PrivateVariables, SharedVariables
+from vicinal.mechanisms.convex._program import Array, largest
+from vicinal.mechanisms.convex._search import FEASIBLE, Solution, Task, Units, agree_on_units, solve_linear
+from vicinal.node.consensus._waves import Reply, Wave
+
+if TYPE_CHECKING:
+    from collections.abc import Generator
+
+_MAX_STEPS = 80
+_FINE_GAP = 1e-9  # the relative gap that steps aim for, and the tolerance of the least overload
+_SUSPICIOUS, _DIVERGED = 1e5, 1e15  # scaled prices that suggest infeasibility, and that end any search
+
+
+def newton(task: Task) -> Generator[Wave | Solution, Any, None]:
+    """Run one agent's side of the method."""
+    member = (task.coefficients != 0) * 1.0
+    units, (overlap, count) = yield from agree_on_units(
+        task, np.outer(member, member), np.array([float(len(task.program.h))])
+    )
+    method = _InteriorPoint(task, units, overlap, count[0])
+    for step in range(_MAX_STEPS + 1):
+        yield (yield from method.predict(step))
+        if step == _MAX_STEPS or method.magnitude > (_SUSPICIOUS if task.suspicious else _DIVERGED):
+            return
+        yield from method.correct()
+
+
+@lru_cache(maxsize=4)
+def _upper_triangle(size: int) -> Array:
+    return np.triu(np.ones((size, size), bool))
+
+
+class _InteriorPoint:
+    """One agent's state. ``overlap`` counts the common members of each pair of limits."""
+
+    def __init__(self, task: Task, units: Units, overlap: Array, inequalities: float) -> None:
+        self.task, self.units = task, units
+        program, limits = task.program, task.limits
+        periods, members = len(program.u), np.maximum(overlap.diagonal(), 1)
+        self.unit = units.size / members[:, None]  # a limit is measured in units of its mean member
+        self.row_size = np.repeat(members, periods)
+        self.money = float(self.unit.min()) if task.soft else units.money
+        self.tolerance = _FINE_GAP if task.soft else task.tolerance
+        self.weights = task.coefficients / self.unit[:, 0]
+        self.own = PrivateVariables(program.scale_cost(1 / self.money))
+        penalty = np.repeat(self.unit / self.money, periods) if task.soft else None
+        self.rows = SharedVariables(
+            (limits.lower / self.unit).ravel(), (limits.upper / self.unit).ravel(), penalty
+        )
+        self.inequalities = max(inequalities + len(self.rows.s), 1)
+        self.pairs = np.nonzero(np.triu(overlap))
+        self.active = np.flatnonzero(program.U.any(1))  # the periods in which the use can change
+        self.border = np.zeros((len(self.own.matrix), len(self.active)))
+        self.border[: len(program.q)] = program.U[self.active].T
+
+    @property
+    def magnitude(self) -> float:
+        """The size of the multipliers, which grows without bound if the problem is infeasible."""
+        return largest(np.abs(self.rows.free), self.products / self.inequalities)
+
+    def _own_price(self, price: Array) -> Array:
+        return np.asarray(self.weights @ price.reshape(len(self.weights), -1))
+
+    def _load_change(self, solution: Array) -> Array:
+        program = self.task.program
+        return np.outer(self.weights, program.U @ solution[: len(program.q)]).ravel()
+
+    def _reaction(self, move: Array) -> Array:
+        """Return the change of the private Newton solution that a change of the prices causes."""
+        return np.asarray(-(self.response @ self._own_price(move)[self.active]))
+
+    def predict(self, step: int) -> Generator[Wave, Reply, Solution]:
+        """Bid a linear demand curve, receive the price change that clears all bids, and test convergence."""
+        own, rows, task = self.own, self.rows, self.task
+        price, use = self._own_price(rows.free), own.program.use(own.z)
+        own.linearise(price)
+        right = own.right_side(-own.s * own.m, residuals=True)
+        solved = solve_linear(own.matrix, np.column_stack([right, self.border]))
+        self.prediction, self.response = solved[:, 0], solved[:, 1:]
+        slopes = np.zeros((len(use), len(use)))
+        slopes[:, self.active] = own.program.U @ self.response[: len(own.z)]
+        factors = self.weights[self.pairs[0]] * self.weights[self.pairs[1]] / 2
+        spent = abs(own.program.cost(own.z)) + np.abs(price) @ np.abs(use)
+        peak = largest(np.abs(task.coefficients)) * largest(np.abs(use))
+        bid = [
+            np.outer(self.weights, use).ravel(),
+            np.array([own.s @ own.m, own.residual_gap, spent, peak]),
+            self._load_change(self.prediction),
+            np.outer(factors, (slopes + slopes.T)[_upper_triangle(len(use))]),
+        ]
+        (load, totals, self.move), (violation,) = yield Wave(
+            bid, [own.violation], self._clear_bids, [part.shape for part in bid[:3]]
+        )
+        rows.linearise(load)
+        products, residual_gap, turnover, used = totals.tolist()
+        self.products: float = products + float((rows.s * rows.m).sum())
+        self.turnover = max(turnover, 1.0 if task.soft else self.units.least_turnover / self.money)
+        violation = max(violation, rows.violation(self.row_size))
+        self.feasible = violation <= FEASIBLE
+        gap, allowed = self.products + residual_gap + rows.residual_gap, self.tolerance * self.turnover
+        task.observe(use, max(gap / self.turnover, violation))
+        return Solution(
+            z=own.z,
+            price=rows.free.reshape(-1, len(use)) * self.money / self.unit,
+            load=load.reshape(-1, len(use)) * self.unit,
+            size=self.units.size,
+            status="optimal" if self.feasible and gap <= allowed else "stalled",
+            steps=step,
+            gap=gap * self.money,
+            turnover=self.turnover * self.money,
+            used=max(used, self.units.resolution),
+            verified=bool(own.violation <= FEASIBLE and own.s @ own.m + own.residual_gap <= allowed),
+        )
+
+    def _clear_bids(self, sums: list[Array]) -> list[Array]:
+        """Assemble and solve the price system. Only the root does this."""
+        load, totals, change, slopes = sums
+        rows, (limits, periods) = self.rows, self.task.limits.lower.shape
+        rows.linearise(load)
+        blocks, block = np.zeros((limits, periods, limits, periods)), np.zeros((periods, periods))
+        triangle = _upper_triangle(periods)
+        for first, second, values in zip(*self.pairs, slopes, strict=True):
+            block[triangle] = block.T[triangle] = values
+            blocks[first, :, second] = blocks[second, :, first] = block
+        matrix = blocks.reshape(len(load), len(load))
+        self.system = matrix + np.diag(rows.slope + RIDGE + 1e-15 * matrix.diagonal())
+        return [
+            load,
+            totals,
+            solve_linear(self.system, change + rows.right_side(-rows.s * rows.m, residuals=True)),
+        ]
+
+    def correct(self) -> Generator[Wave, Reply, None]:
+        """Add a second-order term and a centring term to the prediction, and take the step."""
+        own, rows = self.own, self.rows
+        private = own.direction(self.prediction + self._reaction(self.move), -own.s * own.m)
+        shared = rows.direction(self.move, -rows.s * rows.m)
+        right = np.column_stack([own.right_side(-private.s * private.m), own.right_side(1.0)])
+        corrections = solve_linear(own.matrix, right)
+
+        def clear_corrections(sums: list[Array]) -> list[Array]:
+            sides = np.column_stack([rows.right_side(-shared.s * shared.m), rows.right_side(1.0)])
+            return [sums[0], solve_linear(self.system, sums[1] + sides)]
+
+        changes = np.column_stack([self._load_change(column) for column in corrections.T])
+        (terms, moves), (inverse,) = yield Wave(
+            [own.product_terms(private), changes], [own.inverse_length(private)], clear_corrections
+        )
+        length = 1 / max(1.0, inverse, rows.inverse_length(shared))
+        linear, square = terms + rows.product_terms(shared)
+        ratio = min(1.0, 1 + length * (linear + length * square) / self.products) if self.products else 0.0
+        # Before feasibility, a floor would stall problems that have no interior.
+        floor = 0.1 * min(self.tolerance, _FINE_GAP) * self.turnover * self.feasible
+        centre = max(ratio * ratio * ratio * self.products, floor) / self.inequalities
+
+        candidates = []
+        for weight in (1.0, length):  # the full and the damped second-order term
+            move = self.move + weight * moves[:, 0] + centre * moves[:, 1]
+            solution = self.prediction + corrections @ [weight, centre] + self._reaction(move)
+            mine = own.direction(solution, centre - own.s * own.m - weight * private.s * private.m)
+            common = rows.direction(move, centre - rows.s * rows.m - weight * shared.s * shared.m)
+            candidates.append((mine, common))
+        _, inverses = yield Wave(
+            maxima=[max(own.inverse_length(a), rows.inverse_length(b)) for a, b in candidates]
+        )
+        lengths = [0.99 / max(0.99, inverse) for inverse in inverses]
+        best = int(lengths[1] > lengths[0])
+        own.advance(candidates[best][0], lengths[best])
+        rows.advance(candidates[best][1], lengths[best])

@@ -1,0 +1,139 @@
+"""The central reference solution and the agents' best responses, computed with Clarabel."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+import clarabel
+import numpy as np
+from scipy import sparse
+
+from vicinal.mechanisms.convex._program import Array, Program, largest
+from vicinal.mechanisms.convex._search import OVERSIZED, Limits, Task, cap_units, derive_units, measure_units
+from vicinal.mechanisms.convex._solver import list_cones, prepare, prepare_conic, respond
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.interface.game import Game, Results
+
+
+class Planner:
+    """All agents' programs, normalised. Reported ``results`` affect only the choice of units."""
+
+    def __init__(self, game: Game, results: Results | None = None) -> None:
+        self.limits = Limits.from_rules(game.rules)
+        self.hours: float = next(iter(game.private.values()))["hours"]
+        given = {i: Task.from_input(game.rules, game.private[i]) for i in sorted(game.private)}
+        self.members = np.maximum(np.sum([task.coefficients != 0 for task in given.values()], axis=0), 1)
+        self._normalise(given, {})
+        if results is None:
+            return
+        peaks = (largest(np.abs(np.outer(given[i].coefficients, results[i]["allocation"]))) for i in given)
+        used = max(sum(peaks), self.units.resolution)
+        if used < OVERSIZED * largest(self.units.size):
+            caps = {
+                i: cap_units(self.tasks[i], self.unit[i], np.array(results[i]["variables"]), used)
+                for i in given
+            }
+            self._normalise(given, caps)
+
+    def _normalise(self, given: Mapping[str, Task], caps: Mapping[str, Array]) -> None:
+        self.tasks: dict[str, Task] = {}
+        self.unit: dict[str, Array] = {}
+        for agent, task in given.items():
+            program, self.unit[agent] = task.program.normalise(caps.get(agent, np.inf))
+            self.tasks[agent] = replace(task, program=program)
+        sums, maxima = zip(*map(measure_units, self.tasks.values()), strict=True)
+        totals = [np.sum(terms, axis=0) for terms in zip(*sums, strict=True)]
+        self.units = derive_units(totals, np.max(maxima, axis=0).tolist(), self.limits)
+
+    def read_prices(self, result: Mapping[str, Any]) -> Array:
+        """Return an agent's reported prices by limit and period."""
+        return self.limits.clip_prices(np.reshape(result["price"], self.limits.lower.shape))
+
+    def sum_loads(self, schedules: Mapping[str, Array]) -> Array:
+        """Return the loads that normalised schedules cause."""
+        return np.asarray(
+            sum(np.outer(task.coefficients, task.program.use(schedules[i])) for i, task in self.tasks.items())
+        )
+
+    def share(self, agent: str, amounts: Array) -> float:
+        """Return an agent's part if the amounts of each limit are divided equally among its members."""
+        return float((self.tasks[agent].coefficients != 0) / self.members @ amounts.sum(1))
+
+    def least_outlay(self, agent: str, price: Array, *, claimed: float = 1.0, true: float = 1.0) -> float:
+        """Return the cost plus tax of an agent's best response to prices, or NaN if the solver fails.
+
+        The agent optimises its cost times ``claimed``, and bears its cost times ``true``.
+        """
+        program, own = self.tasks[agent].program, self.tasks[agent].coefficients @ price
+        best = respond(program.scale_cost(claimed), own)
+        if not best.solved:
+            return math.nan
+        return (
+            true * program.cost(best.z)
+            + float(own @ program.use(best.z))
+            - self.share(agent, self.limits.worth(price))
+        )
+
+    def solve(self) -> dict[str, Array] | None:
+        """Return the normalised schedules with the least total cost, or None if the solver finds none."""
+        programs = [task.program for task in self.tasks.values()]
+        unit = self.units.size / self.members[:, None]
+        fixed = self.sum_loads({i: 0 * units for i, units in self.unit.items()})
+        lower, upper = (((bound - fixed) / unit).ravel() for bound in (self.limits.lower, self.limits.upper))
+        blocks = [
+            sparse.coo_matrix(np.kron(t.coefficients[:, None] / unit, t.program.U))
+            for t in self.tasks.values()
+        ]
+        loads, exact = sparse.hstack(blocks, format="csr"), lower == upper
+        above, below = np.isfinite(upper) & ~exact, np.isfinite(lower) & ~exact
+        bounds = np.concatenate([upper[exact], upper[above], -lower[below]])
+        shrink = 1 / np.maximum(np.abs(bounds), 1.0)
+        shared = sparse.diags(shrink) @ sparse.vstack([loads[exact], loads[above], -loads[below]])
+        private = sparse.block_diag([sparse.coo_matrix(np.vstack([p.A, p.G])) for p in programs])
+        cones = [
+            clarabel.ZeroConeT(int(exact.sum())),
+            clarabel.NonnegativeConeT(int(above.sum() + below.sum())),
+        ]
+        minimum = prepare_conic(
+            sparse.block_diag([sparse.coo_matrix(np.triu(p.P)) for p in programs]) / self.units.money,
+            sparse.vstack([shared, private]),
+            np.concatenate([shrink * bounds, *(side for p in programs for side in (p.b, p.h))]),
+            cones + [cone for p in programs for cone in list_cones(p)],
+        )(np.concatenate([p.q for p in programs]) / self.units.money)
+        parts = np.split(minimum.z, np.cumsum([len(p.q) for p in programs])[:-1])
+        return dict(zip(self.tasks, parts, strict=True)) if minimum.solved else None
+
+
+def measure_violation(program: Program, z: Array) -> float:
+    """Return the largest violation of a normalised program's constraints."""
+    slack, start = program.h - program.G @ z, program.linear_rows
+    worst = largest(np.abs(program.A @ z - program.b), -slack[:start])
+    for kind, size in program.cones:
+        point, start = slack[start : start + size], start + size
+        if kind == "second-order":
+            worst = max(worst, float(np.linalg.norm(point[1:]) - point[0]))
+        else:  # y exp(x / y) <= w, which either a smaller x or a larger w can restore
+            x, y, w = point[0], max(point[1], 1e-100), max(point[2], 1e-100)
+            missing = min(x - y * math.log(w / y), y * math.exp(min(x / y, 300.0)) - w)
+            worst = max(worst, largest(-point[1:], missing))
+    return worst
+
+
+def price_use(program: Program, use: Array) -> float:
+    """Return the least cost at which a program attains this use, or infinity if it cannot."""
+    program, _ = program.normalise()
+    scale, money = program.use_scale or 1.0, program.cost_scale or 1.0
+    rows, level = program.U / scale, (use - program.u) / scale
+    for margin in (1e-9, 1e-6):  # a computed use is feasible only up to rounding
+        fixed = replace(
+            program, G=np.vstack([rows, -rows, program.G]), h=np.r_[level + margin, margin - level, program.h]
+        )
+        minimum = prepare(fixed, program.P / money)(program.q / money)
+        if minimum.solved:
+            return program.cost(minimum.z)
+    return math.inf

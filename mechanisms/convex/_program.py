@@ -1,0 +1,106 @@
+"""An agent's convex program in matrix form, and its scaling."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from typing import Any
+
+import numpy as np
+from numpy.typing import NDArray
+
+Array = NDArray[Any]
+
+
+def largest(*values: Array | float) -> float:
+    """Return the largest entry of all arguments, and at least 0."""
+    return max(float(np.maximum.reduce(value, axis=None, initial=0.0)) for value in values)
+
+
+def series(value: Any, length: int) -> Array:
+    """Return a number or a list as a vector of this length."""
+    return np.full(length, value, dtype=np.float64)
+
+
+@dataclass(frozen=True)
+class Program:
+    """Minimise z'Pz/2 + q.z + r subject to A z = b and G z <= h. The use per period is U z + u.
+
+    The last rows of h - G z lie in ``cones`` instead: ("second-order", size) or ("exponential", 3).
+    """
+
+    P: Array
+    q: Array
+    r: float
+    A: Array
+    b: Array
+    G: Array
+    h: Array
+    U: Array
+    u: Array
+    cones: tuple[tuple[str, int], ...] = ()
+
+    def cost(self, z: Array) -> float:
+        """Return the cost of the schedule z."""
+        return float(z @ self.P @ z / 2 + self.q @ z + self.r)
+
+    def use(self, z: Array) -> Array:
+        """Return the use of the schedule z in each period."""
+        return np.asarray(self.U @ z + self.u)
+
+    def scale_cost(self, factor: float) -> Program:
+        """Return the program with its cost multiplied by ``factor``."""
+        return replace(self, P=factor * self.P, q=factor * self.q, r=factor * self.r)
+
+    @property
+    def linear_rows(self) -> int:
+        """The number of rows of G that are plain inequalities."""
+        return len(self.h) - sum(size for _, size in self.cones)
+
+    @property
+    def use_scale(self) -> float:
+        """The magnitude of the use, if the program is normalised."""
+        return largest(np.abs(self.U).sum(1) + np.abs(self.u))
+
+    @property
+    def cost_scale(self) -> float:
+        """The magnitude of the cost, if the program is normalised."""
+        return float(np.abs(self.q).sum() + np.abs(self.P).sum())
+
+    @property
+    def resolution(self) -> float:
+        """The smallest nonzero constant of a normalised program, in units of use."""
+        constants = np.abs(np.concatenate([self.b, self.h]))
+        return self.use_scale * float(constants[constants > 0].min(initial=1.0))
+
+    def normalise(self, cap: Array | float = np.inf) -> tuple[Program, Array]:
+        """Return the program with rows and variables of order 1, and the unit of each variable.
+
+        The units are a least-squares fit to the logarithms of the constraints, and are at most ``cap``.
+        """
+        n = len(self.q)
+        entries = np.abs(np.column_stack([np.vstack([self.A, self.G]), np.concatenate([self.b, self.h])]))
+        sizes = np.array([1] * (len(self.b) + self.linear_rows) + [size for _, size in self.cones], int)
+        if self.cones:  # the rows of a cone must share one unit
+            entries = np.maximum.reduceat(entries, sizes.cumsum() - sizes)
+        unit, fitted = np.ones(n + 1), entries > 0
+        for _ in range(2):  # the second fit ignores entries that are tiny within their row
+            pattern, logs = fitted * 1.0, np.log(np.where(fitted, entries * unit, 1.0))
+            mean = pattern / np.maximum(pattern.sum(1), 1)[:, None]
+            normal = np.diag(pattern.sum(0) + 1e-10) - pattern.T @ mean
+            change = np.linalg.solve(normal[:n, :n], (mean.T @ logs.sum(1) - logs.sum(0))[:n])
+            unit[:n] = np.minimum(unit[:n] * np.exp(change), cap)
+            row = (entries * unit).max(1)
+            fitted = entries * unit > 1e-4 * row[:, None]
+        row = np.repeat(np.where(row > 0, row, 1.0), sizes)
+        equal, below, d = row[: len(self.b)], row[len(self.b) :], unit[:n]
+        scaled = replace(
+            self,
+            P=self.P * d * d[:, None],
+            q=self.q * d,
+            U=self.U * d,
+            A=self.A * d / equal[:, None],
+            b=self.b / equal,
+            G=self.G * d / below[:, None],
+            h=self.h / below,
+        )
+        return scaled, d

@@ -1,0 +1,217 @@
+"""What both price rules share: the limits, the choice of units and the test for infeasibility."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Generator, Mapping
+from dataclasses import dataclass, replace
+from typing import Any
+
+import numpy as np
+
+from vicinal.mechanisms.convex._devices import build_program
+from vicinal.mechanisms.convex._program import Array, Program, largest, series
+from vicinal.node.consensus._waves import Reply, Wave
+
+FEASIBLE = 1e-9  # the largest violation that the rule "newton" accepts, relative to a constraint's size
+OVERSIZED = 1e-2  # uses below this fraction of their scale call for smaller units
+LEAST_TURNOVER = 1e-3  # as a fraction of the smallest agent's unit of money
+
+
+@dataclass(frozen=True)
+class Limits:
+    """The shared limits. The bounds have the shape (limits, periods), and are infinite where absent."""
+
+    names: tuple[str, ...]
+    lower: Array
+    upper: Array
+
+    @classmethod
+    def from_rules(cls, rules: Mapping[str, Any]) -> Limits:
+        """Read the limits from the public rules, in the order of their names."""
+        names = tuple(sorted(rules["limits"]))
+        tables = [rules["limits"][name] for name in names]
+        lower, upper = (
+            np.array([series(one.get("equal", one.get(side, absent)), rules["periods"]) for one in tables])
+            for side, absent in (("lower", -np.inf), ("upper", np.inf))
+        )
+        return cls(names, lower, upper)
+
+    def excess(self, load: Array) -> Array:
+        """Return how far each load is beyond its bounds; negative below the lower one."""
+        return np.asarray(load - np.clip(load, self.lower, self.upper))
+
+    def worth(self, price: Array) -> Array:
+        """Return each price times the bound that its sign refers to."""
+        return np.asarray(price * np.where(price > 0, self.upper, np.where(price < 0, self.lower, 0.0)))
+
+    def clip_prices(self, price: Array) -> Array:
+        """Return the prices with 0 wherever the sign refers to an absent bound."""
+        return np.where(np.isfinite(np.where(price > 0, self.upper, self.lower)), price, 0.0)
+
+    @property
+    def resolution(self) -> float:
+        """The smallest nonzero bound."""
+        bounds = np.abs([self.lower, self.upper])
+        return float(bounds[bounds > 0].min(initial=np.inf))
+
+
+@dataclass(frozen=True)
+class Task:
+    """One agent's view of the problem.
+
+    Attributes:
+        coefficients: the weight of the agent's use in each limit.
+        observe: called in each step with the agent's use and the relative error.
+        soft: whether to minimise the overload instead of the cost.
+        suspicious: whether to give up early on signs of infeasibility.
+        may_rescale: whether the search will be repeated if the units turn out too large.
+    """
+
+    program: Program
+    coefficients: Array
+    limits: Limits
+    tolerance: float
+    max_steps: int | None = None
+    observe: Callable[[Array, float], None] = lambda use, error: None
+    soft: bool = False
+    suspicious: bool = False
+    may_rescale: bool = False
+
+    @classmethod
+    def from_input(cls, rules: Mapping[str, Any], private: Mapping[str, Any]) -> Task:
+        """Build the task from the public rules and an agent's private input."""
+        limits, stopping = Limits.from_rules(rules), rules["stopping"]
+        coefficients = np.array([private["coefficients"].get(name, 0.0) for name in limits.names])
+        return cls(
+            build_program(private), coefficients, limits, stopping["tolerance"], stopping.get("max_rounds")
+        )
+
+
+@dataclass(frozen=True)
+class Solution:
+    """The state of a search. Only ``z`` and ``verified`` differ between agents.
+
+    Attributes:
+        z: the agent's variables.
+        price, load: per limit and period. Prices are per unit of use.
+        size: the magnitude of each limit's load, shape (limits, 1).
+        used: the sum of the agents' largest uses, and at least the problem's resolution.
+        verified: whether the agent's own residuals show that z is its best schedule at these prices.
+    """
+
+    z: Array
+    price: Array
+    load: Array
+    size: Array
+    status: str = "stalled"
+    steps: int = 0
+    gap: float = np.inf
+    turnover: float = 0.0
+    used: float = 0.0
+    verified: bool = False
+
+
+@dataclass(frozen=True)
+class Units:
+    """The scales that all agents agree on before a search.
+
+    Attributes:
+        size: the magnitude of each limit's load, shape (limits, 1).
+        money: the mean cost of a variable, or 1 if there are no costs.
+        least_turnover: the turnover to assume if the actual one is smaller.
+        resolution: the problem's smallest nonzero constant, in units of load.
+    """
+
+    size: Array
+    money: float
+    least_turnover: float
+    resolution: float
+
+
+Search = Generator[Wave, Reply, Solution]
+Rule = Callable[[Task], Generator[Wave | Solution, Any, None]]  # yields waves, and its state after each step
+
+
+def measure_units(task: Task) -> tuple[list[Array], list[float]]:
+    """Return one agent's terms of the sums and maxima that ``derive_units`` needs."""
+    program, weights = task.program, np.abs(task.coefficients)
+    cost, resolution = program.cost_scale, largest(weights) * program.resolution
+    sums = [weights * program.use_scale, np.array([cost, len(program.q)])]
+    return sums, [len(program.q) / cost if cost else 0.0, 1 / resolution if resolution else 0.0]
+
+
+def derive_units(sums: list[Array], maxima: list[float], limits: Limits) -> Units:
+    """Return the common units, given the totals of ``measure_units``."""
+    size, (cost, variables) = sums
+    return Units(
+        np.where(size > 0, size, largest(size) or 1.0)[:, None],
+        float(cost / variables) if cost else 1.0,
+        LEAST_TURNOVER / maxima[0] if maxima[0] else 1.0,
+        min(1 / maxima[1] if maxima[1] else np.inf, limits.resolution),
+    )
+
+
+def agree_on_units(task: Task, *extra: Array) -> Generator[Wave, Reply, tuple[Units, list[Array]]]:
+    """Find the common units in one wave, which also sums the arrays ``extra``."""
+    sums, maxima = measure_units(task)
+    totals, maxima = yield Wave([*sums, *extra], maxima)
+    return derive_units(totals[:2], maxima, task.limits), totals[2:]
+
+
+def cap_units(scaled: Task, unit: Array, z: Array, used: float) -> Array:
+    """Return smaller units for the variables, so that the agent's scale does not exceed the actual load."""
+    own = largest(np.abs(scaled.coefficients)) * largest(np.abs(scaled.program.U).sum(1))
+    return np.asarray(np.maximum(np.abs(z), unit * used / max(own, used)))
+
+
+def clear(rule: Rule, task: Task) -> Search:
+    """Find the schedule and the prices, or else the least overload and the multipliers that prove it."""
+    first = yield from _search(rule, replace(task, suspicious=True))
+    if first.status == "optimal" or (task.max_steps is not None and first.steps >= task.max_steps):
+        return first
+    least = yield from _search(rule, replace(task, program=task.program.scale_cost(0.0), soft=True))
+    excess, steps = np.abs(task.limits.excess(least.load)), first.steps + least.steps
+    if least.status == "optimal" and excess.sum() > 2 * least.gap and largest(excess / least.size) > FEASIBLE:
+        return replace(least, status="infeasible", steps=steps)
+    last = yield from _search(rule, task)
+    return replace(last, steps=steps + last.steps)
+
+
+def _search(rule: Rule, task: Task) -> Search:
+    """Run a rule, and repeat it in smaller units if bounds such as 1e9 turn out to mean "no bound"."""
+    cap, steps = series(np.inf, len(task.program.q)), 0
+    for remaining in (2, 1, 0):
+        program, unit = task.program.normalise(cap)
+        scaled = replace(task, program=program, may_rescale=remaining > 0)
+        found = yield from _attempt(rule, scaled)
+        steps += found.steps
+        found = replace(found, z=found.z * unit, steps=steps)
+        if not 0 < found.used < OVERSIZED * largest(found.size):
+            break
+        cap = cap_units(scaled, unit, found.z, found.used)
+    return found
+
+
+def _attempt(rule: Rule, task: Task) -> Search:
+    """Run a rule until it converges, gives up or overflows, and return its last state."""
+    zeros = np.zeros(task.limits.lower.shape)
+    state = Solution(np.zeros(len(task.program.q)), zeros, zeros, zeros[:, :1] + 1)
+    steps, reply = rule(task), None
+    while state.status != "optimal" and state.steps != task.max_steps:
+        try:
+            item = steps.send(reply)
+            if isinstance(item, Wave):
+                reply = yield item
+            else:
+                state, reply = item, None
+        except (StopIteration, FloatingPointError):  # the state's status is "stalled"
+            break
+    return state
+
+
+def solve_linear(matrix: Array, right: Array) -> Array:
+    """Solve a linear system. A singular one gives NaN, which the next wave reports to all agents."""
+    try:
+        return np.linalg.solve(matrix, right)
+    except np.linalg.LinAlgError:
+        return np.full(right.shape, np.nan)

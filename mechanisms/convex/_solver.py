@@ -1,0 +1,68 @@
+"""Solve normalised programs with Clarabel, whose results do not depend on earlier solves."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+import clarabel
+import numpy as np
+from scipy import sparse
+
+from vicinal.mechanisms.convex._program import Array, Program, largest
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+
+class Minimum(NamedTuple):
+    """The solver's last point and its status."""
+
+    z: Array
+    status: str
+
+    @property
+    def solved(self) -> bool:
+        """Whether the point is a solution."""
+        return self.status in ("Solved", "AlmostSolved")
+
+
+def list_cones(program: Program) -> list[Any]:
+    """Return Clarabel's cones for the rows of A and G."""
+    cones = [clarabel.ZeroConeT(len(program.b)), clarabel.NonnegativeConeT(program.linear_rows)]
+    return cones + [
+        clarabel.SecondOrderConeT(size) if kind == "second-order" else clarabel.ExponentialConeT()
+        for kind, size in program.cones
+    ]
+
+
+def prepare_conic(square: Any, rows: Any, right: Array, cones: list[Any]) -> Callable[[Array], Minimum]:
+    """Return a function from the linear cost to the minimum. ``square`` is an upper triangle."""
+    if not square.shape[0]:
+        return lambda linear: Minimum(linear, "Solved")
+    settings = clarabel.DefaultSettings()
+    settings.verbose = settings.presolve_enable = False
+    settings.tol_gap_abs = settings.tol_gap_rel = settings.tol_feas = 1e-11
+    settings.direct_solve_method = "qdldl"  # single-threaded, and so reproducible
+    solver = clarabel.DefaultSolver(
+        sparse.csc_matrix(square), np.zeros(square.shape[0]), sparse.csc_matrix(rows), right, cones, settings
+    )
+
+    def solve(linear: Array) -> Minimum:
+        solver.update(q=linear)
+        solution = solver.solve()
+        return Minimum(np.array(solution.x), str(solution.status))
+
+    return solve
+
+
+def prepare(program: Program, square: Array) -> Callable[[Array], Minimum]:
+    """Return a function from a linear cost to the minimum under the program's constraints."""
+    rows, right = np.vstack([program.A, program.G]), np.concatenate([program.b, program.h])
+    return prepare_conic(np.triu(square), rows, right, list_cones(program))
+
+
+def respond(program: Program, price: Array) -> Minimum:
+    """Return the schedule that minimises the cost plus the price of the use."""
+    linear = program.q + price @ program.U
+    money = largest(np.abs(linear), np.abs(program.P)) or 1.0
+    return prepare(program, program.P / money)(linear / money)

@@ -1,0 +1,197 @@
+"""The agents' protocol: elect a tree, search for prices, and settle by the anchored summary contract."""
+
+from __future__ import annotations
+
+import math
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from functools import cache
+from types import SimpleNamespace
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+from threadpoolctl import ThreadpoolController
+
+from vicinal.broker.codec import SIZE_LIMIT
+from vicinal.interface.outcome import AgentResult
+from vicinal.mechanisms.convex._search import Task, clear
+from vicinal.mechanisms.convex.strategies import claim_factor
+from vicinal.mechanisms.summary.contracts import AnchoredContract
+from vicinal.mechanisms.summary.place import roles
+from vicinal.node.consensus._waves import run_wave
+from vicinal.node.consensus.spanning_tree import convergecast
+from vicinal.node.protocol import Say
+from vicinal.node.protocol.imports import resolve
+
+if TYPE_CHECKING:
+    from collections.abc import Generator, Iterator
+
+    from vicinal.interface.strategies import Strategy
+    from vicinal.mechanisms.convex._program import Array
+    from vicinal.mechanisms.convex._search import Solution
+    from vicinal.node.consensus._waves import Wave
+    from vicinal.node.consensus.spanning_tree import ConvergecastResult
+    from vicinal.node.protocol import AgentConfig, Heard, Protocol
+
+_MESSAGE_NUMBERS = SIZE_LIMIT // 8 - 1024  # the doubles that fit into a message beside its header
+_RULES = {
+    "newton": "vicinal.mechanisms.convex._newton:newton",
+    "admm": "vicinal.mechanisms.convex._admm:admm",
+}
+
+
+@dataclass(frozen=True, kw_only=True)
+class ClearingResult(AgentResult):
+    """An agent's schedule and payment.
+
+    Attributes:
+        status: ``optimal``, ``infeasible`` or ``stalled``.
+        allocation: the agent's use in each period.
+        variables: the variables of its program, such as a battery's stored energy.
+        price: the price of energy for each limit and period, limit by limit. If the problem is infeasible,
+            the multipliers that prove it.
+        tax: its payment; 0 unless the status is ``optimal``.
+        steps: the iterations of the search.
+    """
+
+    status: str
+    allocation: tuple[float, ...]
+    variables: tuple[float, ...]
+    price: tuple[float, ...]
+    tax: float
+    steps: int
+
+
+def clearing(config: AgentConfig, resume: None = None, strategy: Strategy | None = None) -> Protocol:
+    """Run one agent. After a restart, the driver restores it by replaying its log of messages."""
+    with _reproducible():
+        task = Task.from_input(config.rules, config.private)
+    task = replace(task, program=task.program.scale_cost(claim_factor(strategy)))
+    member = (task.coefficients != 0) * 1.0
+    tree = yield from convergecast(config.agent, member.tolist(), [float(len(config.in_neighbours))])
+    solution, rounds, record = yield from _search(tree, task, config.private["rule"])
+    solution = replace(solution, price=task.limits.clip_prices(solution.price))
+    with _reproducible():
+        use = task.program.use(solution.z)
+    tax, stalled = 0.0, None
+    if solution.status == "optimal" and tree.agents > 1:
+        tax, settling = yield from _settle(config.agent, tree, task, solution, use)
+        rounds += settling
+    if solution.status == "stalled":
+        stalled = (
+            f"no solution after {solution.steps} steps; raise stopping.tolerance or stopping.max_rounds, "
+        )
+        stalled += "narrow the range of costs and bounds, or change mechanism.prices"
+    elif not solution.verified:
+        stalled = f"the schedule of {config.agent} is not its best at the final prices"
+    record |= _name_uses(use) | {"tax": tax}
+    yield Say(kind="done", accepts=lambda body, src: body is None, record=record)
+    hours = 1.0 if solution.status == "infeasible" else config.private["hours"]
+    return ClearingResult(
+        status=solution.status,
+        allocation=tuple(use.tolist()),
+        variables=tuple(solution.z.tolist()),
+        price=tuple((solution.price / hours).ravel().tolist()),
+        tax=tax,
+        steps=solution.steps,
+        satisfied=stalled is None,
+        stalled=stalled,
+        agents=tree.agents,
+        diameter=tree.diameter,
+        play_rounds=rounds + 1,
+    )
+
+
+@cache
+def _find_blas() -> list[Any]:
+    return list(ThreadpoolController().select(user_api="blas").lib_controllers)
+
+
+@contextmanager
+def _reproducible() -> Iterator[None]:
+    """Use one BLAS thread, since results depend on their number. Waves detect overflow, so do not warn."""
+    threaded = [(library, count) for library in _find_blas() if (count := library.get_num_threads()) != 1]
+    for library, _ in threaded:
+        library.set_num_threads(1)
+    try:
+        with np.errstate(all="ignore"):
+            yield
+    finally:
+        for library, count in threaded:
+            library.set_num_threads(count)
+
+
+def _name_uses(use: Array) -> dict[str, float]:
+    return {f"allocation.{period}": value for period, value in enumerate(use.tolist())}
+
+
+def _search(
+    tree: ConvergecastResult, task: Task, rule: str
+) -> Generator[Say, Heard, tuple[Solution, int, dict[str, float]]]:
+    """Carry a rule's waves over the tree. Return the solution, the rounds and the last measurements."""
+    pending: dict[str, float] = {}
+
+    def observe(use: Array, error: float) -> None:
+        if math.isfinite(error):
+            pending.update(_name_uses(use), residual=float(error))
+
+    search, rounds = clear(resolve(_RULES[rule]), replace(task, observe=observe)), 0
+    reply: Any = None
+    while True:
+        try:
+            with _reproducible():
+                wave: Wave = (
+                    search.throw(reply) if isinstance(reply, FloatingPointError) else search.send(reply)
+                )
+        except StopIteration as stop:
+            return stop.value, rounds, pending
+        if tree.parent is None and wave.finish is not None:
+            wave = replace(wave, finish=_reproducible()(wave.finish))
+        record, pending = pending, {}
+        try:
+            reply = yield from run_wave(tree, wave, record or None)
+        except FloatingPointError as error:
+            reply = error
+        rounds += 2 * tree.depth
+
+
+def _settle(
+    agent: str, tree: ConvergecastResult, task: Task, solution: Solution, use: Array
+) -> Generator[Say, Heard, tuple[float, int]]:
+    """Send the equilibrium message of the anchored contract. Return the contract's tax and the rounds.
+
+    Every equation and every side of another row is a good. Rights are measured from the endowment, and
+    unused capacity goes to a limit's members in equal parts.
+    """
+    place = yield from roles(agent, tree)
+    lower, upper = task.limits.lower.ravel(), task.limits.upper.ravel()
+    exact = lower == upper
+    above, below = np.flatnonzero(np.isfinite(upper)), np.flatnonzero(np.isfinite(lower) & ~exact)
+    row, sign = np.r_[above, below], np.repeat([1.0, -1.0], [len(above), len(below)])
+    share = (task.coefficients != 0) / np.maximum(tree.total, 1)
+    bought = sign * (np.outer(task.coefficients, use) - share[:, None] * solution.load).ravel()[row]
+    price = np.maximum(sign * solution.price.ravel()[row], np.where(exact[row], -np.inf, 0.0))
+    delta = np.repeat(solution.size, len(use))[row] ** 2 / solution.turnover
+    demand = bought + delta * price / tree.agents
+    # A message has up to two rows per neighbour, so a hub may have to settle the goods in batches.
+    batch, tax, rounds = max(1, _MESSAGE_NUMBERS // (1 + 2 * int(tree.maxima[0]))), 0.0, 1
+    for start in range(0, len(row), batch):
+        goods = slice(start, start + batch)
+        weight = np.full(len(row[goods]), 1 / tree.agents)
+        # The outcome function reads only these attributes of the utility and the parameters.
+        terms: Any = SimpleNamespace(
+            goods=len(weight),
+            weight=weight,
+            rest=1 - weight,
+            delta=delta[goods],
+            by_good=True,
+            norm=(weight, dict.fromkeys(tree.behind, weight)),
+        )
+        contract = AnchoredContract(place, terms, terms, np.zeros(len(weight)))
+        targets = contract.opening()
+        for _ in range(tree.diameter + 2):
+            message = np.vstack([demand[goods], targets[1:]])
+            view = contract.view((yield Say(message, kind="settle", accepts=contract.accepts)).messages)
+            targets, rounds = view.targets, rounds + 1
+        tax += contract.outcome(message, view).tax
+    return tax, rounds

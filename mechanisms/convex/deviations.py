@@ -1,0 +1,38 @@
+"""Payoffs from misreporting costs while the other agents keep their final messages."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING, Any, ClassVar
+
+from vicinal.interface.deviations import DeviationModel
+from vicinal.mechanisms.convex.strategies import Overstate, claim_factor
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from vicinal.interface.deviations import Payoff
+    from vicinal.interface.game import Game, Results
+    from vicinal.interface.strategies import Strategy
+
+
+class ClearingDeviations(DeviationModel):
+    """Deviations in which an agent schedules as if its costs were different."""
+
+    protocol = "vicinal.mechanisms.convex.agent:clearing"
+    strategies: ClassVar[Mapping[str, type[Any]]] = {"overstate": Overstate}
+
+    def unilateral_payoffs(self, game: Game, results: Results, agents: Sequence[str]) -> Mapping[str, Payoff]:
+        """Return the payoffs at the final prices. They omit the tax's squares, so they are upper bounds."""
+        from vicinal.mechanisms.convex._planner import Planner
+        from vicinal.runner.errors import UserError
+
+        if (status := results[agents[0]]["status"]) != "optimal":
+            raise UserError(f"the honest run is {status}; deviations need a scenario that has a solution")
+        planner = Planner(game, results)
+        price = planner.read_prices(results[agents[0]]) * planner.hours
+
+        def payoff(agent: str, strategy: Strategy, round_: int) -> float:
+            return -planner.least_outlay(agent, price, claimed=claim_factor(strategy))
+
+        return {agent: partial(payoff, agent) for agent in agents}

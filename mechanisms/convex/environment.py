@@ -1,0 +1,130 @@
+"""The ``convex`` environment: devices with private programs under shared limits."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, ClassVar
+
+import numpy as np
+
+from vicinal.interface.environment import Environment
+from vicinal.interface.errors import invalid, key_path
+from vicinal.interface.legend import Legend
+from vicinal.mechanisms.convex._devices import build_program
+from vicinal.mechanisms.convex._models import compile_model
+from vicinal.mechanisms.convex._validation import Table, check_agents, check_device, read_members
+from vicinal.mechanisms.convex.sections import ConvexEnvironment
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+    from pathlib import Path
+
+    import networkx as nx
+
+    from vicinal.interface.game import Amounts, Game, PrivateInput
+    from vicinal.interface.section import Section
+    from vicinal.topologies.model import Scenario
+
+_NEWTON_ROWS = 2000  # the root solves a dense system with one unknown per limit and period
+
+
+class Convex(Environment):
+    """Agents that schedule devices over several periods, at the least total cost."""
+
+    kind = "convex"
+    section: ClassVar[type[Section]] = ConvexEnvironment
+    mechanism = "clearing"
+    agent_table = "environment.agents"
+
+    def shared(self, capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, Any]:
+        """Return an upper limit on the total use for each capacity."""
+        return {"limits": {name: {"upper": capacity} for name, capacity in capacities.items()}}
+
+    def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
+        """Check the devices and limits, compile the models, and choose the price rule."""
+        section = spec.environment.model_dump(exclude_none=True)
+        common = {name: section[name] for name in ("periods", "hours", "tariff")}
+
+        def locate(values: Mapping[str, Any], *keys: str) -> Table:
+            return Table(key_path(("environment", *keys)), values, section["periods"], section["hours"])
+
+        locate(section).profile("tariff")
+        check_agents("environment.agents", section["agents"], graph)
+        members = {
+            name: read_members(locate(limit, "limits", name), graph)
+            for name, limit in sorted(section["limits"].items())
+        }
+        private = {}
+        for agent in sorted(graph):
+            table = locate(section["agents"].get(agent, {}), "agents", agent)
+            if not table.values:
+                raise invalid(
+                    table.key, "missing", 'a device for every node; a relay is { device = "load", power = 0 }'
+                )
+            if table.values["device"] == "model":
+                table.values = compile_model(table, folder)
+            check_device(table)
+            weights = {name: limit[agent] for name, limit in members.items() if agent in limit}
+            private[agent] = {"device": table.values, "coefficients": weights, **common}
+        rule = _choose_rule(spec.mechanism.prices, private, list(members.values()), section["periods"])
+        return {agent: {**own, "rule": rule} for agent, own in private.items()}
+
+    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
+        """Return the section with each model replaced by its program."""
+        section = spec.environment.model_dump(exclude_none=True, exclude={"agents"})
+        return {"environment": {**section, "agents": {agent: own[agent]["device"] for agent in own}}}
+
+    def optimum(self, game: Game) -> Amounts | None:
+        """Return one of the optimal schedules, or None if there is none."""
+        from vicinal.mechanisms.convex._planner import Planner
+
+        planner = Planner(game)
+        best = planner.solve()
+        return (
+            None if best is None else {i: planner.tasks[i].program.use(z).tolist() for i, z in best.items()}
+        )
+
+    def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
+        """Return minus the least cost of these uses."""
+        from vicinal.mechanisms.convex._planner import price_use
+
+        return -price_use(build_program(own), np.array(amounts))
+
+    def legend(self, game: Game) -> Legend:
+        """Name each agent's device."""
+        return Legend(roles={agent: own["device"]["device"] for agent, own in game.private.items()})
+
+
+def _choose_rule(
+    wanted: str | None,
+    private: Mapping[str, PrivateInput],
+    limits: Sequence[Mapping[str, float]],
+    periods: int,
+) -> str:
+    """Return the wanted rule, or by default "newton" unless cones or the problem's size rule it out."""
+    from vicinal.mechanisms.convex.agent import _MESSAGE_NUMBERS
+
+    rows = len(limits) * periods
+    if rows > _MESSAGE_NUMBERS:
+        raise invalid(
+            "environment.limits",
+            f"got {len(limits)} limits x {periods} periods",
+            f"at most {_MESSAGE_NUMBERS} in all, which fill a message",
+        )
+    obstacles = [
+        f"{agent} has {cone.replace('_', '-')} cones"
+        for agent, own in private.items()
+        for cone in ("second_order", "exponential")
+        if own["device"].get(cone)
+    ]
+    if rows > _NEWTON_ROWS:
+        obstacles.append(f"limits x periods is {rows}, above {_NEWTON_ROWS}")
+    else:
+        pairs = sum(
+            not first.keys().isdisjoint(second) for k, first in enumerate(limits) for second in limits[k:]
+        )
+        numbers = max(pairs * periods * (periods + 1) // 2, len(limits) ** 2) + 2 * rows
+        if numbers > _MESSAGE_NUMBERS:
+            obstacles.append(f"a bid would have {numbers} numbers, and a message holds {_MESSAGE_NUMBERS}")
+    if wanted == "newton" and obstacles:
+        raise invalid("mechanism.prices", 'got "newton"', f'"admm", because {obstacles[0]}')
+    return wanted or ("admm" if obstacles else "newton")

@@ -1,0 +1,186 @@
+"""Evaluate a run by cost, regret and feasibility. Optimal schedules need not be unique."""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.interface._comparison import relative
+from vicinal.interface.checks import DEVIATION, EFFICIENCY, FEASIBILITY, TAXES, measured, shown, unchecked
+from vicinal.mechanisms._result_fields import ExpectedField, compare_fields
+from vicinal.mechanisms.convex._planner import Planner, measure_violation
+from vicinal.mechanisms.convex._program import Array, largest
+from vicinal.mechanisms.convex._search import FEASIBLE
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from vicinal.interface.checks import Check
+    from vicinal.interface.game import FinishedRun, Game, Results
+    from vicinal.runner.judge.recorded_run import RecordedRun
+    from vicinal.runner.judge.result import Result
+
+_IN_CONFLICT = 1e-4  # the smallest multiplier, out of 1, of a row that causes the overload
+_BALANCED = 1e-10
+
+
+class _Outcome:
+    """The loads, costs and taxes that follow from the agents' reported variables and prices."""
+
+    def __init__(self, game: Game, results: Results) -> None:
+        self.planner = planner = Planner(game.among(results), results)
+        self.first = first = next(iter(results.values()))
+        self.price = planner.read_prices(first) * (1.0 if first["status"] == "infeasible" else planner.hours)
+        self.schedules = {i: np.array(results[i]["variables"]) / planner.unit[i] for i in results}
+        self.uses = {i: planner.tasks[i].program.use(z) for i, z in self.schedules.items()}
+        self.costs = {i: planner.tasks[i].program.cost(z) for i, z in self.schedules.items()}
+        self.load = planner.sum_loads(self.schedules)
+        self.excess = np.abs(planner.limits.excess(self.load))
+        self.violation = max(
+            measure_violation(planner.tasks[i].program, z) for i, z in self.schedules.items()
+        )
+        bills = {i: planner.tasks[i].coefficients @ self.price * use for i, use in self.uses.items()}
+        self.traded = math.fsum(np.abs(bill).sum() for bill in bills.values())
+        self.turnover = max(
+            self.traded + math.fsum(map(abs, self.costs.values())), planner.units.least_turnover
+        )
+        self.taxes = {
+            i: float(bill.sum()) - planner.share(i, self.price * self.load) for i, bill in bills.items()
+        }
+
+    def by_limit(self, values: Array) -> dict[str, list[float]]:
+        return dict(zip(self.planner.limits.names, values.tolist(), strict=True))
+
+
+def judge(run: FinishedRun) -> dict[str, Any]:
+    """Return the numbers of a finished run."""
+    outcome, results = _Outcome(run.game, run.results), run.results
+    planner, status = outcome.planner, outcome.first["status"]
+    numbers = {
+        "status": status,
+        "price_rule": next(iter(run.game.private.values()))["rule"],
+        "steps": outcome.first["steps"],
+        "tolerance": run.game.rules["stopping"]["tolerance"],
+        "allocation": {i: list(result["allocation"]) for i, result in results.items()},
+        "taxes": {i: result["tax"] for i, result in results.items()},
+        "loads": outcome.by_limit(outcome.load),
+        "costs": outcome.costs,
+        "cost": math.fsum(outcome.costs.values()),
+        "violation": largest(outcome.violation, outcome.excess / planner.units.size),
+    }
+    if status == "infeasible":
+        return numbers | _explain_overload(outcome, numbers["tolerance"])
+    best = planner.solve()
+    gains = [outcome.costs[i] + results[i]["tax"] - planner.least_outlay(i, outcome.price) for i in results]
+    return numbers | {
+        "optimal_cost": best and math.fsum(planner.tasks[i].program.cost(z) for i, z in best.items()),
+        "turnover": outcome.turnover,
+        "regret": None if np.isnan(gains).any() else math.fsum(max(gain, 0.0) for gain in gains),
+        "limit_prices": outcome.by_limit(outcome.price / planner.hours),
+        "simultaneous_charging": dict(_find_simultaneous_charging(run)),
+    }
+
+
+def _explain_overload(outcome: _Outcome, tolerance: float) -> dict[str, Any]:
+    """Bound the least overload from above by the schedules, and from below by the multipliers."""
+    planner, multipliers = outcome.planner, np.clip(outcome.price, -1.0, 1.0)
+    above = float(outcome.excess.sum())
+    below = sum(planner.least_outlay(i, multipliers, claimed=0.0, true=0.0) for i in planner.tasks)
+    error = max(
+        relative(above - below, above, outcome.traded, largest(planner.units.size)), outcome.violation
+    )
+    error = error if below > 0 else 1.0
+    rows = outcome.by_limit(np.abs(multipliers) > _IN_CONFLICT)
+    conflict = {name: np.flatnonzero(row).tolist() for name, row in rows.items() if any(row)}
+    places = "; ".join(
+        f"{name} in periods {', '.join(map(str, periods))}" for name, periods in conflict.items()
+    )
+    reason = f"the least overload is {above * planner.hours:.6g} units of energy, at {places}"
+    return {
+        "overload": above * planner.hours,
+        "overload_error": error,
+        "conflict": conflict,
+        "infeasible": reason if error <= tolerance else None,
+    }
+
+
+def _find_simultaneous_charging(run: FinishedRun) -> Iterator[tuple[str, list[int]]]:
+    """Yield each lossy battery that charges and discharges at once, with the periods."""
+    for agent, result in run.results.items():
+        device = run.game.private[agent]["device"]
+        if device["device"] == "battery" and device.get("efficiency", 1.0) < 1.0 and device["power"]:
+            both = np.reshape(result["variables"], (3, -1))[:2].min(0)
+            if periods := np.flatnonzero(both > 1e-3 * device["power"]).tolist():
+                yield agent, periods
+
+
+def list_checks(found: Result) -> Iterator[Check]:
+    """Yield the checks on the numbers from ``judge``."""
+    yield shown("status", None, f"after {found.steps} steps of {found.price_rule}", value=found.status)
+    if found.status == "infeasible":
+        flaw = found.numbers["infeasible"] or "the agents' proof of infeasibility does not hold"
+        yield measured(FEASIBILITY, found.overload, 0.0, "the overload", flaw, value=f"{found.overload:.6g}")
+        yield measured(
+            "least-overload", found.overload_error, found.tolerance, "relative distance from its lower bound"
+        )
+        return
+    yield shown("cost", found.cost, f"the turnover is {found.turnover:.6g}")
+    if found.optimal_cost is None:
+        yield unchecked(
+            EFFICIENCY, "the central solver found no optimum; best-deviation bounds the excess cost"
+        )
+    else:
+        error = relative(found.cost - found.optimal_cost, found.turnover)
+        yield measured(
+            EFFICIENCY, error, found.tolerance, "distance from the least cost, relative to the turnover"
+        )
+    if found.regret is None:
+        yield measured(DEVIATION, math.inf, found.tolerance, "regret", "the solver found no best response")
+    else:
+        yield measured(
+            DEVIATION,
+            relative(found.regret, found.turnover),
+            found.tolerance,
+            "all agents' possible gains, relative to the turnover",
+        )
+    allowed = FEASIBLE if found.price_rule == "newton" else found.tolerance
+    yield measured(
+        FEASIBILITY, found.violation, allowed, "largest violation of a constraint, relative to its size"
+    )
+    yield measured(
+        TAXES,
+        relative(math.fsum(found.taxes.values()), found.turnover),
+        _BALANCED,
+        "their sum, relative to the turnover",
+    )
+    if found.simultaneous_charging:
+        names = ", ".join(found.simultaneous_charging)
+        yield shown(
+            "batteries",
+            len(found.simultaneous_charging),
+            f"charge and discharge at once to waste energy: {names}",
+        )
+
+
+def verify(evidence: RecordedRun) -> Iterator[Check]:
+    """Recompute the agents' results and evaluate the checks again."""
+    outcome, fields = _Outcome(evidence.loaded.game(), evidence.results), []
+    planner, first = outcome.planner, outcome.first
+    status = (
+        "infeasible" if first["status"] == "infeasible" else "optimal" if first["satisfied"] else "stalled"
+    )
+    prices = planner.read_prices(first).ravel().tolist()
+    for agent, use in outcome.uses.items():
+        tax = outcome.taxes[agent] if status == "optimal" else 0.0
+        fields += [
+            ExpectedField(agent, "status", status),
+            ExpectedField(agent, "price", prices),
+            ExpectedField(
+                agent, "allocation", use.tolist(), planner.tasks[agent].program.use_scale, "variables"
+            ),
+            ExpectedField(agent, "tax", tax, outcome.turnover, "variables and price"),
+        ]
+    yield compare_fields(evidence.results, fields)
+    yield from list_checks(evidence.judged())

@@ -1,0 +1,102 @@
+"""The mechanism class for convex agents."""
+
+from __future__ import annotations
+
+from importlib.util import find_spec
+from typing import TYPE_CHECKING, ClassVar
+
+from vicinal.interface.checks import CONTRACTION, NASH, RATIONALITY
+from vicinal.interface.errors import invalid, shown
+from vicinal.interface.legend import Quantity
+from vicinal.interface.mechanism import Mechanism, later
+from vicinal.interface.outcome import Column, OutcomeSpec
+from vicinal.mechanisms.convex.deviations import ClearingDeviations
+from vicinal.mechanisms.convex.sections import ClearingMechanism
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    import networkx as nx
+
+    from vicinal.interface.game import Rules
+    from vicinal.interface.section import Section
+    from vicinal.runner.judge.result import Result
+    from vicinal.topologies.model import Scenario
+
+
+class Clearing(Mechanism):
+    """A search for the prices of shared limits, settled by the anchored summary contract."""
+
+    name = "clearing"
+    environments = ("convex",)
+    section: ClassVar[type[Section]] = ClearingMechanism
+    protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.mechanisms.convex.agent:clearing"}
+    outcome = OutcomeSpec(payment=Column("tax", "taxes"))
+    agreed = ("play_rounds", "steps")
+    diagnostics = frozenset({"steps"})
+    outcome_keys = Mechanism.outcome_keys | {
+        "status",
+        "cost",
+        "costs",
+        "loads",
+        "limit_prices",
+        "overload",
+        "conflict",
+    }
+    leaving = frozenset()
+    deviations = ClearingDeviations()
+    not_applicable: ClassVar[Mapping[str, str]] = {
+        NASH: "schedules and prices need not be unique; see best-deviation",
+        RATIONALITY: "a device may have no schedule within its endowment; for others, best-deviation implies it",
+        CONTRACTION: "prices come from a search, not from repeated best responses",
+    }
+    says = "the summed demand of a subtree, or the root's reply"
+    measures: ClassVar[Mapping[str, str]] = {"cost": "the total cost of all agents"}
+
+    def check(self, spec: Scenario) -> None:
+        """Require the solver's packages, and refuse stopping keys that would have no effect."""
+        for package in ("clarabel", "scipy", "threadpoolctl"):
+            if find_spec(package) is None:
+                raise invalid(
+                    "mechanism.name",
+                    f'"clearing" needs {package}',
+                    "it installed: pip install 'vicinal[convex]'",
+                )
+        for key, default in (("rule", "counters"), ("scale", None)):
+            if (value := getattr(spec.stopping, key)) != default:
+                raise invalid(
+                    f"stopping.{key}",
+                    f"got {shown(value)}",
+                    "no such key; the tolerance is relative to the turnover",
+                )
+
+    def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
+        """Refuse one-way edges."""
+        for first, second in graph.edges:
+            if not graph.has_edge(second, first):
+                raise invalid(
+                    "topology",
+                    f"the edge {first} -> {second} is directed",
+                    "an undirected graph, for the spanning tree",
+                )
+
+    def rules(self, spec: Scenario) -> Rules:
+        """Return the public rules, with the bounds of the limits but not their members."""
+        limits = {
+            name: limit.model_dump(include={"upper", "lower", "equal"}, exclude_none=True)
+            for name, limit in spec.environment.limits.items()
+        }
+        return {**super().rules(spec), "periods": spec.environment.periods, "limits": limits}
+
+    judge = later("vicinal.mechanisms.convex.judge:judge")
+    checks = later("vicinal.mechanisms.convex.judge:list_checks")
+    verify = later("vicinal.mechanisms.convex.judge:verify")
+    _charts = later("vicinal.mechanisms.convex._charts:list_charts")
+
+    def quantities(self, found: Result) -> Iterator[Quantity]:
+        """Yield the quantities to display: uses, taxes and the error of the search."""
+        yield Quantity("allocation", "allocations", "Use", "power", found.allocation, each="period")
+        yield Quantity(
+            "tax", "taxes", "Taxes", "money", {i: [tax] for i, tax in found.taxes.items()}, money=True
+        )
+        yield Quantity("residual", "residuals", "Error of the search", "relative", log=True)

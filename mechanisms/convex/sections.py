@@ -1,0 +1,101 @@
+"""The scenario tables of the ``convex`` environment and the ``clearing`` mechanism."""
+
+from __future__ import annotations
+
+from typing import Annotated, Any, Literal
+
+from pydantic import BeforeValidator, Discriminator, Field, Tag
+
+from vicinal.interface.section import Section
+
+
+def _to_integer(value: Any) -> Any:
+    """Accept 2.0 for 2, because a data frame stores a column with empty cells as floats."""
+    return int(value) if isinstance(value, float) and value.is_integer() else value
+
+
+def _optional(description: str, **bounds: Any) -> Any:
+    return Field(default=None, description=description, **bounds)
+
+
+_Profile = Annotated[
+    Annotated[float, Tag("number")] | Annotated[list[float], Tag("list")],
+    Discriminator(lambda value: "list" if isinstance(value, list) else "number"),
+]
+_Whole = Annotated[int, BeforeValidator(_to_integer)]
+_Agent = Annotated[str, BeforeValidator(lambda node: str(node) if type(node) is int else node)]
+_PROFILE = "a finite number, or a list with one per period"
+_AMOUNT, _POSITIVE = "a finite number >= 0", "a finite number > 0"
+_CONVEX = "a finite number >= 0; a negative one is not convex, and equilibrium prices need not exist"
+_VECTOR, _MATRIX = "a list of finite numbers", "a list of rows of finite numbers"
+
+
+class ConvexDevice(Section):
+    """One agent's device. Each kind of device takes some of these keys."""
+
+    device: Literal["load", "vehicle", "battery", "heat-pump", "generator", "program", "model"] = Field(
+        description='"load", "vehicle", "battery", "heat-pump", "generator", "program" or "model"'
+    )
+    power: _Profile | None = _optional("a finite number; for a load also a list with one per period")
+    energy: float | None = _optional(_AMOUNT, ge=0)
+    arrive: _Whole | None = _optional("a period, counted from 0", ge=0)
+    depart: _Whole | None = _optional("a period, counted from 0", ge=0)
+    efficiency: float | None = _optional("a number in (0, 1]", gt=0, le=1)
+    quadratic: float | None = _optional(_CONVEX, ge=0)
+    capacity: float | None = _optional(_AMOUNT, ge=0)
+    start: float | None = _optional("a finite number")
+    end: float | None = _optional(_AMOUNT, ge=0)
+    wear: float | None = _optional(_CONVEX, ge=0)
+    cop: float | None = _optional(_POSITIVE, gt=0)
+    resistance: float | None = _optional(_POSITIVE, gt=0)
+    capacitance: float | None = _optional(_POSITIVE, gt=0)
+    outside: _Profile | None = _optional(_PROFILE)
+    low: _Profile | None = _optional(_PROFILE)
+    high: _Profile | None = _optional(_PROFILE)
+    discomfort: float | None = _optional(_CONVEX, ge=0)
+    linear: _Profile | None = _optional(_PROFILE)
+    points: list[list[float]] | None = _optional("at least two pairs [output, cost]", min_length=2)
+    ramp: float | None = _optional(_AMOUNT, ge=0)
+    q: list[float] | None = _optional("a list with one number per variable", min_length=1)
+    U: list[list[float]] | None = _optional(_MATRIX)
+    u: _Profile | None = _optional(_PROFILE)
+    P: list[list[float]] | None = _optional(_MATRIX)
+    r: float | None = _optional("a finite number")
+    A: list[list[float]] | None = _optional(_MATRIX)
+    b: list[float] | None = _optional(_VECTOR)
+    G: list[list[float]] | None = _optional(_MATRIX)
+    h: list[float] | None = _optional(_VECTOR)
+    second_order: list[Annotated[int, Field(ge=1)]] | None = _optional("a list of whole numbers >= 1")
+    exponential: _Whole | None = _optional("a whole number >= 0", ge=0)
+    function: str | None = _optional("module:function", pattern=r"^[\w.]+:\w+$")
+    parameters: dict[str, Any] | None = _optional("a table of keyword arguments")
+
+
+class ConvexLimit(Section):
+    """A bound on a weighted sum of the agents' uses, in every period."""
+
+    upper: _Profile | None = _optional(_PROFILE)
+    lower: _Profile | None = _optional(_PROFILE)
+    equal: _Profile | None = _optional(_PROFILE)
+    agents: list[_Agent] | None = _optional("a list of agents; without it all agents")
+    coefficients: dict[_Agent, float] | None = _optional("a table of agent = finite number")
+
+
+class ConvexEnvironment(Section):
+    """Devices with private constraints and costs, under shared limits."""
+
+    kind: Literal["convex"] = Field(description='"convex"')
+    periods: int = Field(default=1, ge=1, description="a whole number >= 1")
+    hours: float = Field(default=1.0, gt=0, description=_POSITIVE)
+    tariff: _Profile = Field(default=0.0, description=_PROFILE)
+    limits: dict[str, ConvexLimit] = Field(min_length=1, description="a table with at least one limit")
+    agents: dict[str, ConvexDevice] = Field(description="a table with one device per agent")
+
+
+class ClearingMechanism(Section):
+    """The search for prices that clear the shared limits."""
+
+    name: Literal["clearing"] = Field(description='"clearing"')
+    prices: Literal["newton", "admm"] | None = _optional(
+        '"newton" or "admm"; without it chosen by the problem'
+    )

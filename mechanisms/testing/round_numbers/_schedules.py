@@ -1,0 +1,35 @@
+"""Round-number problems of economic dispatch."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from vicinal.mechanisms.testing.cases import Case
+from vicinal.mechanisms.testing.round_numbers._common import Sampler, bisect
+
+
+def build_dispatch(sampler: Sampler) -> Case:
+    """Return generators with quadratic costs that must meet a fixed demand."""
+    linear, quadratic = sampler.draw_each(1, 3), sampler.draw_each(1, 2)
+    high, demand = dict.fromkeys(sampler.agents, 12.0), sampler.draw(6, 9)
+    high["a1"] = {"corner": 0.25, "zeros": 0.0}.get(sampler.shape, high["a1"])
+
+    def supply(price: float) -> dict[str, float]:
+        return {i: min(max((price - linear[i]) / (2 * quadratic[i]), 0.0), high[i]) for i in high}
+
+    def scenario(amount: float, money: float) -> dict[str, Any]:
+        agents = {
+            i: {
+                "device": "generator",
+                "high": high[i] * amount,
+                "linear": linear[i] * money / amount,
+                "quadratic": quadratic[i] * money / amount**2,
+            }
+            for i in high
+        }
+        return sampler.build_scenario(
+            {"kind": "convex", "agents": agents, "limits": {"balance": {"equal": -demand * amount}}}
+        )
+
+    price = bisect(lambda price: demand - sum(supply(price).values()), 0.0, 100.0)
+    return Case(sampler.name, scenario, {i: -output for i, output in supply(price).items()})

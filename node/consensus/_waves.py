@@ -1,0 +1,138 @@
+"""Repeated sums of arrays on a fixed spanning tree.
+
+A *wave* carries sums and maxima up the tree and the root's reply down. It takes twice the tree's depth in
+rounds. Children are added in the order of their ids, and every agent receives the same bits.
+"""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+from numpy.typing import NDArray
+
+from vicinal.node.protocol import Say
+from vicinal.node.protocol.errors import AgentError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Generator, Mapping, Sequence
+
+    from vicinal.node.consensus.spanning_tree import ConvergecastResult
+    from vicinal.node.protocol import AgentId, Heard
+
+Array = NDArray[np.float64]
+Reply = tuple[list[Array], list[float]]  # the sums, or the result of ``Wave.finish``, and the maxima
+_KIND = "wave"
+
+
+@dataclass(frozen=True, slots=True)
+class Wave:
+    """One agent's contribution to a wave. All agents must use the same shapes.
+
+    Attributes:
+        sums: the arrays to add.
+        maxima: the numbers to maximise.
+        finish: a function that the root applies to the sums. Its result is sent down instead of them.
+        shapes: the shapes of that result, if they differ from those of the sums.
+    """
+
+    sums: Sequence[Array] = ()
+    maxima: Sequence[float] = ()
+    finish: Callable[[list[Array]], Sequence[Array]] | None = None
+    shapes: Sequence[tuple[int, ...]] | None = None
+
+
+def run_wave(
+    tree: ConvergecastResult,
+    wave: Wave,
+    record: Mapping[str, float] | None = None,
+    resume: tuple[int, Any] | None = None,
+) -> Generator[Say, Heard, Reply]:
+    """Run one wave. Only an agent's parent sees the sums of its subtree.
+
+    Args:
+        tree: this agent's position, from ``convergecast``.
+        wave: this agent's contribution.
+        record: measurements to attach to the first message.
+        resume: a snapshot of the same wave, or None.
+    Raises:
+        FloatingPointError: at all agents in the same round, if any number is not finite.
+        AgentError: if a child sends no sums.
+    """
+    shapes = [array.shape for array in wave.sums]
+    reply_shapes = shapes if wave.shapes is None else wave.shapes
+    summed, replied = (sum(map(math.prod, each)) for each in (shapes, reply_shapes))
+
+    def accepts_sums(body: Any, src: AgentId) -> bool:
+        return src in tree.children and _has_size(body, summed + len(wave.maxima))
+
+    def accepts_any(body: Any, src: AgentId) -> bool:
+        return body is None or _has_size(body, replied + len(wave.maxima))
+
+    def accepts_reply(body: Any, src: AgentId) -> bool:
+        return src != tree.parent if body is None else accepts_any(body, src)
+
+    def finish(total: Any) -> Any:
+        if total is False or wave.finish is None:
+            return total
+        return _pack(wave.finish(_unpack(total, shapes)), total[summed:])
+
+    # The value is first the subtree's sums and later the reply. False stands for numbers that are not finite.
+    now, value = resume or (0, _pack(wave.sums, wave.maxima))
+    send_up, send_down, end = tree.depth - tree.hops, tree.depth + tree.hops, 2 * tree.depth
+    events = sorted((send_up - 1, send_up, send_down - 1, send_down, end))
+    if not end:
+        value = finish(value)
+    while now < end:
+        idle = next(event for event in events if event >= now) - now
+        heard = yield Say(
+            value if now == send_down and tree.children else None,
+            to={tree.parent: value} if now == send_up and tree.parent is not None else {},
+            kind=_KIND,
+            accepts=accepts_reply if now == send_down - 1 else accepts_any,
+            accepts_told=accepts_sums,
+            record=None if now else record,
+            snapshot=(now, value),
+            steady=0 if record and not now else max(idle - 1, 0),
+        )
+        if now == send_up - 1:
+            for child in tree.children:
+                if child not in heard.direct:
+                    raise AgentError(f"agent {child} sent no sums to its parent in the spanning tree")
+                value = _combine(value, heard.direct[child], summed)
+            if tree.parent is None:
+                value = finish(value)
+        elif now == send_down - 1 and tree.parent is not None:
+            value = heard.messages[tree.parent]
+        now += 1 + heard.skipped
+    if value is False:
+        raise FloatingPointError("a sum on the spanning tree is not finite")
+    return _unpack(value, reply_shapes), value[replied:].tolist()
+
+
+def _has_size(body: Any, size: int) -> bool:
+    return body is False or (type(body) is np.ndarray and body.shape == (size,) and body.dtype == np.float64)
+
+
+def _pack(arrays: Sequence[Array], maxima: Sequence[float] | Array) -> Any:
+    flat = np.concatenate([*(array.ravel() for array in arrays), maxima], dtype=np.float64)
+    return flat if np.isfinite(flat).all() else False
+
+
+def _unpack(flat: Array, shapes: Sequence[tuple[int, ...]]) -> list[Array]:
+    """Split a flat array into copies, because the alignment of a view can change the last bit of a sum."""
+    arrays, start = [], 0
+    for shape in shapes:
+        size = math.prod(shape)
+        arrays.append(flat[start : start + size].reshape(shape).copy())
+        start += size
+    return arrays
+
+
+def _combine(first: Any, second: Any, summed: int) -> Any:
+    if first is False or second is False:
+        return False
+    with np.errstate(over="ignore"):
+        return _pack([first[:summed] + second[:summed]], np.maximum(first[summed:], second[summed:]))

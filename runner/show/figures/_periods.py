@@ -1,0 +1,39 @@
+"""Draw a mechanism's charts over periods of time."""
+
+from __future__ import annotations
+
+from itertools import cycle
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.runner.show.figures.canvas import DASHES, PALETTE
+
+if TYPE_CHECKING:
+    from vicinal.interface._chart import PeriodChart
+    from vicinal.runner.show.figures.run import Run
+
+
+def list_charts(run: Run) -> list[PeriodChart]:
+    """Return the charts of a finished run."""
+    return run.result.family._charts(run.loaded.game(), run.result) if run.ended else []
+
+
+def draw_chart(chart: PeriodChart, axes: Any, inches: float) -> None:
+    """Draw the stacks and the lines, with a legend on the right."""
+    above, below, handles = np.zeros(1), np.zeros(1), []
+    for layer, colour in zip(chart.stacked.values(), cycle(PALETTE)):
+        values = np.array(layer)
+        base = np.where(values < 0, below, above)
+        handles.append(axes.stairs(base + values, baseline=base, fill=True, color=colour, alpha=0.6))
+        above, below = above + np.maximum(values, 0), below + np.minimum(values, 0)
+    for line, colour, dashes in zip(chart.lines.values(), cycle(PALETTE), cycle(DASHES)):
+        ink = "black" if chart.stacked else colour
+        handles.append(axes.stairs(line, baseline=None, color=ink, linestyle=dashes, linewidth=1.4))
+    axes.set(xlabel="period", ylabel=chart.unit, xmargin=0)
+    axes.locator_params(axis="x", integer=True)
+    legend = axes.legend(
+        handles, ["-"] * len(handles), loc="upper left", bbox_to_anchor=(1, 1), frameon=False
+    )
+    for text, label in zip(legend.get_texts(), [*chart.stacked, *chart.lines], strict=True):
+        text.set(parse_math=False, text=label)

@@ -1,0 +1,113 @@
+"""Bad convex scenarios are refused before the run, with the key and the cause."""
+
+import cvxpy as cp
+import pandas as pd
+import pytest
+
+import vicinal
+from tests.mechanisms.convex import instances
+from vicinal.topologies import ScenarioError
+from vicinal.topologies.from_python import load
+
+PROGRAM = {"device": "program", "q": [1], "U": [[0], [1], [0]], "G": [[1], [-1]], "h": [1, 0]}
+BATTERY = {"device": "battery", "capacity": 5, "power": 1, "start": 0}
+PLANT = {"device": "generator", "high": 5}
+PUMP = {"device": "heat-pump", "power": 1, "cop": 3, "resistance": 1, "capacitance": 1, "start": 20}
+
+
+@pytest.mark.parametrize(
+    ("key", "value", "message"),
+    [
+        ("agents.car.energy", 15, "at most 14, which 2 periods at power 7"),
+        ("agents.car.depart", 4, "begin it at noon"),
+        ("agents.car.depart", 0, "begin it at noon"),
+        ("agents.car.efficiency", 92, "(0, 1]"),
+        ("agents.car.quadratic", -1, "not convex"),
+        ("agents.car.device", "vehicel", "did you mean vehicle"),
+        ("agents.car.enrgy", 1, "did you mean energy"),
+        ("agents.car.wear", 1, "only the keys of a vehicle"),
+        ("agents.car.power", [1, 2, 3], "one number"),
+        ("agents.car.power", "7 kW", "a finite number"),
+        ("agents.car", {"device": "vehicle", "power": 1}, "energy: missing"),
+        ("agents.house.power", [1], "a list of 3"),
+        ("agents", {"car": PLANT}, "a relay is"),
+        ("agents.car", {**BATTERY, "start": 6}, "from 0 to the capacity, 5"),
+        ("agents.car", {**BATTERY, "end": 4}, "at most 3"),
+        ("agents.car", {**PUMP, "outside": 0, "low": 19, "high": 22}, "which full power reaches"),
+        ("agents.car", {**PUMP, "outside": 35, "low": 19, "high": 22}, "without heating"),
+        ("agents.car", {**PLANT, "low": 6}, "at least low"),
+        ("agents.car", {**PLANT, "low": [0, 0, 5], "high": [0, 5, 5], "ramp": 2}, "in period 2"),
+        ("agents.car", {**PLANT, "points": [[0, 0], [1, 2], [2, 3]]}, "not convex"),
+        ("agents.car", {**PROGRAM, "P": [[-1]]}, "not convex"),
+        ("agents.car", {**PROGRAM, "U": [[1]]}, "expected 3 x 1"),
+        ("agents.car", {**PROGRAM, "h": [1, -2]}, "own constraints are infeasible"),
+        ("agents.car", {**PROGRAM, "G": [[1]], "h": [1]}, "unbounded below in period 1"),
+        ("agents.car", {"device": "program", "q": [1], "U": [[0]] * 3}, "cost is unbounded"),
+        ("agents.car", {"device": "model", "function": "absent:kiln"}, "absent"),
+        ("tariff", [1, 2], "got 2 numbers"),
+        ("limits.cable", {"agents": ["car"]}, "has no bound"),
+        ("limits.cable", {"upper": 1, "agents": []}, "has no members"),
+        ("limits.cable", {"upper": 1, "agents": ["huose"]}, "did you mean house"),
+        ("limits.cable", {"upper": 1, "lower": 2}, "at least lower"),
+        ("limits.cable", {"upper": 1, "equal": 1}, "either equal"),
+    ],
+)
+def test_bad_input_is_named(key, value, message):
+    with pytest.raises(ScenarioError) as caught:
+        load("convex-street-3", overrides={f"environment.{key}": value})
+    assert f"environment.{key}" in str(caught.value)
+    assert message in str(caught.value)
+
+
+@pytest.mark.parametrize(
+    ("overrides", "message"),
+    [
+        ({"synchrony.mode": "free"}, "rounds"),
+        (
+            {
+                "topology.directed": True,
+                "topology.edges": [["car", "house"], ["house", "van"], ["van", "car"]],
+            },
+            "undirected",
+        ),
+        (
+            {
+                "mechanism.prices": "newton",
+                "environment.agents.car": {**PROGRAM, "G": [[0], [1]], "second_order": [2]},
+            },
+            "car has second-order cones",
+        ),
+    ],
+)
+def test_unsupported_settings_are_refused(overrides, message):
+    with pytest.raises(ScenarioError, match=message):
+        load("convex-street-3", overrides=overrides)
+
+
+def test_unsupported_models_are_refused():
+    use = cp.Variable(3)
+    for message, model in {
+        "integer": (cp.Variable(3, integer=True), 0),
+        "DCP": (use, -cp.sum_squares(use)),
+        "semidefinite": (use, cp.lambda_max(cp.diag(use))),
+        "power cone": (use, 0, [cp.PowCone3D(use[0], use[1], use[2], 0.3)]),
+    }.items():
+        with pytest.raises(ValueError, match=message):
+            vicinal.program(*model)
+
+
+def test_oversized_bids_select_admm():
+    environment = instances.fleet(2, 96) | {"limits": {f"l{k}": {"upper": 9} for k in range(8)}}
+    assert load(instances.scenario(environment)).utilities["ev00"]["rule"] == "admm"
+    with pytest.raises(ScenarioError, match="a message holds"):
+        load(instances.scenario(environment, "newton"))
+
+
+def test_a_frame_may_mix_devices():
+    street = load("convex-street-3")
+    frame = pd.DataFrame([{"agent": i, **own["device"]} for i, own in street.utilities.items()])
+    environment = street.spec.environment.model_dump(exclude={"agents"}, exclude_none=True)
+    assert (
+        load([("car", "house"), ("house", "van")], utilities=frame, environment=environment).utilities
+        == street.utilities
+    )
