@@ -27,10 +27,11 @@ class ClearingDeviations(DeviationModel):
         from vicinal.mechanisms.convex._planner import Planner
         from vicinal.runner.errors import UserError
 
-        if (status := results[agents[0]]["status"]) != "optimal":
+        first = next(iter(results.values()))
+        if (status := first["status"]) != "optimal":
             raise UserError(f"the honest run is {status}; deviations need a scenario that has a solution")
         planner = Planner(game, results)
-        price = planner.read_prices(results[agents[0]]) * planner.hours
+        price = planner.read_prices(first) * planner.hours
 
         def payoff(agent: str, strategy: Strategy, round_: int) -> float:
             return -planner.least_outlay(agent, price, claimed=claim_factor(strategy))

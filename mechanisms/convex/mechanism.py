@@ -47,7 +47,7 @@ class Clearing(Mechanism):
     deviations = ClearingDeviations()
     not_applicable: ClassVar[Mapping[str, str]] = {
         NASH: "schedules and prices need not be unique; see best-deviation",
-        RATIONALITY: "a device may have no schedule within its endowment; for others, best-deviation implies it",
+        RATIONALITY: "a device may have no schedule within its endowment",
         CONTRACTION: "prices come from a search, not from repeated best responses",
     }
     says = "the summed demand of a subtree, or the root's reply"

@@ -173,6 +173,7 @@ for told in json.load(sys.stdin):
 print(*{name.partition('.')[0] for name in set(sys.modules) - before} - set(sys.stdlib_module_names))
 """
     played = [load_scenario("apex-allocation-20", ["mechanism.rounds=2"]), load_scenario("fair-unique-6")]
+    played.append(load_scenario("convex-street-3", ['mechanism.prices="admm"']))
     told = json.dumps([{i: part.as_dict() for i, part in one.parts("x").items()} for one in played])
     done = subprocess.run(
         [sys.executable, "-P", "-c", script], input=told, capture_output=True, text=True, check=True
@@ -183,7 +184,7 @@ print(*{name.partition('.')[0] for name in set(sys.modules) - before} - set(sys.
     assert imported - {"paho", "typing_extensions", "charset_normalizer"} == listed - {"uvloop"}
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
     extras = project["optional-dependencies"]
-    known = [*project["dependencies"], *extras["fast"], *extras["taxes"]]
+    known = [*project["dependencies"], *extras["fast"], *extras["taxes"], *extras["convex"]]
     assert listed <= {Requirement(text).name for text in known}
 
 
@@ -192,7 +193,7 @@ def test_the_versions_in_the_images_are_those_that_the_project_allows_and_pin_al
     pinned = {canonicalize_name(r.name): r for line in lines if line[:1] != "#" for r in [Requirement(line)]}
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
     extras = project["optional-dependencies"]
-    chosen = [*extras["plot"], *extras["page"], *extras["taxes"], *extras["fast"]]
+    chosen = [*extras["plot"], *extras["page"], *extras["taxes"], *extras["convex"], *extras["fast"]]
     waiting = [Requirement(text) for text in (*project["dependencies"], *chosen)]
     seen = set()
     while waiting:

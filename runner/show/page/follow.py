@@ -11,6 +11,7 @@ import asyncio
 import math
 import time
 from collections import Counter
+from dataclasses import asdict
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -104,6 +105,10 @@ class Follower:
         """Store the run's outcome and derive its result and verdict."""
         self.outcome, self.result = outcome, scenes.outcome_of(self.scene, outcome)
         self._said = words.verdict(self.result, self.scene.legend) if self.result is not None else {}
+        if self.result is not None and (
+            charts := self.result.family._charts(self.scene.loaded.game(), self.result)
+        ):
+            self._said["charts"] = [asdict(chart) for chart in charts]
 
     def _frames(self) -> Frames:
         """Create empty frames for this run."""

@@ -1,5 +1,7 @@
 // The result card at the top of the page: the verdict, the checks and a summary of the outcome.
 
+import { showPeriodCharts } from "./periods.js";
+
 const LOOKS = {
   kept: ["✓", "Passed"],
   broken: ["✗", "Checks failed"],
@@ -28,6 +30,7 @@ export function showVerdict(box, sketch) {
   box.querySelector("h2").textContent = said ? `${title}: ${said}` : title;
   const { summary = [], groups = [] } = sketch.verdict ?? {};
   box.querySelector(".summary").replaceChildren(...summary.map((line) => element("li", line)));
+  showPeriodCharts(box, sketch.verdict?.charts ?? []);
   const judged = groups.flatMap(({ rows }) => rows).filter(({ holds }) => holds !== null);
   box.querySelector(".laws").replaceChildren(...judged.map(law));
   const all = box.querySelector("details");

@@ -1,0 +1,60 @@
+// Charts of an outcome over periods of time: stacked bars and stepped lines.
+
+const COLOURS = ["#0072b2", "#e69f00", "#009e73", "#cc79a7", "#56b4e9", "#d55e00", "#888888"];
+const DASHES = ["none", "6 3", "2 3"];
+const LEFT = 56, RIGHT = 400, TOP = 26, BOTTOM = 170;
+
+export function showPeriodCharts(box, charts) {
+  box.querySelector(".periods")?.remove();
+  if (charts.length === 0) return;
+  const holder = document.createElement("div");
+  holder.className = "periods";
+  Object.assign(holder.style, { display: "flex", flexWrap: "wrap", gridColumn: "1 / -1", marginTop: "12px" });
+  holder.append(...charts.map(draw));
+  box.append(holder);
+}
+
+function shape(name, attributes, text = "") {
+  const made = document.createElementNS("http://www.w3.org/2000/svg", name);
+  for (const [key, value] of Object.entries(attributes)) made.setAttribute(key, value);
+  made.textContent = text;
+  return made;
+}
+
+function draw({ title, unit, stacked, lines }) {
+  const periods = Object.values(lines)[0].length;
+  const above = Array(periods).fill(0), below = Array(periods).fill(0);
+  const layers = Object.entries(stacked).map(([name, values]) => [name, values.map((value, t) => {
+    const edge = value < 0 ? below : above;
+    return [edge[t], edge[t] += value];
+  })]);
+  const all = [above, below, ...Object.values(lines)].flat();
+  const low = Math.min(...all), high = Math.max(...all);
+  const x = (t) => LEFT + (RIGHT - LEFT) * t / periods;
+  const y = (value) => BOTTOM - (BOTTOM - TOP) * (value - low) / (high - low || 1);
+  const svg = shape("svg", { viewBox: "0 0 530 205", role: "img", "aria-label": title, "font-size": 11, fill: "currentColor" });
+  svg.style.width = "min(100%, 560px)";
+  const label = (left, top, text, anchor = "start") => svg.append(shape("text", { x: left, y: top, "text-anchor": anchor }, text));
+  let row = TOP;
+  const add = (name, path, sample, style) => {
+    svg.append(shape("path", { d: `${path} M${RIGHT + 10},${row} ${sample}`, ...style }));
+    label(RIGHT + 32, row + 4, name);
+    row += 16;
+  };
+  layers.forEach(([name, bars], k) => {
+    const path = bars.map(([from, to], t) => `M${x(t)},${y(from)} V${y(to)} H${x(t + 1)} V${y(from)} Z`).join(" ");
+    add(name, path, "m0,-4 h16 v8 h-16 Z", { fill: COLOURS[k % COLOURS.length], opacity: 0.7 });
+  });
+  Object.entries(lines).forEach(([name, values], k) => {
+    const path = values.map((value, t) => `${t ? "L" : "M"}${x(t)},${y(value)} H${x(t + 1)}`).join(" ");
+    const stroke = layers.length ? "currentColor" : COLOURS[k % COLOURS.length];
+    add(name, path, "h16", { fill: "none", stroke, "stroke-width": 1.5, "stroke-dasharray": DASHES[k % DASHES.length] });
+  });
+  label(LEFT, 13, `${title} (${unit})`);
+  for (const value of [low, (low + high) / 2, high]) {
+    label(LEFT - 6, y(value) + 4, Math.abs(value) < 1e-4 * (high - low) ? 0 : Number(value.toPrecision(3)), "end");
+  }
+  for (let t = 0; t < periods; t += Math.ceil(periods / 8)) label(x(t + 0.5), BOTTOM + 14, t, "middle");
+  label(x(periods / 2), BOTTOM + 28, "period", "middle");
+  return svg;
+}
