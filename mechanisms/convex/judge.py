@@ -68,6 +68,7 @@ def judge(run: FinishedRun) -> dict[str, Any]:
         "loads": outcome.by_limit(outcome.load),
         "costs": outcome.costs,
         "cost": math.fsum(outcome.costs.values()),
+        "welfare": -math.fsum(outcome.costs.values()),
         "violation": largest(outcome.violation, outcome.excess / planner.units.size),
     }
     if status == "infeasible":
