@@ -28,7 +28,7 @@ def list_charts(game: Game, found: Result) -> list[PeriodChart]:
     omitted = (
         f" ({len(names)} of {len(limits.names)} limits are drawn)" if len(names) < len(limits.names) else ""
     )
-    charts = []
+    charts: list[PeriodChart] = []
     for name in names:
         members = [i for i in found.allocation if name in game.private[i]["coefficients"]]
         layers: dict[str, Array] = {}

@@ -17,7 +17,7 @@ import vicinal
 
 DAY = sys.argv[1] if sys.argv[1:] else "26.07.2016"
 DATA = Path(find_spec("simbench").origin).parent / "networks" / "1-complete_data-mixed-all-2-sw"
-TARIFF = [0.22] * 6 + [0.30] * 4 + [0.15] * 6 + [0.38] * 5 + [0.25] * 3
+TARIFF = [0.25] * 24
 
 
 def read(name):

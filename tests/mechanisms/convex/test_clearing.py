@@ -42,7 +42,10 @@ def test_street_has_the_known_answer_also_on_a_lossy_network(rule):
     assert result.limit_prices["transformer"] == pytest.approx([0, 0.2, 0.1], abs=1e-5)
     paid = {i: cost + result.taxes[i] for i, cost in result.costs.items()}
     assert paid == pytest.approx({"car": 1.4, "house": 1.1, "van": 2.6}, abs=1e-4)
-    faults = {"loss": 0.1, "event": [{"kind": "crash", "agents": ["car"], "at": 0.05, "down": 0.1}]}  # the root
+    faults = {
+        "loss": 0.1,
+        "event": [{"kind": "crash", "agents": ["car"], "at": 0.05, "down": 0.1}],
+    }  # the root
     faulty = vicinal.run(
         STREET, overrides={"mechanism.prices": rule, "faults": faults}, virtual=True, plot=False
     )
