@@ -13,9 +13,12 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from vicinal._compat.results import RunResult as RunResult
+    from vicinal.runner._compare import compare as compare
     from vicinal.runner.api import open_run as open_run
     from vicinal.runner.api import run as run
     from vicinal.runner.api import run_async as run_async
+    from vicinal.runner.commands.sweep._python import plot_sweep as plot_sweep
+    from vicinal.runner.commands.sweep._python import sweep as sweep
     from vicinal.runner.errors import RunFailed as RunFailed
     from vicinal.runner.errors import UserError as UserError
     from vicinal.runner.judge.result import Result as Result
@@ -32,12 +35,27 @@ _HOME = {
     "RunResult": "vicinal._compat.results",
     "UserError": "vicinal.runner.errors",
     "open_run": "vicinal.runner.api",
+    "compare": "vicinal.runner._compare",
+    "sweep": "vicinal.runner.commands.sweep._python",
+    "plot_sweep": "vicinal.runner.commands.sweep._python",
     "plot": "vicinal.runner.show.figures.python",
     "run": "vicinal.runner.api",
     "run_async": "vicinal.runner.api",
 }
 
-__all__ = ["Result", "RunFailed", "RunResult", "UserError", "open_run", "plot", "run", "run_async"]
+__all__ = [
+    "Result",
+    "RunFailed",
+    "RunResult",
+    "UserError",
+    "compare",
+    "open_run",
+    "plot",
+    "plot_sweep",
+    "run",
+    "run_async",
+    "sweep",
+]
 
 
 def __getattr__(name: str) -> Any:

@@ -53,6 +53,8 @@ def watch_run(
 
     from vicinal.runner.show.progress import Progress
 
+    if not notebook:
+        sys.stderr.write(f"starting: {len(agents)} agents\n")
     with contextlib.ExitStack() as stack:
         together = "in one process" if local else None
         state = stack.enter_context(Progress(Console(stderr=True), agents, quiet=notebook, together=together))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os.path
 import re
 import sys
 from typing import TYPE_CHECKING
@@ -67,3 +68,11 @@ def seeds_of(text: str) -> range:
     if match is None or (match[2] is not None and int(match[2]) < int(match[1])):
         raise UserError(f"--seeds {text}: expected A-B with 0 <= A <= B, or one seed")
     return range(int(match[1]), int(match[2] or match[1]) + 1)
+
+
+def _is_run_directory(source: str | Path) -> bool:
+    """Return whether a SCENARIO argument names a run. The name of a bundled scenario takes precedence."""
+    from vicinal.topologies import bundled
+
+    is_run = os.path.isfile(os.path.join(source, "meta.json"))
+    return is_run and all(str(source) != name for name, _, _ in bundled())

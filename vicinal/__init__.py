@@ -19,10 +19,13 @@ if TYPE_CHECKING:
     from vicinal.runner import RunFailed as RunFailed
     from vicinal.runner import RunResult as RunResult
     from vicinal.runner import UserError as UserError
+    from vicinal.runner import compare as compare
     from vicinal.runner import open_run as open_run
     from vicinal.runner import plot as plot
+    from vicinal.runner import plot_sweep as plot_sweep
     from vicinal.runner import run as run
     from vicinal.runner import run_async as run_async
+    from vicinal.runner import sweep as sweep
 
 # A checkout reaches the top-level folders through symbolic links. An unpacked sdist has no links, so search
 # the parent folder too.
@@ -32,7 +35,20 @@ if not os.path.isdir(f"{__path__[0]}/node"):
 _install_former_names()
 
 __version__ = "0.2.0"
-__all__ = ["Result", "RunFailed", "RunResult", "UserError", "open_run", "plot", "program", "run", "run_async"]
+__all__ = [
+    "Result",
+    "RunFailed",
+    "RunResult",
+    "UserError",
+    "compare",
+    "open_run",
+    "plot",
+    "plot_sweep",
+    "program",
+    "run",
+    "run_async",
+    "sweep",
+]
 
 
 def __getattr__(name: str) -> Any:

@@ -2,12 +2,22 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Literal
+from typing import Annotated, Any, Literal
 
-from pydantic import Discriminator, Field, Tag
+from pydantic import Discriminator, Field, Tag, model_validator
 
+from vicinal.interface._utility_spelling import PARAMETERS, infer_family
 from vicinal.interface.section import Section
-from vicinal.topologies.values import ID_RULE, AgentId, Edge, Number, Parameter, Uniform, which_distribution
+from vicinal.topologies.values import (
+    ID_RULE,
+    AgentId,
+    Edge,
+    Number,
+    Parameter,
+    Uniform,
+    crossed,
+    which_distribution,
+)
 
 One = Annotated[
     Annotated[Uniform, Tag("uniform")] | Annotated[Number, Tag("fixed")], Discriminator(which_distribution)
@@ -43,6 +53,32 @@ class PlayerSection(Section):
         le=1e18,
         description="the most that a supplier can supply, from 1e-18 to 1e18; by default 1",
     )
+    # The common spelling of a consumer's utility, which is converted to ``valuation``.
+    family: str | None = Field(default=None, exclude=True, description='"log" or "quadratic", for a consumer')
+    w: Number | None = Field(default=None, exclude=True, description="the weight of w log(1 + x/s)")
+    s: Number | None = Field(default=None, exclude=True, description="the scale of w log(1 + x/s); default 1")
+    theta: Number | None = Field(default=None, exclude=True, description="0: valuations must not decrease")
+    sigma: Number | None = Field(default=None, exclude=True, description="the slope of a linear valuation")
+
+    @model_validator(mode="before")
+    @classmethod
+    def _convert_utility(cls, data: Any) -> Any:
+        keys = ("family", "w", "s", "theta", "sigma")
+        if not isinstance(data, dict) or not (utility := {key: data[key] for key in keys if key in data}):
+            return data
+        if data.keys() & {"valuation", "cost"}:
+            key, value = next(iter(utility.items()))
+            raise crossed(key, value, "no such key beside a valuation or a cost")
+        family = infer_family(utility)
+        if family not in tuple(PARAMETERS) or utility.keys() - {"family", *PARAMETERS[family]}:
+            raise crossed("family", family, '"log" with w and s, or "quadratic" with theta = 0 and sigma')
+        if family == "log":
+            valuation = {"form": "log", "weight": utility.get("w"), "scale": utility.get("s", 1.0)}
+        elif utility.get("theta") == 0:
+            valuation = {"form": "linear", "slope": utility.get("sigma")}
+        else:
+            raise crossed("theta", utility.get("theta"), "0, because a market needs increasing valuations")
+        return {key: value for key, value in data.items() if key not in keys} | {"valuation": valuation}
 
 
 class MarketSection(Section):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import json
+import os.path
 import sys
 from functools import partial
 from importlib.metadata import version
@@ -153,7 +154,7 @@ def _parser() -> argparse.ArgumentParser:
     reproduce.add_argument("--quiet", action="store_true", help="do not show progress")
     reproduce.set_defaults(command=_reproduce)
 
-    _add(commands, "plot", "plot finished runs", figures, figures.main)
+    _add(commands, "plot", "plot finished runs or a sweep", figures, _plot)
     deviating = _add(
         commands,
         "deviate",
@@ -231,6 +232,12 @@ def _compose(arguments: argparse.Namespace) -> int:
 
 def _deploy(arguments: argparse.Namespace) -> int:
     return deploy.deploy(given.scenario(arguments), arguments)
+
+
+def _plot(arguments: argparse.Namespace) -> int:
+    if any(os.path.isfile(path / "sweep.json") for path in arguments.runs):
+        return sweep._plot(arguments)
+    return figures.main(arguments)
 
 
 def _page(arguments: argparse.Namespace) -> int:

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Annotated, Any, Literal
 
-from pydantic import BaseModel, Discriminator, Field, PlainValidator, Tag
+from pydantic import BaseModel, Discriminator, Field, PlainValidator, Tag, model_validator
 from pydantic_core import PydanticCustomError
 
+from vicinal.interface._utility_spelling import infer_family
 from vicinal.interface.section import Section
 from vicinal.topologies.files.section import FromFile
 from vicinal.topologies.values import ID_RULE, Number, Seed, Uniform, number
@@ -96,6 +97,12 @@ class ValuationSection(Section):
     alpha: Number | None = Field(default=None, description="a finite number > 0, for alpha-fair")
     theta: Number | None = Field(default=None, description="a finite number < 0, for quadratic")
     sigma: Number | None = Field(default=None, description="a finite number, for quadratic")
+
+    @model_validator(mode="before")
+    @classmethod
+    def _infer_family(cls, data: Any) -> Any:
+        family = infer_family(data) if isinstance(data, dict) else None
+        return {**data, "family": family} if family else data
 
 
 class Valuations(Section):

@@ -6,6 +6,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from vicinal.runner.commands.sweep._released import RELEASED_CONTENT
+from vicinal.runner.commands.sweep._source import load_source
 from vicinal.runner.commands.sweep.finished_cells import (
     CELLS,
     FORMAT,
@@ -16,7 +17,7 @@ from vicinal.runner.commands.sweep.finished_cells import (
     name_of,
 )
 from vicinal.runner.errors import UserError
-from vicinal.topologies import ScenarioError, load_scenario
+from vicinal.topologies import ScenarioError
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -87,7 +88,7 @@ def _reproduces_hashes(path: Path, plan: SweepPlan) -> bool:
     hashes = {cell: row["hash"] for cell, row in rows.items() if row.get("hash")}
     try:
         return bool(hashes) and all(
-            load_scenario(plan.source, [*plan.settings, *cell.overrides], cell.seed).hash == stored
+            load_source(plan.source, [*plan.settings, *cell.overrides], cell.seed).hash == stored
             for cell, stored in hashes.items()
         )
     except ScenarioError:

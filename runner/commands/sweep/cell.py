@@ -7,12 +7,12 @@ import time
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
+from vicinal.runner.commands.sweep._source import Source, load_source
 from vicinal.runner.errors import Interrupted, UserError
 from vicinal.runner.judge import guarantee
 from vicinal.runner.judge.components import MembershipLog
 from vicinal.runner.judge.facts import RunReports
 from vicinal.runner.judge.result import judge
-from vicinal.topologies import load_scenario
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -61,7 +61,7 @@ class SweepPlan:
         counts_steps: whether ``play_rounds`` holds the steps of a network mechanism, as in version 0.1.
     """
 
-    source: str
+    source: Source
     overrides: tuple[str, ...]
     lockstep: bool
     defaults: int | None = None
@@ -85,7 +85,7 @@ def work(plan: SweepPlan, cell: Cell, stopped: Callable[[], bool] = lambda: Fals
     row: Row = {**dict.fromkeys(METRICS), **dict.fromkeys(COLUMNS)}
     began = time.process_time()
     try:
-        loaded = load_scenario(plan.source, [*plan.settings, *cell.overrides], cell.seed)
+        loaded = load_source(plan.source, [*plan.settings, *cell.overrides], cell.seed)
         row["hash"] = loaded.hash
         guarantee.require(loaded, lambda text: None)
         row |= _measured(_play(plan, loaded, stopped))

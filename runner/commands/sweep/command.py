@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import math
 import os
 import sys
 from dataclasses import asdict
@@ -17,7 +18,6 @@ if TYPE_CHECKING:
 
     from rich.console import Console
 
-    from vicinal.runner.commands.sweep.finished_cells import FinishedCells
 
 DESCRIPTION = """\
 Run a scenario for every combination of parameters and every seed, in parallel.
@@ -91,57 +91,52 @@ def main(arguments: argparse.Namespace) -> int:
     from rich.console import Console
 
     from vicinal.runner.commands.sweep import grid as grids
-    from vicinal.runner.commands.sweep._resuming import default_directory, resumed_identity, resumed_plan
+    from vicinal.runner.commands.sweep._running import prepare_sweep
     from vicinal.runner.commands.sweep.cell import SweepPlan
-    from vicinal.runner.commands.sweep.finished_cells import FinishedCells
     from vicinal.runner.given import seeds_of
     from vicinal.runner.show.figures.canvas import drawable
-    from vicinal.topologies import ScenarioError
 
     jobs = jobs_of(arguments)
     if arguments.seed is not None:
         raise UserError(f"--seed {arguments.seed}: a sweep takes a range of seeds; use --seeds A-B")
     seeds = seeds_of(arguments.seeds)
     grid = grids.read_grid(arguments.grid, arguments.scenario, arguments.overrides)
-    cells = grids.cells(grid, seeds)
     plan = SweepPlan(arguments.scenario, tuple(arguments.overrides), arguments.lockstep)
-    plan = resumed_plan(plan, arguments.out)
-    try:
-        loaded = grids.check(plan.source, plan.settings, grid, seeds[0])
-    except ScenarioError as error:
-        raise UserError(str(error)) from None
+    sweep = prepare_sweep(plan, grid, seeds, arguments.out)
+    loaded, alike = sweep.loaded, sweep.alike
     metrics = metrics_of(arguments, loaded.family.measures)
-    out: Path = arguments.out or default_directory(Path("runs"), plan, loaded, grid, seeds)
-    plan = resumed_plan(plan, out)
-    what = resumed_identity(out, plan, loaded)
     errors = Console(stderr=True, emoji=False)
     drawn = loaded.spec.record.plot and drawable(errors)
-    alike = not grids.seeds_matter(plan.source, plan.settings, grid, seeds)
-    warnings = [*grids._overwritten(plan.overrides, grid), *([ALIKE] if alike else [])]
-    for warning in warnings:
-        errors.print(f"warning: {warning}", markup=False, highlight=False, soft_wrap=True)
-    with FinishedCells(out, what, grid, seeds) as journal:
-        left = [
-            cell
-            for cell in cells
-            if (row := journal.done.get(cell)) is None or (arguments.again and row["error"] is not None)
-        ]
-        if len(left) < len(cells) and not arguments.quiet:
-            errors.print(
-                f"{out}: {len(cells) - len(left)} of {len(cells)} runs are already done",
-                highlight=False,
-                markup=False,
-                soft_wrap=True,
-            )
-        _play(plan, left, min(jobs, max(1, len(left))), journal, errors, quiet=arguments.quiet)
-        rows = [{**dict.fromkeys(metrics), **row} for row in journal.rows(cells, grid)]
-        result = journal.write(cells, grid)
-    if plan.counts_steps and any(row.get("steps") is not None for row in rows):
-        warning = f"{out} was begun by version 0.1, so its column play_rounds counts steps"
-        errors.print(f"warning: {warning}", markup=False, highlight=False, soft_wrap=True)
+
+    def say(text: str) -> None:
+        errors.print(text, markup=False, highlight=False, soft_wrap=True)
+
+    if "-" not in arguments.seeds and (seed := seeds[0]) > 1 and not arguments.quiet:
+        say(f"note: --seeds {seed} runs that one seed; for {seed} seeds, use --seeds 0-{seed - 1}")
+    if alike:
+        say(f"warning: {ALIKE}")
+    rows, result = sweep.run(
+        jobs, again=arguments.again, progress=not arguments.quiet, warn=lambda text: say(f"warning: {text}")
+    )
+    rows = [{**dict.fromkeys(metrics), **row} for row in rows]
     return _report(
         arguments, str(loaded.spec.name), rows, list(grid), metrics, result, drawn=drawn, alike=alike
     )
+
+
+def _plot(arguments: argparse.Namespace) -> int:
+    """Plot a stored sweep with the options of ``vicinal plot``, whose ``--what`` selects metrics."""
+    from vicinal.runner.commands.sweep._python import plot_sweep
+    from vicinal.runner.show.figures.command import _format, _split
+
+    if len(arguments.runs) > 1 or arguments.agents:
+        raise UserError("a sweep is plotted alone; omit other directories and --agents")
+    out, suffix = arguments.out or arguments.runs[0] / "sweep", _format(arguments)
+    out = out if out.suffix else out.with_name(f"{out.name}.{suffix}")
+    style = {name: getattr(arguments, name) for name in ("width", "font", "font_size")}
+    plot_sweep(arguments.runs[0], _split(arguments.what), out=out, headline=not arguments.no_title, **style)
+    sys.stdout.write(f"{out}\n")
+    return 0
 
 
 def metrics_of(arguments: argparse.Namespace, measures: Mapping[str, str]) -> tuple[str, ...]:
@@ -182,21 +177,6 @@ def jobs_of(arguments: argparse.Namespace) -> int:
     if not 1 <= arguments.jobs <= MOST_JOBS:
         raise UserError(f"--jobs {arguments.jobs}: expected 1 to {MOST_JOBS}")
     return int(arguments.jobs)
-
-
-def _play(
-    plan: Any, left: Sequence[Any], jobs: int, journal: FinishedCells, errors: Console, *, quiet: bool
-) -> None:
-    """Run the remaining cells, saving each row as soon as it is ready."""
-    from vicinal.runner.commands.sweep.pool import play_all
-    from vicinal.runner.show.count import ProgressCounter
-
-    failed = 0
-    with ProgressCounter(errors, "runs", len(left), quiet=quiet) as count:
-        for cell, row in play_all(plan, left, jobs):
-            journal.add(cell, row)
-            failed += row["error"] is not None
-            count.advance(f"{failed} failed" if failed else "")
 
 
 def _report(
@@ -291,5 +271,9 @@ def interval_text(found: Any) -> str:
         return f"{found.mean:.4g}"
     below, above = found.mean - found.low, found.high - found.mean
     if abs(below - above) <= 0.005 * max(below, above):
-        return f"{found.mean:.4g} ± {float(f'{above:.2g}'):g}"
+        if not 1e-4 <= above < 1e9:
+            return f"{found.mean:.4g} ± {above:.2g}"
+        # Give the half-width two significant digits, and round the mean to the same place.
+        places = 1 - math.floor(math.log10(above))
+        return " ± ".join(f"{round(x, places):.{max(places, 0)}f}" for x in (found.mean, above))
     return f"{found.mean:.4g} [{found.low:.4g}, {found.high:.4g}]"

@@ -38,6 +38,19 @@ def draw(
         PlotUnavailable: if matplotlib is not installed.
         OSError: if the file cannot be written.
     """
+    with page(path, (WIDTH, 1.4 + 2.0 * len(metrics))) as figure:
+        _draw_panels(figure, name, summary, keys, metrics, interval)
+
+
+def _draw_panels(
+    figure: Any,
+    name: str | None,
+    summary: Sequence[dict[str, Any]],
+    keys: Sequence[str],
+    metrics: Sequence[str],
+    interval: str,
+) -> None:
+    """Draw on an empty figure, without a title if ``name`` is None."""
     first = keys[0] if keys else None
     lines: dict[tuple[Any, ...], list[dict[str, Any]]] = {}
     for entry in summary:
@@ -46,45 +59,47 @@ def draw(
         list(dict.fromkeys(entry["parameters"][first] for entry in summary)) if first else [""]
     )
     numeric = all(isinstance(value, int | float) for value in places)
-    with page(path, (WIDTH, 1.4 + 2.0 * len(metrics))) as figure:
-        panels = figure.subplots(len(metrics), 1, sharex=True, squeeze=False)[:, 0]
-        for axes, metric in zip(panels, metrics, strict=True):
-            shown = 0
-            for k, (values, entries) in enumerate(list(lines.items())[:MOST_LINES]):
-                shown += _line(axes, k, _label(keys[1:], values), entries, first, metric, places, numeric)
-            axes.set_ylabel(metric)
-            axes.grid(axis="y", color=FAINT, linewidth=0.6)
-            axes.set_axisbelow(True)
-            if not shown:
-                axes.text(0.5, 0.5, f"no run has {metric}", transform=axes.transAxes, ha="center")
-            elif _wide([e["metrics"][metric] for e in summary]):
-                axes.set_yscale("log")
-        figure.align_ylabels()
-        bottom = panels[-1]
-        if numeric and min(places) > 0 and max(places) > WIDE * min(places):
-            bottom.set_xscale("log")
-        if not numeric:
-            bottom.set_xticks(range(len(places)), [str(place) for place in places], parse_math=False)
-            bottom.set_xlim(-0.5, len(places) - 0.5)
-        bottom.set_xlabel(first or "all runs")
-        runs = max(entry["runs"] for entry in summary)
-        panels[0].set_title(
-            f"{name}: means over {runs} seed{'s' if runs > 1 else ''}, 95 % intervals ({interval})",
-            pad=10 if not keys[1:] else 26,
+    panels = figure.subplots(len(metrics), 1, sharex=True, squeeze=False)[:, 0]
+    for axes, metric in zip(panels, metrics, strict=True):
+        shown = 0
+        for k, (values, entries) in enumerate(list(lines.items())[:MOST_LINES]):
+            shown += _line(axes, k, _label(keys[1:], values), entries, first, metric, places, numeric)
+        axes.set_ylabel(metric)
+        axes.grid(axis="y", color=FAINT, linewidth=0.6)
+        axes.set_axisbelow(True)
+        if not shown:
+            axes.text(0.5, 0.5, f"no run has {metric}", transform=axes.transAxes, ha="center")
+        elif _wide([e["metrics"][metric] for e in summary]):
+            axes.set_yscale("log")
+    figure.align_ylabels()
+    bottom = panels[-1]
+    if numeric and min(places) > 0 and max(places) > WIDE * min(places):
+        bottom.set_xscale("log")
+    if not numeric:
+        bottom.set_xticks(range(len(places)), [str(place) for place in places], parse_math=False)
+        bottom.set_xlim(-0.5, len(places) - 0.5)
+    bottom.set_xlabel(first or "all runs")
+    runs = max(entry["runs"] for entry in summary)
+    if all(isinstance(place, int) for place in places) and bottom.get_xscale() == "linear":
+        bottom.locator_params(axis="x", integer=True)
+    if name is not None:
+        title = f"{name}: means over {runs} seed{'s' if runs > 1 else ''}, 95 % intervals ({interval})"
+        figure.suptitle(title, wrap=True, fontsize="medium")
+    if keys[1:]:
+        longest = max(len(_label(keys[1:], values)) for values in lines)
+        columns = min(3, max(1, int(12 * figure.get_figwidth() / (longest + 6))))  # 12 characters per inch
+        legend = panels[0].legend(
+            loc="lower left", bbox_to_anchor=(0.0, 1.0), ncols=columns, frameon=False, borderaxespad=0.1
         )
-        if keys[1:]:
-            legend = panels[0].legend(
-                loc="lower left", bbox_to_anchor=(0.0, 1.0), ncols=3, frameon=False, borderaxespad=0.1
-            )
-            for text in legend.get_texts():
-                text.set_parse_math(False)  # a $ in a value must not start a formula
-        if len(lines) > MOST_LINES:
-            bottom.annotate(
-                f"the first {MOST_LINES} of {len(lines)} combinations",
-                (1.0, 0.0),
-                xycoords="axes fraction",
-                ha="right",
-            )
+        for text in legend.get_texts():
+            text.set_parse_math(False)  # a $ in a value must not start a formula
+    if len(lines) > MOST_LINES:
+        bottom.annotate(
+            f"the first {MOST_LINES} of {len(lines)} combinations",
+            (1.0, 0.0),
+            xycoords="axes fraction",
+            ha="right",
+        )
 
 
 def _line(

@@ -40,7 +40,7 @@ _COUNTS = ("rounds", "play_rounds", "messages", "bytes", "published", "retransmi
 def identity(plan: SweepPlan, loaded: LoadedScenario) -> dict[str, Any]:
     """Return the settings that must match for a sweep to resume. The grid and the seeds may change."""
     modules = {path.name: _digest(path.read_bytes()) for path in loaded.own_modules}
-    content = (json.loads if loaded.path.suffix.lower() == ".json" else tomllib.loads)(loaded.text)
+    content = (json.loads if loaded.text.lstrip().startswith("{") else tomllib.loads)(loaded.text)
     content.pop("title", None)
     return {
         "format": FORMAT,

@@ -7,8 +7,9 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from vicinal.interface.nearest import did_you_mean
+from vicinal.runner.commands.sweep._source import Source, load_source
 from vicinal.runner.errors import UserError
-from vicinal.topologies import ScenarioError, load_scenario
+from vicinal.topologies import ScenarioError
 from vicinal.topologies.model import Scenario
 from vicinal.topologies.overrides import parse_value
 from vicinal.topologies.reporting import dotted_keys, keys_of
@@ -56,7 +57,7 @@ def _overwritten(overrides: Sequence[str], grid: Grid) -> Iterator[str]:
             yield f"--set {override} has no effect: --grid {table} overwrites it; use --grid {override}"
 
 
-def read_grid(options: Sequence[str], source: str | None = None, overrides: Sequence[str] = ()) -> Grid:
+def read_grid(options: Sequence[str], source: Source | None = None, overrides: Sequence[str] = ()) -> Grid:
     """Parse ``key=v1,v2,...`` options. Commas inside brackets, braces and quotes belong to a value.
 
     Args:
@@ -90,10 +91,10 @@ def known_keys() -> set[str]:
     return {*dotted_keys(), *Scenario.model_fields}
 
 
-def own_keys(source: str, overrides: Sequence[str]) -> set[str]:
+def own_keys(source: Source, overrides: Sequence[str]) -> set[str]:
     """Return the dotted keys of the scenario's environment and mechanism, which may be custom classes."""
     try:
-        spec = load_scenario(source, overrides).spec
+        spec = load_source(source, overrides).spec
     except ScenarioError:
         return set()  # check() reports the error later
     sections = {"environment": type(spec.environment), "mechanism": type(spec.mechanism)}
@@ -137,7 +138,7 @@ def cells(grid: Grid, seeds: Sequence[int]) -> list[Cell]:
     return [Cell(values, seed) for values in combinations(grid) for seed in seeds]
 
 
-def check(source: str, overrides: Sequence[str], grid: Grid, seed: int) -> LoadedScenario:
+def check(source: Source, overrides: Sequence[str], grid: Grid, seed: int) -> LoadedScenario:
     """Check that each grid value is valid in at least one combination.
 
     Individual invalid combinations are allowed. Their errors are recorded when the sweep reaches them.
@@ -165,7 +166,7 @@ def check(source: str, overrides: Sequence[str], grid: Grid, seed: int) -> Loade
     return good
 
 
-def seeds_matter(source: str, overrides: Sequence[str], grid: Grid, seeds: Sequence[int]) -> bool:
+def seeds_matter(source: Source, overrides: Sequence[str], grid: Grid, seeds: Sequence[int]) -> bool:
     """Return whether the seed changes the graph, utilities or faults for some combination.
 
     If it does not, all seeds repeat the same run.
@@ -189,9 +190,9 @@ def _with(grid: Mapping[str, tuple[str, ...]], key: str, value: str) -> Iterator
         yield tuple(zip(grid, values, strict=True))
 
 
-def _load(source: str, overrides: Sequence[str], cell: Cell) -> LoadedScenario | str:
+def _load(source: Source, overrides: Sequence[str], cell: Cell) -> LoadedScenario | str:
     try:
-        return load_scenario(source, [*overrides, *cell.overrides], cell.seed)
+        return load_source(source, [*overrides, *cell.overrides], cell.seed)
     except ScenarioError as error:
         return str(error)
 

@@ -1,0 +1,255 @@
+"""Run several mechanisms on one problem and tabulate their outcomes."""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import math
+import tempfile
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import pyarrow as pa
+
+from vicinal.interface import plugins
+from vicinal.interface._hints import suggest_mechanism
+from vicinal.runner._frames import choose_library, convert_table
+from vicinal.runner._progress import count_runs
+from vicinal.runner.api import run
+from vicinal.runner.errors import RunFailed, UserError
+from vicinal.topologies import LoadedScenario, ScenarioError, from_python
+from vicinal.topologies.model import Scenario
+from vicinal.topologies.overrides import plain
+
+if TYPE_CHECKING:
+    from vicinal.interface.environment import Environment
+    from vicinal.runner.judge.result import Result
+    from vicinal.runner.show.frame import Library
+    from vicinal.topologies.overrides import Overrides
+
+_COLUMNS = {
+    "mechanism": pa.string(),
+    **dict.fromkeys(("welfare", "payments", "gini"), pa.float64()),
+    **dict.fromkeys(("rounds", "bytes"), pa.int64()),
+    "passed": pa.bool_(),
+    "reason": pa.string(),
+}
+# Label -> the problem as that mechanism reads it, or the reason why the mechanism does not apply.
+_Problems = dict[str, LoadedScenario | str]
+
+
+def compare(
+    source: Any,
+    mechanisms: Sequence[Any] | Mapping[str, Any] | None = None,
+    *,
+    utilities: Any = None,
+    capacities: Any = None,
+    environment: Mapping[str, Any] | None = None,
+    overrides: Overrides = (),
+    seed: int | None = None,
+    lockstep: bool = False,
+    out: str | Path | None = None,
+    progress: bool | None = None,
+    library: Library | None = None,
+) -> Any:
+    """Run mechanisms on one problem over the virtual network, and return a frame with one row for each.
+
+    A graph with ``utilities`` and one capacity is offered to every environment that can share a capacity.
+    Any other problem keeps its environment, and only the mechanism changes.
+
+    Args:
+        source: a scenario or a graph. It and the arguments not listed here are those of ``run``.
+        mechanisms: values for the ``mechanism`` argument of ``run``, or a mapping from row labels to them.
+            By default all installed mechanisms, those that apply first.
+        lockstep: run without a network, which is faster but counts no bytes.
+        out: a folder in which to keep each run under its label. By default the runs are discarded.
+        library: the data frame library, as for ``Result.to_frame``.
+    Returns:
+        The columns ``mechanism``, ``welfare``, ``payments``, ``gini``, ``rounds``, ``bytes``, ``passed`` and
+            ``reason``. If a mechanism does not apply, only its name and the reason are present.
+    Raises:
+        UserError: if a mechanism is unknown, or none accepts the problem.
+    """
+    chosen_library, entries = choose_library(library), _label_mechanisms(mechanisms)
+    given = {"utilities": utilities, "capacities": capacities, "environment": environment}
+    given |= {"overrides": overrides, "seed": seed}
+    translate = _shares_one_capacity(source, given) and any(map(_reads_utilities, entries.values()))
+    if translate:
+        problems = {label: _translate(source, entry, given) for label, entry in entries.items()}
+    else:
+        problems = _swap_mechanisms(source, entries, given, named=mechanisms is not None)
+    accepted = {label: found for label, found in problems.items() if not isinstance(found, str)}
+    informed = [
+        found for found in accepted.values() if not (translate and found.environment._ignores_utilities)
+    ]
+    if not informed:
+        relevant = [label for label in entries if not translate or _reads_utilities(entries[label])]
+        reasons = [f"  {label}: {problems[label]}" for label in relevant]
+        raise UserError("\n".join(["no mechanism accepts this problem:", *reasons]))
+    for note in dict.fromkeys(note for found in informed for note in found.notes):
+        logging.getLogger("vicinal").warning("%s", note)
+    for label in accepted:
+        if out is not None and (Path(out) / _folder_name(label)).exists():
+            raise UserError(f"{out}: contains a run of {label} already; choose another folder")
+    rows: dict[str, dict[str, Any]] = {label: {"reason": found} for label, found in problems.items()}
+    with tempfile.TemporaryDirectory() as scratch, count_runs(len(accepted), progress=progress) as advance:
+        for label, loaded in accepted.items():
+            valued = informed[0] if loaded.environment._ignores_utilities else loaded
+            run_dir = Path(out or scratch) / _folder_name(label)
+            rows[label] = _run_one(label, loaded, valued, run_dir, lockstep=lockstep)
+            advance(label)
+    order = sorted(rows, key=lambda label: mechanisms is None and "passed" not in rows[label])
+    table = pa.Table.from_pylist(
+        [{"mechanism": label, **rows[label]} for label in order], pa.schema(_COLUMNS)
+    )
+    return convert_table(table, chosen_library)
+
+
+def _folder_name(label: str) -> str:
+    return label.replace("/", "_")
+
+
+def _name_of(entry: Any) -> str:
+    return str(entry.get("name") if isinstance(entry, Mapping) else getattr(entry, "__name__", entry))
+
+
+def _label_mechanisms(mechanisms: Sequence[Any] | Mapping[str, Any] | None) -> dict[str, Any]:
+    if isinstance(mechanisms, Mapping):
+        entries = {str(label): entry for label, entry in mechanisms.items()}
+    else:
+        if mechanisms is None:
+            mechanisms = plugins.names()
+        listed = [mechanisms] if isinstance(mechanisms, str) else list(mechanisms)
+        entries = {_name_of(entry): entry for entry in listed}
+        if len(entries) < len(listed):
+            raise UserError("mechanisms: a name appears twice; pass a dict with a label for each variant")
+    if not entries:
+        raise UserError("mechanisms: empty; expected at least one, or None for all")
+    for entry in entries.values():
+        name = _name_of(entry)
+        if isinstance(entry, str | Mapping) and ":" not in name and name not in plugins.names():
+            known = ", ".join(plugins.names())
+            raise UserError(f"mechanisms: got {name!r}; expected one of {known}{suggest_mechanism(name)}")
+    return entries
+
+
+def _kinds_of(entry: Any) -> tuple[str, ...] | None:
+    """Return the environments of a mechanism, or None if they are unknown until its module is loaded."""
+    name = _name_of(entry)
+    return getattr(plugins.family(name) if name in plugins.names() else entry, "environments", None)
+
+
+def _environment_of(entry: Any) -> Environment:
+    return plugins.environment((_kinds_of(entry) or (plugins.USUAL,))[0])
+
+
+def _reads_utilities(entry: Any) -> bool:
+    kind = _environment_of(entry)
+    return kind._sharing_keys is not None and not kind._ignores_utilities
+
+
+def _is_scenario(source: Any) -> bool:
+    if isinstance(source, Mapping):
+        return bool(from_python._SECTIONS & set(source))
+    return isinstance(source, str | Path | Scenario | LoadedScenario)
+
+
+def _shares_one_capacity(source: Any, given: Mapping[str, Any]) -> bool:
+    if _is_scenario(source) or given["environment"] or given["utilities"] is None:
+        return False
+    amounts = plain(given["capacities"])
+    return amounts is not None and (not isinstance(amounts, list | dict) or len(amounts) == 1)
+
+
+def _load(source: Any, **arguments: Any) -> LoadedScenario | str:
+    try:
+        return from_python.load(
+            source, **{key: value for key, value in arguments.items() if value is not None}
+        )
+    except ScenarioError as error:
+        return str(error).partition("\n")[0].removeprefix(f"{from_python.PLACE}: ")
+
+
+def _translate(source: Any, entry: Any, given: Mapping[str, Any]) -> LoadedScenario | str:
+    """State the sharing of one capacity in the mechanism's own environment."""
+    kind = _environment_of(entry)
+    if kind._sharing_keys is None:
+        return f'solves another kind of problem (environment.kind = "{kind.kind}")'
+    arguments = {**given, "environment": {"kind": kind.kind, **kind._sharing_keys}}
+    if kind._ignores_utilities:
+        del arguments["utilities"]
+    return _load(source, mechanism=entry, **arguments)
+
+
+def _swap_mechanisms(
+    source: Any, entries: Mapping[str, Any], given: Mapping[str, Any], *, named: bool
+) -> _Problems:
+    """Load the problem once, so that all mechanisms get the same inputs, then replace its mechanism."""
+    arguments = {key: value for key, value in given.items() if value is not None}
+    if named and not _is_scenario(source):
+        arguments["mechanism"] = next(iter(entries.values()))
+    base = from_python.load(source, **arguments)
+    kind = base.spec.environment.kind
+    problems: _Problems = {}
+    for label, entry in entries.items():
+        kinds = _kinds_of(entry) or (kind,)
+        if entry == arguments.get("mechanism", base.spec.mechanism.name):
+            problems[label] = base  # keep the scenario's settings for its own mechanism
+        elif kind not in kinds:
+            problems[label] = (
+                f'solves another kind of problem (environment.kind = "{kinds[0]}", not "{kind}")'
+            )
+        else:
+            found = problems[label] = _load(base, mechanism=entry)
+            if not isinstance(found, str):
+                found.graph.graph["notes"] = base.notes
+    return problems
+
+
+def _run_one(
+    label: str, loaded: LoadedScenario, valued: LoadedScenario, out: Path, *, lockstep: bool
+) -> dict[str, Any]:
+    def warn(text: str) -> None:
+        logging.getLogger("vicinal").warning("%s: %s", label, text)
+
+    try:
+        result = run(
+            loaded, virtual=not lockstep, lockstep=lockstep, out=out, plot=False, progress=False, warn=warn
+        )
+    except UserError as error:
+        return {"reason": str(error).removeprefix(f"{from_python.PLACE}: ")}
+    except RunFailed as error:
+        return {"passed": False, "reason": str(error)}
+    return _measure(result, loaded, valued)
+
+
+def _measure(result: Result, loaded: LoadedScenario, valued: LoadedScenario) -> dict[str, Any]:
+    """Return a run's row. ``valued`` defines the welfare if the run's own environment has no utilities."""
+    outcome, welfare = loaded.family._declared_outcome, result.numbers.get("welfare")
+    row: dict[str, Any] = {}
+    if outcome is not None:
+        payments = result.numbers.get(outcome.payment.key, {}) if outcome.payment is not None else {}
+        row["payments"] = math.fsum(payments.values())
+    if (amounts := result.numbers.get("allocation")) and loaded.environment._sharing_keys is not None:
+        if valued is not loaded:
+            welfare = valued.environment.welfare(valued.game(), amounts)
+        row["gini"] = _gini(list(valued.environment.worth(valued.game(), amounts).values()))
+    elif amounts and welfare is not None:
+        with contextlib.suppress(NotImplementedError):  # the environment defines no utility of an allocation
+            row["gini"] = _gini(list(loaded.environment.worth(loaded.game(), amounts).values()))
+    return row | {
+        "welfare": welfare,
+        "rounds": result.rounds,
+        "bytes": None if result.mode == "lockstep" else result.bytes,
+        "passed": result.passed,
+        "reason": None if result.passed else result.verdict,
+    }
+
+
+def _gini(values: Sequence[float]) -> float | None:
+    """Return the Gini index, or None if a value is negative beyond rounding or all are zero."""
+    total, count = math.fsum(values), len(values)
+    if not total > 0 or min(values) < -1e-9 * total:
+        return None
+    return math.fsum((2 * k - count + 1) * x for k, x in enumerate(sorted(values))) / (count * total)

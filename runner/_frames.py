@@ -1,0 +1,25 @@
+"""Conversion of the tables of sweeps and comparisons to data frames."""
+
+from __future__ import annotations
+
+import importlib
+from importlib.util import find_spec
+from typing import Any
+
+from vicinal.runner.errors import UserError
+from vicinal.runner.show.frame import LIBRARIES
+
+
+def choose_library(library: str | None) -> str:
+    """Validate the name of a frame library, or return the first installed one. Call this before any run."""
+    installed = [name for name in LIBRARIES if find_spec(name) is not None]
+    if library is not None and library not in installed:
+        raise UserError(f"library = {library!r}: expected an installed library: {', '.join(installed)}")
+    return library or installed[0]
+
+
+def convert_table(table: Any, library: str) -> Any:
+    """Return an Arrow table as a frame of the given library."""
+    if library == "pandas":
+        return table.to_pandas()
+    return importlib.import_module("polars").from_arrow(table) if library == "polars" else table

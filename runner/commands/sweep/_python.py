@@ -1,0 +1,198 @@
+"""Sweeps from Python: ``vicinal.sweep`` and ``vicinal.plot_sweep``."""
+
+from __future__ import annotations
+
+import json
+import logging
+from collections.abc import Iterable, Mapping, Sequence
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import pyarrow as pa
+import pyarrow.parquet as pq
+
+from vicinal.interface.nearest import did_you_mean
+from vicinal.runner._frames import choose_library, convert_table
+from vicinal.runner.commands.sweep._running import prepare_sweep
+from vicinal.runner.commands.sweep._source import InlineScenario, Source, locate_scenario
+from vicinal.runner.commands.sweep.cell import COLUMNS, SweepPlan
+from vicinal.runner.commands.sweep.command import ALIKE, METRICS, MOST_JOBS
+from vicinal.runner.commands.sweep.figure import _draw_panels
+from vicinal.runner.commands.sweep.finished_cells import RESULT
+from vicinal.runner.commands.sweep.grid import read_grid
+from vicinal.runner.commands.sweep.statistics import INTERVALS, summarise
+from vicinal.runner.errors import UserError
+from vicinal.runner.show.figures import canvas
+from vicinal.runner.show.figures.python import _png
+from vicinal.topologies import from_python
+from vicinal.topologies._toml import format_value
+from vicinal.topologies.overrides import Overrides, parse_value, plain
+
+if TYPE_CHECKING:
+    from vicinal.runner.show.frame import Library
+
+
+def sweep(
+    source: Any,
+    grid: Mapping[str, Iterable[Any]] | None = None,
+    *,
+    seeds: int | Iterable[int] = 1,
+    overrides: Overrides = (),
+    lockstep: bool = False,
+    jobs: int = 1,
+    out: str | Path | None = None,
+    again: bool = False,
+    progress: bool | None = None,
+    library: Library | None = None,
+    **problem: Any,
+) -> Any:
+    """Run every combination of values with every seed, and return a frame with one row per run.
+
+    The sweep is stored and resumes like one of ``vicinal sweep``. Errors go into the column ``error``.
+
+    Args:
+        source: a scenario or a graph as for ``run``, or a run directory.
+        grid: dotted scenario key -> its values.
+        seeds: the seeds, or their number. By default only seed 0.
+        overrides: as for ``run``; they apply to every run.
+        lockstep: run without a network, which is faster but counts no bytes.
+        jobs: the number of processes. With more than one, a script needs ``if __name__ == "__main__":``.
+        out: the directory to write to or resume from; by default ``runs/sweep-...``.
+        again: retry the runs that raised an error.
+        progress: whether to show progress; by default only in a notebook.
+        library: the data frame library, as for ``Result.to_frame``.
+        problem: the arguments of ``run`` that describe the problem, such as ``utilities`` and ``mechanism``.
+    Raises:
+        vicinal.topologies.ScenarioError, UserError: if the scenario, grid, seeds or directory are invalid.
+    """
+    known = (*from_python.BROUGHT, "protocol", "private", "rules")
+    if unknown := [name for name in problem if name not in known]:
+        raise TypeError(
+            f"sweep() has no argument {unknown[0]!r}{did_you_mean(unknown[0], [*known, 'seeds'])}"
+        )
+    if not 1 <= jobs <= MOST_JOBS:
+        raise UserError(f"jobs = {jobs}: expected 1 to {MOST_JOBS}")
+    chosen_library = choose_library(library)
+    if isinstance(overrides, Mapping):
+        overrides = [f"{key}={_format(value)}" for key, value in overrides.items()]
+    settings = (overrides,) if isinstance(overrides, str) else tuple(overrides)
+    scenario = _freeze(source, problem, settings)
+    if isinstance(scenario, InlineScenario) and '"__main__:' in scenario.text:
+        # Workers cannot import such code, and a resumed sweep could not tell that it was edited.
+        raise UserError("a sweep cannot use code from the main script or a notebook; move it to a module")
+    axes = read_grid([_format_axis(key, values) for key, values in (grid or {}).items()], scenario, settings)
+    plan = SweepPlan(scenario, settings, lockstep)
+    prepared = prepare_sweep(plan, axes, _list_seeds(seeds), None if out is None else Path(out))
+    for note in prepared.loaded.notes if isinstance(scenario, str) else ():
+        _warn(note)
+    if prepared.alike:
+        _warn(ALIKE)
+    rows, path = prepared.run(jobs, again=again, progress=progress, warn=_warn)
+    if failed := [row["error"] or row["verdict"] for row in rows if not row["kept"]]:
+        _warn(f"{len(failed)} of {len(rows)} runs failed; the first: {failed[0]}")
+    return convert_table(pq.ParquetFile(path).read(), chosen_library)
+
+
+def _warn(text: str) -> None:
+    logging.getLogger("vicinal").warning("%s", text)
+
+
+def _freeze(source: Any, problem: Mapping[str, Any], settings: Sequence[str]) -> Source:
+    """Return a source that can be sent to workers. Random values are left for each seed to draw."""
+    if isinstance(source, str | Path):
+        if not problem:
+            return str(source)
+        source = locate_scenario(source)
+    loaded = from_python.load(source, overrides=settings, **problem)
+    for note in loaded.notes:
+        _warn(note)
+    return InlineScenario(loaded.path, json.dumps(from_python._sections(loaded.spec)))
+
+
+def _format(value: Any) -> str:
+    """Return a value as it is typed on the command line, so that the command can resume the sweep."""
+    if isinstance(value, str) and value.replace("-", "_").isidentifier() and parse_value(value) == value:
+        return value
+    return format_value(plain(value))
+
+
+def _format_axis(key: str, values: Any) -> str:
+    if isinstance(values, str | Mapping) or not isinstance(values, Iterable):
+        raise UserError(f"grid[{key!r}]: got {values!r}; expected a list of values")
+    return f"{key}={','.join(map(_format, values))}"
+
+
+def _list_seeds(seeds: Any) -> list[int]:
+    given = plain(list(seeds) if isinstance(seeds, Iterable) else seeds)
+    listed = list(range(given)) if isinstance(given, int) else given
+    if not (isinstance(listed, list) and listed and all(isinstance(s, int) and s >= 0 for s in listed)):
+        raise UserError(f"seeds = {seeds!r}: expected a count >= 1, or a list of whole numbers >= 0")
+    return list(dict.fromkeys(listed))
+
+
+def plot_sweep(
+    runs: Any,
+    metrics: str | Sequence[str] | None = None,
+    *,
+    x: str | None = None,
+    interval: str = "student",
+    out: str | Path | None = None,
+    width: float | str | None = None,
+    font: str | None = None,
+    font_size: float | None = None,
+    headline: bool = True,
+) -> Any:
+    """Plot the means of a sweep with 95 % confidence intervals, and return the matplotlib figure.
+
+    Args:
+        runs: the frame from ``sweep``, some of its rows, or the sweep's directory.
+        metrics: the columns to plot, each in its own panel.
+        x: the key on the horizontal axis; by default the first. The other keys distinguish the lines.
+        interval: ``student`` or ``bootstrap``.
+        out: the file to write. It and the remaining arguments are those of ``plot``.
+    Raises:
+        UserError: if the sweep, a metric or a key does not exist, or matplotlib is missing.
+    """
+    table = _read_table(runs)
+    names = table.column_names
+    if not (table.num_rows and {"cell", "seed", "error", "kept"} <= set(names)):
+        raise UserError("plot_sweep: expected at least one row of a sweep, with all its columns")
+    keys = names[names.index("cell") + 1 : names.index("seed")]
+    known = [name for name in names[names.index("seed") + 1 :] if name not in COLUMNS]
+    shown = [metrics] if isinstance(metrics, str) else list(metrics or METRICS)
+    for what, typed, valid in (
+        ("metric", shown, known),
+        ("x", [x], keys),
+        ("interval", [interval], INTERVALS),
+    ):
+        for name in typed:
+            if name is not None and name not in valid:
+                raise UserError(
+                    f"{what} {name}: expected one of {', '.join(valid)}{did_you_mean(name, valid)}"
+                )
+    keys.sort(key=lambda key: key != x)
+    summary = summarise(table.to_pylist(), keys, shown, interval)
+    title = Path(runs).resolve().name if isinstance(runs, str | Path) else "Sweep"
+    try:
+        look = canvas.look_of(width, font, font_size, headline=headline)
+        with canvas.matplotlib_or_say().rc_context(look.style):
+            figure = canvas.blank((look.width, look.height * (1.4 + 2.0 * len(shown))))
+            _draw_panels(figure, title if headline else None, summary, keys, shown, interval)
+            if out is not None:
+                canvas.save(figure, out, look.dpi)
+    except canvas.PlotUnavailable as error:
+        raise UserError(str(error)) from None
+    except OSError as error:
+        raise UserError(f"{out}: cannot be written: {error.strerror or error}") from None
+    figure._repr_png_ = partial(_png, figure)
+    return figure
+
+
+def _read_table(runs: Any) -> Any:
+    if not isinstance(runs, str | Path):
+        return runs.to_arrow() if hasattr(runs, "to_arrow") else pa.table(runs)
+    try:
+        return pq.ParquetFile(Path(runs) / RESULT).read()
+    except (OSError, pa.ArrowInvalid):
+        raise UserError(f"{runs}: no readable {RESULT}; repeat the sweep to finish it") from None

@@ -1,0 +1,73 @@
+"""Prepare and run a sweep, for the command line and for Python."""
+
+from __future__ import annotations
+
+import sys
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from vicinal.runner._progress import count_runs
+from vicinal.runner.commands.sweep import grid as grids
+from vicinal.runner.commands.sweep._resuming import default_directory, resumed_identity, resumed_plan
+from vicinal.runner.commands.sweep.finished_cells import FinishedCells
+from vicinal.runner.commands.sweep.pool import play_all
+from vicinal.runner.errors import UserError
+from vicinal.topologies import LoadedScenario, ScenarioError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from vicinal.runner.commands.sweep.cell import Row, SweepPlan
+
+
+@dataclass(frozen=True, slots=True)
+class PreparedSweep:
+    """A validated sweep. ``loaded`` is one of its scenarios; ``alike`` means that seeds have no effect."""
+
+    plan: SweepPlan
+    grid: grids.Grid
+    seeds: Sequence[int]
+    cells: Sequence[grids.Cell]
+    out: Path
+    loaded: LoadedScenario
+    alike: bool
+
+    def run(
+        self, jobs: int, *, again: bool, progress: bool | None, warn: Callable[[str], None]
+    ) -> tuple[list[Row], Path]:
+        """Run the unfinished cells, saving each row at once. Return all rows and their Parquet file."""
+        plan, cells, out = self.plan, self.cells, self.out
+        for warning in grids._overwritten(plan.overrides, self.grid):
+            warn(warning)
+        with FinishedCells(out, resumed_identity(out, plan, self.loaded), self.grid, self.seeds) as journal:
+            left = [
+                cell
+                for cell in cells
+                if (row := journal.done.get(cell)) is None or (again and row["error"] is not None)
+            ]
+            if len(left) < len(cells) and progress:
+                sys.stderr.write(f"{out}: {len(cells) - len(left)} of {len(cells)} runs are already done\n")
+            failed = 0
+            with count_runs(len(left), progress=progress) as advance:
+                for cell, row in play_all(plan, left, min(jobs, max(1, len(left)))):
+                    journal.add(cell, row)
+                    failed += row["error"] is not None
+                    advance(f"{failed} failed" if failed else "")
+            rows, path = list(journal.rows(cells, self.grid)), journal.write(cells, self.grid)
+        if plan.counts_steps and any(row.get("steps") is not None for row in rows):
+            warn(f"{out} was begun by version 0.1, so its column play_rounds counts steps")
+        return rows, path
+
+
+def prepare_sweep(plan: SweepPlan, grid: grids.Grid, seeds: Sequence[int], out: Path | None) -> PreparedSweep:
+    """Validate a sweep and find its directory. Raises UserError."""
+    cells, plan = grids.cells(grid, seeds), resumed_plan(plan, out)
+    try:
+        loaded = grids.check(plan.source, plan.settings, grid, seeds[0])
+    except ScenarioError as error:
+        raise UserError(str(error)) from None
+    out = out or default_directory(Path("runs"), plan, loaded, grid, seeds)
+    plan = resumed_plan(plan, out)
+    alike = not grids.seeds_matter(plan.source, plan.settings, grid, seeds)
+    return PreparedSweep(plan, grid, seeds, cells, out, loaded, alike)

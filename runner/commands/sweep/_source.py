@@ -1,0 +1,42 @@
+"""The scenario of a sweep: a file, a stored run, or a scenario that was built in Python."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from vicinal.runner.given import _is_run_directory
+from vicinal.topologies import load_scenario
+from vicinal.topologies.overrides import apply
+from vicinal.topologies.scenario import resolve
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from vicinal.topologies import LoadedScenario
+
+
+@dataclass(frozen=True, slots=True)
+class InlineScenario:
+    """A scenario as JSON text. The files that it names are looked up beside ``path``."""
+
+    path: Path
+    text: str
+
+
+Source = str | InlineScenario
+
+
+def load_source(source: Source, overrides: Sequence[str] = (), seed: int | None = None) -> LoadedScenario:
+    """Load a sweep's scenario, as ``load_scenario`` does."""
+    if isinstance(source, InlineScenario):
+        data = json.loads(source.text)
+        return resolve(source.path, source.text, data, apply(data, overrides), seed)
+    return load_scenario(locate_scenario(source), overrides, seed)
+
+
+def locate_scenario(source: str | Path) -> str | Path:
+    """Return the resolved scenario of a run directory, and any other source unchanged."""
+    return Path(source) / "resolved.json" if _is_run_directory(source) else source

@@ -1,0 +1,37 @@
+"""Format values as TOML, which the standard library can only read."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+from collections.abc import Mapping
+from typing import Any
+
+
+def format_key(key: str) -> str:
+    """Return a key, quoted if necessary."""
+    return key if re.fullmatch(r"[A-Za-z0-9_-]+", key) else format_value(key)
+
+
+def format_value(value: Any) -> str:
+    """Return a value on one line. Entries of a table that are None are omitted."""
+    if isinstance(value, Mapping):
+        pairs = [f"{format_key(str(k))} = {format_value(v)}" for k, v in value.items() if v is not None]
+        return f"{{ {', '.join(pairs)} }}" if pairs else "{}"
+    if isinstance(value, list | tuple):
+        return f"[{', '.join(map(format_value, value))}]"
+    if isinstance(value, float):
+        return repr(float(value))
+    return json.dumps(value, ensure_ascii=False, default=os.fspath)
+
+
+def format_entry(key: str, value: Any, width: int = 100) -> list[str]:
+    """Return the lines that assign a value to a formatted key. Long tables and nested lists are split."""
+    line = f"{key} = {format_value(value)}"
+    if len(line) > width and isinstance(value, Mapping) and value:
+        entries = ((f"{key}.{format_key(k)}", v) for k, v in value.items() if v is not None)
+        return [text for name, item in entries for text in format_entry(name, item, width)]
+    if len(line) > width and isinstance(value, list) and any(isinstance(v, list | dict) for v in value):
+        return [f"{key} = [", *(f"    {format_value(item)}," for item in value), "]"]
+    return [line]
