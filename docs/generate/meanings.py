@@ -33,6 +33,8 @@ MEANINGS: dict[str, dict[str, str]] = {
         "edges": "the edges of the graph",
         "file": "a graph file, relative to the scenario file",
         "format": "the format of the file",
+        "columns": "the columns of a table that hold the ends of an edge",
+        "sheet": "the worksheet of a workbook",
         "encoding": "the character encoding of the file",
         "names": "whether agents are named after the ids or the labels of the file's nodes",
     },

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import re
-import unicodedata
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from vicinal.interface.errors import Invalid, invalid, listed, shown
 from vicinal.interface.nearest import did_you_mean
-from vicinal.topologies.files.amounts import amount, decimal_point
-from vicinal.topologies.files.cells import rows_of
+from vicinal.topologies.files._tabular import IDENTIFIER, REMARK, SUMMARY, WITH_UNIT, split_table
+from vicinal.topologies.files.amounts import _detect_mark, _marks, amount
 from vicinal.topologies.files.sheet import Unreadable, counted
 
 if TYPE_CHECKING:
@@ -18,16 +17,12 @@ if TYPE_CHECKING:
 
     from vicinal.topologies.files.cells import Rows
 
-_NUMBER = re.compile(r"[-+]?(\d{1,3}([., ]\d{3})+([.,]\d*)?|\d+[.,]?\d*|[.,]\d+)([eE][-+]?\d+)?")
-_WITH_UNIT = re.compile(r"\W*\d[\d.,]*(\D*|/\d+)")
 # Headers of columns that identify the voter, in order of preference.
 _VOTER = (
     re.compile(r"agent", re.I),
     re.compile(r"((full|your|user) ?)?name|voter|respondent|participant", re.I),
-    re.compile(r"(.+[ _-]|voter|user|student|response)?id|nr\.?|no\.|#|number|index|unnamed: 0", re.I),
+    IDENTIFIER,
 )
-_REMARK = re.compile(r"timestamp|e-?mail( address)?|comments?|notes?|remarks?", re.I)
-_SUMMARY = re.compile(r"((grand |sub)?totals?|sum|mean|average):?", re.I)
 _SELECT = "environment.columns = [...] to name the columns that hold scores"
 
 
@@ -57,7 +52,7 @@ def parse_table(file: str, text: str, columns: Sequence[str] | None = None) -> S
         Invalid: naming the line or column that is malformed or ambiguous.
     """
     notes: list[str] = []
-    header, body = _split(file, text, notes)
+    header, body, separator = _split(file, text, notes)
     scored = _detect(file, header, body) if columns is None else _select(file, header, columns)
     names = tuple(header[k] for k in scored)
     if len(names) < 2 or len(set(names)) < len(names):
@@ -65,20 +60,20 @@ def parse_table(file: str, text: str, columns: Sequence[str] | None = None) -> S
         raise _error(got, "at least 2 columns of numbers under a header of names, all different")
     rest = [k for k in range(len(header)) if k not in scored and any(cells[k] for _, cells in body)]
     candidates = [k for pattern in _VOTER for k in rest if pattern.fullmatch(header[k])]
-    if 0 in rest and not _REMARK.fullmatch(header[0]) and len({cells[0] for _, cells in body}) == len(body):
+    if 0 in rest and not REMARK.fullmatch(header[0]) and len({cells[0] for _, cells in body}) == len(body):
         candidates.append(0)
     voter = candidates[0] if candidates else None
     notes += [f"column {shown(header[k] or k + 1)} is not read as scores" for k in rest if k != voter]
     seen = set()
     for line, cells in body:
-        if summary := next((cells[k] for k in rest if k < scored[0] and _SUMMARY.fullmatch(cells[k])), None):
+        if summary := next((cells[k] for k in rest if k < scored[0] and SUMMARY.fullmatch(cells[k])), None):
             raise _error(f"{file}, line {line}: got a row {shown(summary)}", "only rows of voters")
         if voter is not None:
             if not cells[voter] or cells[voter] in seen:
                 got = f"{file}, line {line}: got {shown(cells[voter])} in column {shown(header[voter])}"
                 raise _error(got, "a different name in every row")
             seen.add(cells[voter])
-    scores = _scores(file, names, [(line, [cells[k] for k in scored]) for line, cells in body], notes)
+    scores = _scores(file, names, [(line, [cells[k] for k in scored]) for line, cells in body], notes, separator)
     if columns is None:
         _refuse_identifiers(file, names, scores)
     voters = ["" if voter is None else cells[voter] for _, cells in body]
@@ -86,27 +81,24 @@ def parse_table(file: str, text: str, columns: Sequence[str] | None = None) -> S
     return ScoreTable(names, rows, "" if voter is None else header[voter], tuple(notes))
 
 
-def _split(file: str, text: str, notes: list[str]) -> tuple[list[str], Rows]:
-    """Return the header and the rows below it, padded to one width."""
-    text = unicodedata.normalize("NFC", text).replace("\N{MINUS SIGN}", "-")
-    text = re.sub(r"\A(#\w*)(?=[,;\t])", r'"\1"', text)  # a first header such as "#" is not a comment
+def _split(file: str, text: str, notes: list[str]) -> tuple[list[str], Rows, str]:
+    """Return the header, the rows below it, padded to one width, and the separator."""
     try:
-        rows, _ = rows_of(text, blanks=False)
+        header, body, separator = split_table(text, notes)
     except Unreadable as error:
-        raise _error(f"{file}: {error}", "a CSV file") from None
-    while rows and sum(map(bool, rows[0][1])) < 2:
-        notes.append(f"line {rows.pop(0)[0]} is read as a title")
-    if len(rows) < 2:
+        raise _error(f"{file}, {error}", "a CSV file") from None
+    while body and SUMMARY.fullmatch(label := next(filter(None, body[-1][1]))):
+        notes.append(f"line {body.pop()[0]} ({label}) is left out")
+    if not body:
         raise _error(f"{file}: no voters", "a line of at least 2 names, then one line for each voter")
-    (_, header), *body = rows
     while not header[-1]:
         header.pop()
-    needed = max((k for k, name in enumerate(header, 1) if not _REMARK.fullmatch(name)), default=0)
+    needed = max((k for k, name in enumerate(header, 1) if not REMARK.fullmatch(name)), default=0)
     for line, cells in body:
         if len(cells) < needed or any(cells[len(header) :]):
             got = f"{file}, line {line}: got {counted(len(cells), 'cell')}"
             raise _error(got, f"{len(header)}, one for each of {listed(header)}")
-    return header, [(line, cells + [""] * (len(header) - len(cells))) for line, cells in body]
+    return header, [(line, cells + [""] * (len(header) - len(cells))) for line, cells in body], separator
 
 
 def _select(file: str, header: list[str], columns: Sequence[str]) -> list[int]:
@@ -122,25 +114,24 @@ def _detect(file: str, header: list[str], body: Rows) -> list[int]:
     scored = []
     for k, name in enumerate(header):
         filled = [cells[k] for _, cells in body if cells[k]]
-        numbers = [bool(_NUMBER.fullmatch(cell) or _WITH_UNIT.fullmatch(cell)) for cell in filled]
-        if any(pattern.fullmatch(name) for pattern in (*_VOTER, _REMARK)) or (filled and not any(numbers)):
+        numbers = [bool(_marks(cell) or WITH_UNIT.fullmatch(cell)) for cell in filled]
+        if any(pattern.fullmatch(name) for pattern in (*_VOTER, REMARK)) or (filled and not any(numbers)):
             continue
         if not name and (k == 0 or not filled):  # the index of a data frame, or a spacer
             continue
-        if not name or _SUMMARY.fullmatch(name):
+        if not name or SUMMARY.fullmatch(name):
             raise _error(f"{file}: column {shown(name or k + 1)} may not be an alternative", _SELECT)
         scored.append(k)
     return scored
 
 
-def _scores(file: str, names: Sequence[str], body: Rows, notes: list[str]) -> list[tuple[float, ...]]:
+def _scores(file: str, names: Sequence[str], body: Rows, notes: list[str], separator: str) -> list[tuple[float, ...]]:
     """Convert cells to numbers. An empty cell is 0, or the lowest score in the table if that is negative."""
     try:
-        point = decimal_point(cell for _, cells in body for cell in cells if _NUMBER.fullmatch(cell))
+        point = _detect_mark(((f"line {k}", cell) for k, cells in body for cell in cells), separator)
     except ValueError as error:
-        expected = "numbers with a decimal point and without thousands separators"
-        raise _error(f"{file}: {error} can be read in two ways", expected) from None
-    misplaced = re.compile(rf"[{',' if point == '.' else '.'}](?!\d{{3}}(\D|$))")
+        expected = "one decimal mark and no thousands separators, as in 1250 or 1.2500"
+        raise _error(f"{file}: {error}", expected) from None
     values: dict[str, float] = {}
     empty = []
     for line, cells in body:
@@ -149,10 +140,8 @@ def _scores(file: str, names: Sequence[str], body: Rows, notes: list[str]) -> li
                 empty.append(f"line {line}, column {shown(name)}")
             elif cell not in values:
                 got = f"{file}, line {line}: got {shown(cell)} in column {shown(name)}"
-                if not _NUMBER.fullmatch(cell):
+                if not _marks(cell):
                     raise _error(got, f"a number, or {_SELECT}")
-                if misplaced.search(cell):
-                    raise _error(got, f"the decimal mark {shown(point)}, as in the other cells")
                 try:
                     values[cell] = amount(cell, point)
                 except ValueError:

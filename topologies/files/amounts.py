@@ -4,41 +4,69 @@ from __future__ import annotations
 
 import math
 import re
-import unicodedata
 from typing import TYPE_CHECKING
+
+from vicinal.topologies.files.sheet import Unreadable
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-_GROUPED = re.compile(r"[-+]?\d{1,3}(,\d{3})+\Z")
+# Decimal mark -> the syntax of a number. Digits are grouped in threes, or as in India (12,34,567).
+_SYNTAX = {
+    point: re.compile(
+        rf"[-+]?(([1-9]\d{{0,2}}([{group} ']\d{{3}})+|[1-9]\d?({group}\d\d)+{group}\d{{3}}|\d+)([{point}]\d*)?"
+        rf"|[{point}]\d+)([eE][-+]?\d+)?"
+    )
+    for point, group in ((".", ","), (",", r"\."))
+}
+_TYPOGRAPHY = str.maketrans("\u2212\u2013\u2019\xa0\u202f\u2009\uff0e\uff0c\uff0d", "--'   .,-")
+
+
+def _marks(text: str) -> str:
+    """Return the decimal marks with which the text is a number: none, one or both."""
+    text = text.translate(_TYPOGRAPHY).strip()
+    return "".join(point for point, syntax in _SYNTAX.items() if syntax.fullmatch(text))
+
+
+def _detect_mark(cells: Iterable[tuple[str, str]], separator: str = "") -> str:
+    """Return the decimal mark of (location, text) cells, ignoring those that are not numbers.
+
+    Semicolons as the separator suggest a locale with decimal commas, so 1.250 is ambiguous there.
+
+    Raises:
+        Unreadable: naming the cells that contradict each other, or the first ambiguous one.
+    """
+    first: dict[str, str] = {}
+    for place, text in cells:
+        if "," in text or "." in text:
+            marks = _marks(text)
+            if len(marks) == 1 or "," in text or separator == ";":
+                first.setdefault(marks, f"{text} ({place})" if place else text)
+    if "." in first and "," in first:
+        raise Unreadable(f"{first['.']} and {first[',']} have different decimal marks")
+    if ".," in first and not first.keys() & {".", ","}:
+        raise Unreadable(f"{first['.,']} can be read in two ways")
+    return "," if "," in first else "."
 
 
 def decimal_point(texts: Iterable[str]) -> str:
     """Detect whether these numbers use ``.`` or ``,`` as the decimal mark. The other one groups thousands.
 
     Raises:
-        ValueError: if they are ambiguous, like 1,234. The message is the first ambiguous number.
+        ValueError: if they use both, or are ambiguous, like 1,234.
     """
-    commas = [text for text in texts if "," in text]
-    if not commas:
-        return "."
-    if any(text.rfind(".") > text.rfind(",") for text in commas):
-        return "."
-    if all(map(_GROUPED.match, commas)):
-        raise ValueError(commas[0])
-    return ","
+    return _detect_mark(("", text) for text in texts)
 
 
 def amount(text: str, point: str) -> float:
     """Parse a number with the decimal mark ``point``.
 
     Raises:
-        ValueError: if the text is not a finite number.
+        ValueError: if the text is not a finite number with that mark.
     """
-    # remove spaces, including narrow ones: 1 234,5
-    text = "".join(unicodedata.normalize("NFKC", text).split())
-    plain = text.replace(",", "") if point == "." else text.replace(".", "").replace(",", ".")
-    value = float(plain)
-    if not math.isfinite(value):
-        raise ValueError(text)
-    return value
+    plain = text.translate(_TYPOGRAPHY).strip()
+    if _SYNTAX[point].fullmatch(plain):
+        value = float(re.sub("[, ']" if point == "." else "[. ']", "", plain).replace(",", "."))
+        if math.isfinite(value):
+            return value
+    raise ValueError(text)

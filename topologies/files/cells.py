@@ -15,7 +15,7 @@ Rows = list[tuple[int, list[str]]]  # (line number, cells without surrounding sp
 
 NAMES = {"\t": "tabs", ";": "semicolons", "|": "bars", ",": "commas", " ": "blanks"}
 _WORD = re.compile(r'"((?:[^"]|"")*)"|(\S+)')
-_STATED = re.compile(r"sep=(.)\s*\Z")  # Excel's optional first line, which declares the separator
+_STATED = re.compile(r"sep=([^\"])\s*\Z")  # Excel's optional first line, which declares the separator
 
 
 def rows_of(text: str, *, blanks: bool) -> tuple[Rows, str]:
@@ -42,7 +42,7 @@ def rows_of(text: str, *, blanks: bool) -> tuple[Rows, str]:
     if separator == " ":
         return [(k, _words(line)) for k, line in lines], separator
     for k, line in enumerate(text.split("\n"), 1) if "\n#" in text else ():
-        if line.startswith("#") and separator in line and k > lines[0][0]:
+        if line.startswith("#") and separator in line and lines and k > lines[0][0]:
             raise Unreadable(
                 f"line {k}: {line[:40]!r} can be a comment or a name that begins with #; quote the name"
             )
@@ -54,13 +54,16 @@ def rows_of(text: str, *, blanks: bool) -> tuple[Rows, str]:
 def _separator(lines: Sequence[str], *, blanks: bool) -> str:
     """Detect the separator: usually the candidate that occurs in most lines, or else a space."""
     # Ignore networkx edge attributes such as {'weight': 1, 'colour': 2}, whose commas are not separators.
-    heads = [line.partition("{")[0] if "{" in line else line for line in lines]
+    heads = [re.sub(r"\{[^{]*\}|\{.*", "", line) if "{" in line else line for line in lines]
+    heads = [re.sub(r'"[^"]*"', '""', head) if '"' in head else head for head in heads]
     if any("\t" in head and any(" " in cell.strip() for cell in head.split("\t")[:2]) for head in heads):
         return "\t"
     if blanks and not any(c in word for head in heads for word in head.split(None, 2)[:2] for c in ',;|"'):
         return " "
     found = {mark: sum(mark in head for head in heads) for mark in "\t;|,"}
     best = max(found, key=lambda mark: found[mark])
+    if not blanks and found[best] > 1 and not any(best not in head for head in heads[-found[best] :]):
+        return best  # a short table below a long title
     # In a space-separated list, treat tabs as spaces, so that two tabs do not create an empty cell.
     return best if 2 * found[best] > len(heads) and (best != "\t" or not blanks) else " "
 

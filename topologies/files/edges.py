@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, NamedTuple
 
+from vicinal.interface.errors import listed
+from vicinal.topologies.files._tabular import SUMMARY, fold, fold_header
 from vicinal.topologies.files.sheet import FileEdge, GraphData, Unreadable, counted
 
 if TYPE_CHECKING:
@@ -12,20 +14,24 @@ if TYPE_CHECKING:
 
     from vicinal.topologies.files.cells import Rows
 
-# Common headers of the two endpoint columns, as used by Gephi, networkx, igraph and spreadsheets.
+# Folded headers of the two endpoint columns, as used by graph tools, grid programs and spreadsheets.
+_NOUNS = ("bus", "node", "vertex", "agent", "station", "junction")
+_WAYS = (("source", "target"), ("src", "dst"), ("source", "destination"), ("from", "to"), ("start", "end"))
 _ENDS = (
-    *(("source", "target"), ("src", "dst"), ("source", "destination"), ("from", "to"), ("start", "end")),
     *(
-        ("from_node", "to_node"),
-        ("fromnode", "tonode"),
-        ("from node", "to node"),
-        ("head", "tail"),
-        ("u", "v"),
+        (form.format(a, noun), form.format(b, noun))
+        for noun in _NOUNS
+        for a, b in (*_WAYS, ("f", "t"), ("0", "1"), ("1", "2"), ("a", "b"), ("i", "j"))
+        for form in ("{0}{1}", "{1}{0}", "{0}{1}id", "{0}{1}number")
     ),
-    *(("node1", "node2"), ("node 1", "node 2"), ("node_1", "node_2"), ("node a", "node b")),
+    *((a + suffix, b + suffix) for a, b in _WAYS for suffix in ("", "id")),
+    *(("origin", "destination"), ("von", "nach"), ("head", "tail"), ("u", "v")),
 )
+_CAPACITY = re.compile(r"""['"](?:capacity|bandwidth)['"]\s*:\s*(?:np\.\w+\()?['"]?([^,})'"]+)""")
+_FLOAT_ID = re.compile(r"(\d+)\.0")
+_NAME_THEM = 'set columns = ["FROM", "TO"] to name the columns that hold the ends of an edge'
 _TELLING = {"source", "target", "src", "dst", "destination"}  # headers that are unlikely node names
-_CARRIES = ("capacity", "bandwidth")
+_CARRIES = re.compile(r"(capacity|bandwidth)(in)?([kmgt]?(bps|bit/?s?|w|va))?")
 _HIGHEST = 10  # the number of rows searched for a header, since a title may precede it
 NUMBER = re.compile(r"[-+]?(\d[\d.,]*|\.\d+)([eE][-+]?\d+)?\Z")
 
@@ -44,30 +50,54 @@ def columns_of(rows: Rows) -> Columns:
     """Find the header of a list of edges.
 
     Raises:
-        Unreadable: if it names one end of an edge only.
+        Unreadable: if it does not identify both ends of an edge.
     """
     for k, (_, cells) in enumerate(rows[:_HIGHEST]):
-        heads = [cell.casefold() for cell in cells]
+        heads = [fold_header(cell) for cell in cells]
         for one, other in _ENDS:
             if one in heads and other in heads:
                 a, b = heads.index(one), heads.index(other)
-                below = {cell.casefold() for _, others in rows[k + 1 :] for cell in others}
-                if not below & {one, other}:  # if these words also occur in later rows, they are node names
+                below = {cell for _, others in rows[k + 1 :] if others != cells for cell in others}
+                if not below & {cells[a], cells[b]}:  # words that recur in later rows are node names
                     return _named(k, heads, a, b)
     first = next((k for k, (_, cells) in enumerate(rows) if sum(map(bool, cells)) > 1), None)
     if first is None:
         return Columns()
     line, cells = rows[first]
     others = [others for _, others in rows[first + 1 :]]
-    heads = [cell.casefold() for cell in cells]
+    heads = [fold_header(cell) for cell in cells]
     telling = _TELLING & set(heads)
     if telling and not set(heads[:2]) & {cell.casefold() for row in others for cell in row}:
-        raise Unreadable(f"line {line}: a column {min(telling)!r}, and none for the other end of an edge")
-    return _named(first, heads, 0, 1) if _is_header(cells, others) else Columns()
+        got = f"a column {min(telling)!r}, and none for the other end of an edge"
+        raise Unreadable(f"line {line}: {got}; {_NAME_THEM}")
+    numbered = bool(others) and all(len(row) > 1 and NUMBER.match(row[1]) for row in others)
+    if not _is_header(cells, others):
+        return Columns()
+    if numbered or (len(cells) > 3 and not {row[0] for row in others} & {row[1] for row in others}):
+        raise Unreadable(f"line {line}: unknown header {listed(cells)}; {_NAME_THEM}")
+    return _named(first, heads, 0, 1)  # two columns of names, followed by numbers
 
 
-def _named(row: int, heads: Sequence[str], a: int, b: int) -> Columns:
-    capacity = next((heads.index(name) for name in _CARRIES if name in heads), None)
+def _select_columns(rows: Rows, names: Sequence[str]) -> Columns:
+    """Find the header with the given names of both ends and, optionally, of the capacity."""
+    wanted = [fold(name) for name in names]
+    if len(set(wanted)) < len(wanted):
+        raise Unreadable(f"columns names a column twice: {listed(names)}")
+    for k, (_, cells) in enumerate(rows[:_HIGHEST]):
+        heads = [fold(cell) for cell in cells]
+        if all(heads.count(name) == 1 for name in wanted):
+            a, b, *capacity = map(heads.index, wanted)
+            return _named(k, [fold_header(cell) for cell in cells], a, b, *capacity)
+    raise Unreadable(f"no header has each of {listed(names)} once; the first row is {listed(rows[0][1])}")
+
+
+def _named(row: int, heads: Sequence[str], a: int, b: int, capacity: int | None = None) -> Columns:
+    if capacity is None:
+        found = [k for k, head in enumerate(heads) if _CARRIES.fullmatch(head)]
+        capacity = min(found, key=lambda k: (not heads[k].startswith("c"), heads[k]), default=None)
+        for k in (a, b, capacity):
+            if k is not None and heads.count(heads[k]) > 1:
+                raise Unreadable(f"the header has the column {heads[k]!r} twice")
     return Columns(row, a, b, capacity, heads.index("type") if "type" in heads else None)
 
 
@@ -89,10 +119,8 @@ def read_edges(rows: Rows, columns: Columns) -> GraphData:
     """
     sheet, alone = GraphData(), dict[str, int]()
     text, fourth = 0, 0
-    for k, cells in rows[columns.row + 1 :]:
-        a, b = (cells[column] if column < len(cells) else "" for column in (columns.a, columns.b))
-        if not a and not b:  # skip rows without nodes, such as units or totals
-            continue
+    for k, cells in _edge_rows(rows, columns, sheet.notes):
+        a, b = (_cell(cells, column) or "" for column in (columns.a, columns.b))
         if not a or not b:
             if columns.row >= 0:
                 raise Unreadable(f"line {k}: an edge of {a or b!r} that has no other end")
@@ -101,15 +129,15 @@ def read_edges(rows: Rows, columns: Columns) -> GraphData:
         capacity = _cell(cells, columns.capacity)
         if columns.row < 0 and capacity is not None:
             if capacity.startswith("{"):  # attributes, as networkx writes them
-                capacity = None
+                stated = _CAPACITY.search(" ".join(cells[2:]))
+                capacity = stated[1].split(" ")[0] if stated else None
             elif not NUMBER.match(capacity):
                 text = text or k
             elif len(cells) > 3:
                 fourth = fourth or k
         way = {"directed": True, "undirected": False}.get((_cell(cells, columns.kind) or "").casefold())
         sheet.links.append(FileEdge(a, b, capacity, way, k))
-    if columns.row > 0:
-        sheet.notes.append(f"{counted(columns.row, 'row')} above the header left out")
+    _merge_float_ids(sheet)
     if text:
         sheet.notes.append(f"text after the first two names is ignored, first in line {text}")
     if fourth:
@@ -122,6 +150,36 @@ def read_edges(rows: Rows, columns: Columns) -> GraphData:
             else:
                 sheet.add(node)
     return sheet
+
+
+def _edge_rows(rows: Rows, columns: Columns, notes: list[str]) -> Rows:
+    """Return the rows that name nodes, adding notices about the other rows and the unused columns."""
+    header = rows[columns.row][1] if columns.row >= 0 else []
+    if columns.row > 0:
+        notes.append(f"{counted(columns.row, 'row')} above the header left out")
+    if unused := [name for k, name in enumerate(header) if name and k not in columns[1:]]:
+        notes.append(f"edges join {header[columns.a]} and {header[columns.b]}; not read: {listed(unused)}")
+    kept, skipped = [], []
+    for line, cells in rows[columns.row + 1 :]:
+        ends = [end for k in (columns.a, columns.b) if (end := _cell(cells, k))]
+        if not ends or cells == header or (header and len(ends) == 1 and SUMMARY.fullmatch(ends[0])):
+            skipped.append(line)
+        elif header and columns.capacity is not None and any(cells[len(header) :]):
+            raise Unreadable(f"line {line}: got {len(cells)} cells under {len(header)} names")
+        else:
+            kept.append((line, cells))
+    if skipped:
+        notes.append(f"{counted(len(skipped), 'row')} without an edge left out, first in line {skipped[0]}")
+    return kept
+
+
+def _merge_float_ids(sheet: GraphData) -> None:
+    """Read 2.0 as 2 if the file has both forms, as when pandas has converted one column to floats."""
+    names = {end for link in sheet.links for end in link[:2]}
+    whole = {name: match[1] for name in names if (match := _FLOAT_ID.fullmatch(name))}
+    if whole and (rest := names - whole.keys()) and all(map(str.isdecimal, rest)):
+        sheet.links = [e._replace(a=whole.get(e.a, e.a), b=whole.get(e.b, e.b)) for e in sheet.links]
+        sheet.notes.append(f"node names such as {min(whole)} are read as whole numbers")
 
 
 def _cell(cells: Sequence[str], column: int | None) -> str | None:

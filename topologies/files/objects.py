@@ -146,6 +146,8 @@ def _capacity(link: Any) -> str | None:
 
 
 def _scalar(value: Any) -> str:
+    if isinstance(value, list) and value and all(isinstance(part, str | int | float) for part in value):
+        return str(tuple(value))  # networkx writes tuples, such as the nodes of a grid, as lists
     if isinstance(value, bool) or not isinstance(value, str | int):
         raise Unreadable(f"node id {value!r} is neither text nor a whole number")
     return str(value)

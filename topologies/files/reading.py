@@ -5,30 +5,27 @@ from __future__ import annotations
 import codecs
 import functools
 import re
-import unicodedata
 from typing import TYPE_CHECKING, Literal
 
 from vicinal.interface.errors import invalid, shown
-from vicinal.topologies.files import gml, markup, matrix_market, objects, pajek, sndlib, table
-from vicinal.topologies.files.sheet import GraphData, Unreadable
-from vicinal.topologies.text import NotText, decode
+from vicinal.topologies.files import _dot, _tabular, gml, markup, matrix_market, objects, pajek, sndlib, table
+from vicinal.topologies.files.sheet import GraphData, Unreadable, counted
+from vicinal.topologies.text import NotText
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Sequence
     from pathlib import Path
 
 _DECLARED = re.compile(rb"""<\?xml[^>]*encoding=["']([A-Za-z0-9._-]+)["']""")
-# Invisible characters from fixed-width exports and web pages. They are removed so that names that look the
-# same are the same node.
-_INVISIBLE = dict.fromkeys((0x0000, 0x00AD, 0x200B, 0x2060, 0xFEFF))
-MOST_BYTES = 32 * 1024 * 1024
+MOST_BYTES = _tabular.MOST_BYTES
 Format = Literal[
-    "graphml", "gexf", "sndlib", "gml", "pajek", "json", "matrix-market", "edges", "adjacency", "matrix"
+    "graphml", "gexf", "sndlib", "gml", "pajek", "json", "matrix-market", "edges", "adjacency", "matrix", "dot"
 ]
 
 _READERS: dict[str, Callable[[str], GraphData]] = {
     "graphml": markup.read,
     "gexf": markup.read,
+    "dot": _dot.read,
     "gml": gml.read,
     "pajek": pajek.read,
     "json": objects.read,
@@ -48,6 +45,9 @@ SUFFIXES: dict[str, Callable[[str], GraphData]] = {
     ".mtx": matrix_market.read,
     ".edgelist": functools.partial(table.read, form="edges", blanks=True),
     ".adjlist": functools.partial(table.read, form="adjacency", blanks=True),
+    ".dot": _dot.read,
+    ".gv": _dot.read,
+    ".xlsx": table.read,
     ".csv": table.read,
     ".tsv": table.read,
     ".txt": table.read,
@@ -64,7 +64,7 @@ _BEGINNINGS: tuple[tuple[str, Callable[[str], GraphData]], ...] = (
 
 
 def read(
-    key: str, name: str, folder: Path, kind: str | None = None, encoding: str | None = None
+    key: str, name: str, folder: Path, kind: str | None = None, encoding: str | None = None, *, columns: Sequence[str] | None = None, worksheet: str | None = None
 ) -> GraphData:
     """Read and validate a graph file.
 
@@ -73,6 +73,8 @@ def read(
         name: the path, relative to ``folder``.
         kind: one of ``Format``; None detects it from the file's beginning or suffix.
         encoding: see ``vicinal.topologies.text.decode``.
+        columns: the headers of both ends and, optionally, the capacity in a table of edges.
+        worksheet: the sheet of a workbook; by default the first.
 
     Raises:
         Invalid: naming the file and the error.
@@ -90,10 +92,16 @@ def read(
         if size > MOST_BYTES:
             got = f"{shown(name)} has {size / 2**20:.0f} MiB"
             raise invalid(where, got, f"{MOST_BYTES // 2**20} MiB at most")
-        data = path.read_bytes()
-        text = decode(data, encoding or _declared(data)).translate(_INVISIBLE)
-        text = unicodedata.normalize("NFC", text)  # macOS may store ö as o plus a combining mark
-        sheet = _reader(text, suffix, kind)(text)
+        notes: list[str] = []
+        text = _tabular.load_text(path, notes, encoding or _declared(path.read_bytes()), worksheet)
+        reader = _reader(text, suffix, kind)
+        if columns and reader not in (table.read, _READERS["edges"], SUFFIXES[".edgelist"]):
+            raise invalid(f"{key}.columns", f"given for {shown(name)}", "it only with a table of edges")
+        sheet = table.read(text, "edges", names=columns) if columns else reader(text)
+        sheet.notes += notes
+        if idle := [flow for flow, demand in sheet.demands.items() if not demand.value]:
+            sheet.demands = {flow: demand for flow, demand in sheet.demands.items() if demand.value}
+            sheet.capacity_notes.append(f"{counted(len(idle), 'demand')} of 0 left out")
         sheet.check()
     except NotText as error:
         expected = f'UTF-8, or its encoding as {key}.encoding, as "cp1252" for Windows in Western Europe'

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import get_args
+from typing import Annotated, get_args
 
 from pydantic import Field
 
@@ -27,3 +27,7 @@ class FromFile(Section):
         default=None,
         description='"ids" or "labels": the source of node names; the default depends on the format',
     )
+    columns: Annotated[tuple[str, ...], Field(strict=False, min_length=2, max_length=3)] | None = Field(
+        default=None, description="a list of column names: both ends of an edge, and optionally its capacity"
+    )
+    sheet: str | None = Field(default=None, description="the name of a worksheet; by default the first")

@@ -62,6 +62,7 @@ class GraphData:
         demands: name -> traffic demand.
         notes: notices about data that was ignored or interpreted.
         capacity_notes: further notices, relevant only if capacities are used.
+        separator: the separator of a table's cells; empty for other formats.
     """
 
     nodes: dict[str, str | None] = field(default_factory=dict)
@@ -72,6 +73,7 @@ class GraphData:
     demands: dict[str, Demand] = field(default_factory=dict)
     notes: list[str] = field(default_factory=list)
     capacity_notes: list[str] = field(default_factory=list)
+    separator: str = ""
 
     def add(self, node: str, label: str | None = None) -> None:
         """Add a node.

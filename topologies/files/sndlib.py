@@ -22,7 +22,7 @@ def read(text: str) -> GraphData:
         Unreadable: naming the line.
     """
     sheet, section = GraphData(), ""
-    carries = Capacities()
+    carries, depth = Capacities(), 0
     for k, whole in enumerate(text.split("\n"), 1):
         line = whole.partition("#")[0].strip()
         if not line or line.startswith("?"):
@@ -32,8 +32,10 @@ def read(text: str) -> GraphData:
             if head is None:
                 raise Unreadable(f"line {k}: {line[:40]!r} is not a section header such as NODES (")
             section = head[1]
-        elif line == ")":
+        elif line == ")" and not depth:
             section = ""
+        elif section == "ADMISSIBLE_PATHS":
+            depth += line.count("(") - line.count(")")
         elif section == "NODES":
             sheet.add(line.split()[0])
         elif section in ("LINKS", "DEMANDS"):
@@ -56,13 +58,13 @@ def demand_of(source: str, target: str, value: str, unit: str) -> Demand:
     """Parse a demand.
 
     Raises:
-        Unreadable: if its value or unit is not a positive, finite number.
+        Unreadable: if its value is negative, its unit is not positive, or either is not finite.
     """
     try:
         demand = Demand(source, target, float(value), float(unit))
     except ValueError as error:
         raise Unreadable(f"the demand {source} -- {target}: {error}") from None
-    if not (0 < demand.value < math.inf and 0 < demand.unit < math.inf):
+    if not (0 <= demand.value < math.inf and 0 < demand.unit < math.inf):
         raise Unreadable(f"the demand {source} -- {target} is {value}, in units of {unit}")
     return demand
 

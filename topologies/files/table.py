@@ -5,22 +5,26 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Literal
 
 from vicinal.topologies.files.cells import NAMES, rows_of
-from vicinal.topologies.files.edges import NUMBER, Columns, columns_of, read_edges
+from vicinal.topologies.files.edges import NUMBER, Columns, _select_columns, columns_of, read_edges
 from vicinal.topologies.files.sheet import MOST_EDGES, MOST_NODES, FileEdge, GraphData, Unreadable, mirrored
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+
     from vicinal.topologies.files.cells import Rows
 
 Form = Literal["edges", "adjacency", "matrix"]
+_ARROWS = {"-": None, "--": None, "---": None, "<->": False, "->": True, "-->": True}  # sign -> one way
 
 
-def read(text: str, form: Form | None = None, *, blanks: bool = False) -> GraphData:
+def read(text: str, form: Form | None = None, *, blanks: bool = False, names: Sequence[str] | None = None) -> GraphData:
     """Read the graph in a text or CSV table.
 
     Args:
         text: the file's content.
         form: the table's layout; None detects it.
         blanks: see ``vicinal.topologies.files.cells.rows_of``.
+        names: the headers of both ends and, optionally, the capacity; None detects them.
 
     Raises:
         Unreadable: naming the line.
@@ -30,9 +34,17 @@ def read(text: str, form: Form | None = None, *, blanks: bool = False) -> GraphD
     rows, separator = rows_of(text, blanks=blanks)
     if not rows:
         raise Unreadable("the file has only empty lines and comments")
-    if form is None and is_matrix(rows):
+    arrows = {cells[1] if len(cells) > 2 else "" for _, cells in rows}
+    if form != "matrix" and arrows <= _ARROWS.keys():
+        return _read_arrows(rows, separator)
+    if form is None and not names and is_matrix(rows):
         form = "matrix"
-    columns = columns_of(rows) if form in (None, "edges") else Columns()
+    if names:
+        columns = _select_columns(rows, names)
+    else:
+        columns = columns_of(rows) if form in (None, "edges") else Columns()
+    if form != "matrix" and columns.row < 0 and (mixed := arrows & _ARROWS.keys()):
+        raise Unreadable(f"only some lines have {min(mixed)!r} between two names")
     if columns.row < 0 and form is None:
         form = _list(rows)
     if form == "adjacency":
@@ -41,8 +53,21 @@ def read(text: str, form: Form | None = None, *, blanks: bool = False) -> GraphD
         sheet = read_matrix(rows)
     else:
         sheet = read_edges(rows, columns)
-    if separator not in (" ", "\t"):
+    sheet.separator = separator
+    if separator not in (" ", "\t", ","):
         sheet.notes.append(f"its cells are separated by {NAMES.get(separator, separator)}")
+    return sheet
+
+
+def _read_arrows(rows: Rows, separator: str) -> GraphData:
+    """Read lines such as ``a -- b`` or ``a -> b 10``."""
+    sheet = GraphData(separator=separator)
+    if any(_ARROWS[cells[1]] for _, cells in rows):
+        sheet.directed = False  # lines without an arrow head go both ways
+    for line, (a, arrow, b, *rest) in rows:
+        if not a or not b.rstrip(";") or len(rest) > 1 or not all(map(NUMBER.match, rest)):
+            raise Unreadable(f"line {line}: not of the form NAME {arrow} NAME [CAPACITY]")
+        sheet.links.append(FileEdge(a, b.rstrip(";"), rest[0] if rest else None, _ARROWS[arrow], line))
     return sheet
 
 
@@ -54,12 +79,17 @@ def _list(rows: Rows) -> Form:
     """
     filled = [[cell for cell in cells if cell] for _, cells in rows]
     ends = {cell for cells in filled for cell in cells[:2]}
+    square = len(rows) > 2 and all(len(row) == len(rows) and all(map(NUMBER.match, row)) for row in filled)
+    if square and any(cells[0] == cells[1] or not cells[0].isdecimal() for cells in filled):
+        raise Unreadable('a square of numbers can be a matrix or edges; set format = "matrix" or "edges"')
     more = {cell for cells in filled for cell in cells[2:]}
     if not more or not more <= ends:
         return "edges"
     if not all(map(NUMBER.match, more)):
         return "adjacency"
-    if len({len(cells) for cells in filled}) == 1:
+    pairs = {(cells[0], other) for cells in filled for other in cells[1:]}
+    mutual = all(a != b and (b, a) in pairs for a, b in pairs)
+    if len({len(cells) for cells in filled}) == 1 and not mutual:
         return "edges"
     raise Unreadable(
         f"line {rows[0][0]}: numbers after the first two can be weights or neighbours; set format = "
@@ -112,6 +142,8 @@ def read_matrix(rows: Rows) -> GraphData:
     for name in names:
         sheet.add(name)
     for k, a, cells in body:
+        if len(sheet.links) > MOST_EDGES:
+            raise Unreadable(f"more than {MOST_EDGES} edges")
         if any(cells[len(columns) :]):
             raise Unreadable(f"line {k}: {len(cells)} columns, and {len(names)} rows")
         for b, cell in zip(columns, cells, strict=False):
@@ -133,7 +165,8 @@ def _named(rows: Rows) -> int | None:
     if len(rows) > 2 * len(columns) + _MORE:  # too many rows for a matrix
         return None
     named = {cell for cell in columns if cell}
-    if not corner and len(named) > 1 and not any(map(NUMBER.match, named)):
+    indexed = all(cells[0].isdecimal() for _, cells in rows[first + 1 :])  # a data frame's row numbers
+    if not corner and not indexed and len(named) > 1 and not any(map(NUMBER.match, named)):
         return first
     below = [cells for _, cells in rows[first + 1 :]]
     inside = [cell for cells in below for cell in cells[1 : len(columns) + 1]]

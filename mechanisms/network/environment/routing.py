@@ -11,9 +11,10 @@ import networkx as nx
 from vicinal.broker.topics import LEVEL
 from vicinal.interface.errors import did_you_mean, invalid, listed, shown
 from vicinal.mechanisms.network.environment.sections import Flow
-from vicinal.topologies.files.amounts import amount, decimal_point
+from vicinal.topologies.files.amounts import _detect_mark, amount
 from vicinal.topologies.files.naming import agent_ids, joined, names_of
 from vicinal.topologies.files.reading import read
+from vicinal.topologies.files.sheet import counted
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -62,16 +63,19 @@ def _read(section: Backbone, folder: Path) -> tuple[Edges, dict[str, Any]]:
     An edge is (node, node, capacity or None). The capacities of parallel links are added.
     """
     assert section.file is not None
-    sheet = read("environment.backbone", section.file, folder, section.format, section.encoding)
+    sheet = read("environment.backbone", section.file, folder, section.format, section.encoding, columns=section.columns, worksheet=section.sheet)
     if section.directed and not sheet.directed:
         sheet.directed = None  # treat each edge as directed, in the order in which its ends are written
     pairs, _, notes = joined(sheet, section.directed)
     called = names_of(sheet, section.names)
+    stated = [(f"line {e.line}" if e.line else "", e.capacity) for e in sheet.links if e.capacity is not None]
     try:
-        point = decimal_point(link.capacity for link in sheet.links if link.capacity is not None)
+        point = section.decimal or _detect_mark(stated, sheet.separator)
     except ValueError as error:
-        got = f"got {shown(section.file)}; the capacity {error} can be two numbers"
-        raise invalid("environment.backbone.file", got, "numbers without commas") from None
+        expected = 'one decimal mark, which environment.backbone.decimal = "." or "," can state'
+        raise invalid("environment.backbone.file", f"got {shown(section.file)}; {error}", expected) from None
+    if section.capacity is not None and (unstated := len(sheet.links) - len(stated)):
+        notes.append(f"the default capacity {section.capacity:g} is used for {counted(unstated, 'edge')}")
     edges: Edges = []
     for (a, b), links in pairs.items():
         ends = called[a], called[b]

@@ -64,6 +64,7 @@ class Backbone(FromFile):
     directed: bool = Field(
         default=False, description="true or false: whether an edge carries one direction only"
     )
+    decimal: Literal[".", ","] | None = Field(default=None, description='the decimal mark, "." or ","')
     demands: int = Field(
         default=0,
         ge=0,

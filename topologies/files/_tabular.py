@@ -1,0 +1,147 @@
+"""Load text tables and workbooks and find their header. Agents, ballots, edges and capacities share this."""
+
+from __future__ import annotations
+
+import csv
+import io
+import re
+import unicodedata
+import warnings
+import zipfile
+from typing import TYPE_CHECKING, Any
+
+from vicinal.interface.errors import listed, shown
+from vicinal.topologies.files.amounts import _marks
+from vicinal.topologies.files.cells import rows_of
+from vicinal.topologies.files.naming import _LETTERS
+from vicinal.topologies.files.sheet import Unreadable, counted
+from vicinal.topologies.text import decode
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+    from pathlib import Path
+
+    from vicinal.topologies.files.cells import Rows
+
+MOST_BYTES = 32 * 1024 * 1024
+MOST_CELLS = 4_000_000  # in a worksheet
+REMARK = re.compile(r"timestamp|e-?mail( address)?|address|comments?|notes?|remarks?", re.I)
+SUMMARY = re.compile(r"((grand |sub)?totals?|sum|mean|average):?", re.I)
+IDENTIFIER = re.compile(r"(.+[ _-]|voter|user|student|response)?id|nr\.?|no\.|#|number|index|unnamed: 0", re.I)
+WITH_UNIT = re.compile(r"\W*\d[\d.,]*(\D*|/\d+)")
+# Invisible characters from fixed-width exports and web pages, which would make equal names differ.
+_INVISIBLE = dict.fromkeys((0x0000, 0x00AD, 0x200B, 0x200E, 0x200F, 0x2060, 0xFEFF))
+
+
+def fold(name: str) -> str:
+    """Normalise a name for comparison, ignoring case, accents and the way in which words are separated."""
+    plain = unicodedata.normalize("NFKD", name.translate(_LETTERS)).casefold()
+    return " ".join(re.sub("[\u0300-\u036f]", "", plain).replace("_", " ").split())
+
+
+def fold_header(name: str) -> str:
+    """Normalise a column name, also ignoring spaces, hyphens and a unit in brackets."""
+    return re.sub(r"[(\[][^(\[]*[)\]]$|[ :*-]", "", fold(name))
+
+
+def index_folded(pairs: Iterable[tuple[str, str]]) -> dict[str, str]:
+    """Return folded name -> value for (name, value) pairs, omitting names that become ambiguous."""
+    found: dict[str, set[str]] = {}
+    for name, value in pairs:
+        found.setdefault(fold(name), set()).add(value)
+    return {name: values.pop() for name, values in found.items() if len(values) == 1}
+
+
+def load_text(path: Path, notes: list[str], encoding: str | None = None, sheet: str | None = None) -> str:
+    """Return a file's text. A worksheet is converted to CSV with one line per row.
+
+    Raises:
+        OSError, NotText, Unreadable: if the file cannot be read.
+        LookupError: if the encoding is unknown.
+    """
+    with path.open("rb") as file:
+        data = file.read(MOST_BYTES + 1)
+    if len(data) > MOST_BYTES:
+        raise Unreadable(f"larger than {MOST_BYTES // 2**20} MiB")
+    if data.startswith(b"\xd0\xcf\x11\xe0"):
+        raise Unreadable("an .xls or encrypted workbook; save it as .xlsx or CSV")
+    if data.startswith(b"PK\x03\x04"):
+        text = _convert_workbook(data, sheet, notes)
+    elif sheet is not None:
+        raise Unreadable(f"sheet = {shown(sheet)} is given, but the file is not a workbook")
+    else:
+        text = decode(data, encoding)
+    return unicodedata.normalize("NFC", text.translate(_INVISIBLE))
+
+
+def _convert_workbook(data: bytes, sheet: str | None, notes: list[str]) -> str:
+    try:
+        import openpyxl
+    except ImportError:
+        raise Unreadable("a workbook needs `pip install 'vicinal[xlsx]'`; or save it as CSV") from None
+    try:
+        if sum(part.file_size for part in zipfile.ZipFile(io.BytesIO(data)).infolist()) > 8 * MOST_BYTES:
+            raise Unreadable(f"larger than {8 * MOST_BYTES // 2**20} MiB when unpacked")
+        with warnings.catch_warnings():
+            warnings.simplefilter("ignore", UserWarning)  # about styles and other features that are not read
+            values, formulas = (
+                openpyxl.load_workbook(io.BytesIO(data), read_only=True, data_only=only)
+                for only in (True, False)
+            )
+            names = [page.title for page in values.worksheets if page.sheet_state == "visible"]
+            if sheet is not None and sheet not in values.sheetnames:
+                raise Unreadable(f"no sheet {shown(sheet)} among {listed(names)}")
+            if sheet is None and len(names) > 1:
+                notes.append(f"only the first of the sheets {listed(names)} is read")
+            return _convert_sheet(values[sheet or names[0]], formulas[sheet or names[0]])
+    except Unreadable:
+        raise
+    except Exception as error:  # openpyxl has no common exception for damaged files
+        raise Unreadable(f"not a valid .xlsx workbook: {error}") from error
+
+
+def _convert_sheet(values: Any, formulas: Any) -> str:
+    values.reset_dimensions()  # some programs store a wrong size, which would cut off rows
+    formulas.reset_dimensions()
+    out, cells = io.StringIO(), 0
+    writer = csv.writer(out, quoting=csv.QUOTE_ALL, lineterminator="\n")
+    width = 2
+    for row, sources in zip(values.rows, formulas.rows, strict=True):
+        width = max(width, len(row))
+        cells += width
+        if cells > MOST_CELLS:
+            raise Unreadable(f"more than {MOST_CELLS} cells")
+        for cell, source in zip(row, sources, strict=True):
+            if source.data_type == "f" and cell.value is None and cell.data_type == "n":
+                raise Unreadable(f"the formula in {source.coordinate} has no result; open and save the file")
+        texts = ["" if cell.value is None else " ".join(str(cell.value).split()) for cell in row]
+        writer.writerow(texts + [""] * (width - len(row)))
+    return out.getvalue()
+
+
+def split_table(text: str, notes: list[str], anchor: str = "agent") -> tuple[list[str], Rows, str]:
+    """Return a table's header, the rows below it and the separator. The header is empty if there is none.
+
+    The header is the first row that contains ``anchor`` and another name, or else the first with two names.
+
+    Raises:
+        Unreadable: naming a malformed line.
+    """
+    text = re.sub(r"\A(#\w*)(?=[,;\t])", r'"\1"', text)  # a first header such as "#" is not a comment
+    rows, separator = rows_of(text, blanks=False)
+    wide = [k for k, (_, cells) in enumerate(rows[:30]) if sum(map(bool, cells)) > 1]
+    if not wide:
+        return [], [], separator
+    start = next((k for k in wide if fold(anchor) in map(fold, rows[k][1])), wide[0])
+    if start and len(rows[start][1]) == 2 and not rows[start - 1][1][0] and _marks(rows[start][1][1]):
+        start -= 1  # a saved Series, whose index has no name
+    notes += [f"line {line} is read as a title" for line, _ in rows[:start]]
+    header, body = rows[start][1], []
+    for line, cells in rows[start + 1 :]:
+        if any(cells[len(header) :]):
+            raise Unreadable(f"line {line}: got {counted(len(cells), 'cell')} under {len(header)} names")
+        if cells == header and not all(map(_marks, cells)):
+            notes.append(f"line {line} repeats the header and is left out")
+        else:
+            body.append((line, cells))
+    return header, body, separator
