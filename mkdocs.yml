@@ -139,6 +139,7 @@ nav:
       - Check this machine: doctor.md
       - Write scenario files: scenarios.md
       - Use graph files: graphs.md
+      - Use tables of agents: tables.md
       - Choose or write utilities: utilities.md
       - Add a mechanism: adding-a-mechanism.md
       - Write a protocol: protocol.md

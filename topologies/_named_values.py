@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.errors import invalid, listed
 from vicinal.interface.nearest import did_you_mean
+from vicinal.topologies.files._tabular import fold, index_folded
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -48,6 +49,10 @@ class NamedValues:
         row, place = self.rows[agent], self.places[agent]
         if len(self.columns) == len(names) and row.keys() != set(names):
             names = _numbered(self.columns, 0) or names
+        if strange := row.keys() - set(names):
+            known = index_folded((name, name) for name in names)
+            respelt = {known.get(fold(name), name) if name in strange else name: x for name, x in row.items()}
+            row = respelt if len(respelt) == len(row) else row
         if unknown := sorted(row.keys() - set(names)):
             expected = f"one of {listed(names)}{did_you_mean(unknown[0], names)}"
             raise invalid("utilities", f"{place}: unknown name {unknown[0]!r}", expected)

@@ -23,7 +23,7 @@ _SOURCES = frozenset({"file", "draw", "counts", "seed"})
 
 def lacks_utilities(data: Mapping[str, Any], kind: Environment) -> bool:
     """Return whether the scenario neither gives the agents' preferences nor specifies how to sample them."""
-    if kind.agent_table is None:
+    if kind.agent_table is None or "utilities" in data:
         return False
     section, *keys = kind.agent_table.split(".")
     if section != "environment":

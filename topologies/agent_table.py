@@ -1,27 +1,38 @@
-"""Read a table with one row per agent from a data frame, a CSV file or a dict."""
+"""Read a table with one row per agent from a file, a data frame, an array or a dict."""
 
 from __future__ import annotations
 
 import re
-from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from vicinal.interface.errors import Invalid, Problem, shown
+from pydantic import ValidationError
+
+from vicinal.interface.errors import Invalid, Problem, invalid, listed, shown
 from vicinal.interface.nearest import did_you_mean
-from vicinal.topologies.files.amounts import amount, decimal_point
-from vicinal.topologies.files.cells import rows_of
-from vicinal.topologies.files.sheet import Unreadable
+from vicinal.topologies._table_file import (
+    Records,
+    TableFile,
+    check_distinct,
+    find_column,
+    parse_cells,
+    read_cells,
+)
+from vicinal.topologies.files._tabular import IDENTIFIER, SUMMARY, fold, fold_header
+from vicinal.topologies.files.amounts import _marks
 from vicinal.topologies.overrides import plain
-from vicinal.topologies.text import NotText, decode
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Hashable, Sequence
 
 AGENT = "agent"  # the column that identifies the agent
-_NUMBER = re.compile(r"[-+]?[\d.,]*\d[\d.,]*([eE][-+]?\d+)?\Z")
+_INDEX = "Unnamed: index"  # the column that stands for the index of a pandas frame
+_UNNAMED = re.compile(r"Unnamed: (index|[\d.]+)|__index_level_0__")
+_NAMING = re.compile(
+    r"(agent|node|bus|voter|player|household|user|flow|good|link|item|resource)?(s|id|name)?"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,47 +50,124 @@ class AgentRow:
     said: Any
 
 
-def read(table: Any, key: str) -> list[AgentRow]:
+def read(
+    table: Any,
+    key: str,
+    *,
+    nodes: Mapping[str, Hashable] | None = None,
+    folder: Path = Path(),
+    notes: list[str] | None = None,
+) -> list[AgentRow]:
     """Return the rows of a table.
 
     Args:
-        table: a dict from agent to data, the path of a CSV file, or a pandas, polars or Arrow-compatible
-            frame. The column ``agent`` identifies the agents; a pandas frame may use its index instead.
+        table: a dict or pandas Series from agent to data, an array in the order of ``nodes``, a list of
+            records, a pandas, polars or Arrow-compatible frame, a path, or a dict with the key ``file``.
         key: the table's name in error messages.
+        nodes: agent id -> node, if the graph is known.
+        folder: the base of a relative path.
+        notes: receives notices about what was left out.
 
     Raises:
         Invalid: if the table has an unsupported type or does not identify the agents.
     """
+    notes = [] if notes is None else notes
+    names = {fold(str(name)) for pair in (nodes or {}).items() for name in pair}
+    if isinstance(table, str | Path) or (_names_file(table) and "file" not in names):
+        return _read_file(_validate_file(table, key), folder, key, names, notes)
     if isinstance(table, Mapping):
         return [AgentRow("", agent, _keep_labels(said)) for agent, said in table.items()]
-    if isinstance(table, str | Path):
-        return _named(_of_file(Path(table), key), key)
-    if hasattr(table, "to_dicts"):  # polars
-        records, index = table.to_dicts(), None
-    elif hasattr(table, "iloc") and hasattr(table, "columns"):  # pandas
-        if not table.columns.is_unique:
-            twice = next(
-                name for name, more in zip(table.columns, table.columns.duplicated(), strict=True) if more
+    if hasattr(table, "iloc") and table.ndim == 1:
+        return [AgentRow(f"row {k}", i, _keep_labels(x)) for k, (i, x) in enumerate(table.items())]
+    if frame := _read_frame(table, key):
+        header, records = frame
+        if hasattr(table, "iloc") and AGENT not in map(fold, header):
+            header.append(_INDEX)
+            for (_, row), label in zip(records, table.index.tolist(), strict=True):
+                row[_INDEX] = label
+            if table.index.name is not None:
+                return _name_rows(records, _INDEX, names, key, notes)
+        return _name_rows(records, _find_agents(header, records, names, key, notes), names, key, notes)
+    entries = plain(table)
+    if not isinstance(entries, list):
+        expected = "a frame, an array, the path of a table, or a dict with one row per agent"
+        raise invalid(key, f"got {type(table).__name__} {shown(table)}", expected)
+    if nodes is None or len(entries) != len(nodes):
+        expected = f"{len(nodes)}, one for each node" if nodes else "a table that names the agents"
+        raise invalid(key, f"got {len(entries)} rows without names", expected)
+    order = list(nodes.values())
+    if set(order) == set(range(len(order))):
+        order = list(range(len(order)))
+    else:
+        notes.append(f"the rows have no names and go to {listed(list(map(str, order)))}, in this order")
+    return [AgentRow(f"row {k}", order[k], entry) for k, entry in enumerate(entries)]
+
+
+def _names_file(table: Any) -> bool:
+    """Return whether a value has the keys of a ``TableFile``, as opposed to the data itself."""
+    return isinstance(table, Mapping) and isinstance(table.get("file"), str | Path)
+
+
+def _validate_file(table: Any, key: str) -> TableFile:
+    keys = plain(table) if isinstance(table, Mapping) else {"file": table}
+    try:
+        return TableFile.model_validate(keys | {"file": str(keys["file"])})
+    except ValidationError as error:
+        name, fields = str(error.errors()[0]["loc"][0]), TableFile.model_fields
+        known = f"only the keys {', '.join(fields)}{did_you_mean(name, fields)}"
+        expected = str(fields[name].description) if name in fields else known
+        raise invalid(f"{key}.{name}", f"got {shown(keys[name])}", expected) from None
+
+
+def _read_file(table: TableFile, folder: Path, key: str, names: set[str], notes: list[str]) -> list[AgentRow]:
+    header, records, separator = read_cells(table, folder, key, notes)
+    if key == "capacities" and any(_marks(name) and name != "0" for name in header):
+        raise invalid(key, f"{table.file}: begins with {listed(header)}", "a header such as good,capacity")
+    if table.agent is None:
+        column = _find_agents(header, records, names, key, notes)
+    else:
+        column = find_column(table.agent, header, f"{key}.agent")
+    rows = _name_rows(records, column, names, key, notes)
+    if table.columns:
+        wanted = table.columns if isinstance(table.columns, dict) else {name: name for name in table.columns}
+        found = {new: find_column(old, header, f"{key}.columns") for new, old in wanted.items()}
+        rows = [
+            AgentRow(
+                row.place, row.agent, {new: row.said[old] for new, old in found.items() if old in row.said}
             )
-            raise Invalid(Problem(key, f"got the column {shown(twice)} twice", "distinct column names"))
-        records, index = table.to_dict("records"), table.index.tolist()
+            for row in rows
+        ]
+    parse_cells([(row.place, row.said) for row in rows], table, separator, key, notes)
+    return rows
+
+
+def _read_frame(table: Any, key: str) -> tuple[list[str], Records] | None:
+    """Return the header and the rows of a frame or of records; None for any other object."""
+    if hasattr(table, "to_dicts"):  # polars
+        records = table.to_dicts()
+    elif hasattr(table, "iloc") and table.ndim == 2:  # pandas
+        check_distinct(list(map(str, table.columns)), key)
+        records = table.to_dict("records") or [{}] * len(table)
+    elif fields := getattr(getattr(table, "dtype", None), "names", None):  # a structured array
+        records = [dict(zip(fields, row, strict=True)) for row in table.tolist()]
+    elif isinstance(table, list) and table and all(isinstance(row, Mapping) for row in table):
+        records = table
+    elif hasattr(table, "tolist") or hasattr(table, "to_list"):  # a single column
+        return None
     elif hasattr(table, "__arrow_c_stream__") or hasattr(table, "__dataframe__"):
         import pyarrow
 
-        records, index = pyarrow.table(table).to_pylist(), None
+        arrow = pyarrow.table(table)
+        check_distinct(arrow.column_names, key)
+        records = arrow.to_pylist()
     else:
-        expected = "a frame, the path of a CSV file, or a dict with one row per agent"
-        raise Invalid(Problem(key, f"got {type(table).__name__} {shown(table)}", expected))
-    rows = [
-        (
-            f"row {k}",
-            {str(name): _keep_labels(value) for name, value in record.items() if not _missing(value)},
-        )
-        for k, record in enumerate(records)
+        return None
+    if not records:
+        raise invalid(key, "got a frame without rows", "at least one")
+    return list(dict.fromkeys(str(name) for row in records for name in row)), [
+        (f"row {k}", {str(name): _keep_labels(x) for name, x in row.items() if not _missing(x)})
+        for k, row in enumerate(records)
     ]
-    if index is not None and not any(str(name).casefold() == AGENT for name in table.columns):
-        return [AgentRow(place, agent, said) for (place, said), agent in zip(rows, index, strict=True)]
-    return _named(rows, key)
 
 
 def _keep_labels(value: Any) -> Any:
@@ -104,64 +192,68 @@ def _missing(value: Any) -> bool:
     )
 
 
-def _named(rows: Iterable[tuple[str, dict[str, Any]]], key: str) -> list[AgentRow]:
-    """Build the rows, taking each agent's name from the column ``agent``."""
-    found = []
-    for place, said in rows:
-        named = next((name for name in said if name.casefold() == AGENT), None)
-        if named is None:
-            got = f"{place} has no {AGENT!r}, but {', '.join(map(repr, said)) or 'nothing'}"
-            raise Invalid(
-                Problem(
-                    key,
-                    got,
-                    f"a column {AGENT!r} that names the agent of every row{did_you_mean(AGENT, said)}",
-                )
-            )
-        found.append(AgentRow(place, said.pop(named), said))
-    return found
+def _whole(name: Any) -> Any:
+    """Restore a node that a frame has changed: an integer stored as a float, or a tuple as a list."""
+    if isinstance(name, list):
+        return tuple(name)
+    return int(name) if isinstance(name, float) and name.is_integer() else name
 
 
-def _of_file(path: Path, key: str) -> list[tuple[str, dict[str, Any]]]:
-    """Read the rows below the header of a CSV file, in any common spreadsheet dialect."""
-    try:
-        (_, header), *lines = rows_of(decode(path.read_bytes()), blanks=False)[0]
-    except OSError as error:
-        raise Invalid(
-            Problem(key, f"{path}: {error.strerror}", "a CSV file with one row per agent")
-        ) from None
-    except (NotText, Unreadable) as error:
-        raise Invalid(Problem(key, f"{path}: {error}", "a CSV file, saved as UTF-8")) from None
-    except ValueError:  # the file has no rows, not even a header
-        raise Invalid(Problem(key, f"{path}: is empty", "a header and one row per agent")) from None
-    if twice := [name for name, count in Counter(header).items() if name and count > 1]:
-        raise Invalid(
-            Problem(key, f"{path}: got the column {shown(twice[0])} twice", "distinct column names")
-        )
-    try:
-        point = decimal_point(cell for _, cells in lines for cell in cells if _NUMBER.match(cell))
-    except ValueError as error:
-        expected = "numbers with a decimal point and without thousands separators"
-        raise Invalid(Problem(key, f"{path}: {error} can be read in two ways", expected)) from None
-    rows = []
-    for line, cells in lines:
-        if len(cells) > len(header):
-            got = f"{path}: line {line} has {len(cells)} cells"
-            raise Invalid(Problem(key, got, f"{len(header)}, as many as the header"))
-        said = {
-            name: _value(cell, point) if name.casefold() != AGENT else cell
-            for name, cell in zip(header, cells, strict=False)
-            if cell
-        }
-        rows.append((f"line {line}", said))
+def _find_agents(header: Sequence[str], records: Records, names: set[str], key: str, notes: list[str]) -> str:
+    """Return the column that names the agents. ``names`` are the folded names of the graph's nodes."""
+    if exact := [column for column in header if fold(column) == AGENT]:
+        check_distinct([AGENT] * len(exact), key)
+        return exact[0]
+    cells = {c: [fold(str(_whole(row.get(c, "")))) for _, row in records] for c in header}
+    unnamed = [c for c in header if _UNNAMED.fullmatch(c) and any(cells[c])]
+    labelled = [c for c in unnamed if not all(map(_marks, cells[c]))]
+    usual = [
+        c for c in header if len(c) > 1 and (_NAMING.fullmatch(fold_header(c)) or IDENTIFIER.fullmatch(c))
+    ]
+    usual = [c for c in usual if c not in unnamed]
+    words = [c for c in header if not any(map(_marks, cells[c])) and (names or len(header) == 2)]
+    for group in (labelled, usual, words, unnamed) if len(header) > 1 else ():
+        fitting = [
+            c for c in group if 2 * len(set(cells[c]) & names if names else set(cells[c])) > len(records)
+        ]
+        if any(cells[c] != cells[fitting[0]] for c in fitting):
+            got = f"each of the columns {listed(fitting)} could name the rows"
+            raise invalid(key, got, f"one column {AGENT!r}, or its name as {key}.agent")
+        if fitting:
+            if fitting[0] not in unnamed:
+                notes.append(f"the column {fitting[0]!r} names the rows")
+            return fitting[0]
+    if _INDEX in header:
+        return _INDEX
+    raise invalid(
+        key,
+        f"{records[0][0]} has no {AGENT!r}, but {listed(list(map(repr, header)))}",
+        f"a column {AGENT!r} that names every row, or its name as {key}.agent{did_you_mean(AGENT, header)}",
+    )
+
+
+def _name_rows(records: Records, column: str, names: set[str], key: str, notes: list[str]) -> list[AgentRow]:
+    """Build the agents' rows, leaving out totals, footnotes and columns without a name."""
+    rows, unnamed = [], False
+    for place, row in records:
+        first = next(iter(row.values()), "")
+        agent = row.pop(column, None)
+        row.pop(_INDEX, None)
+        said = {name: value for name, value in row.items() if not _UNNAMED.fullmatch(name)}
+        unnamed |= len(said) < len(row)
+        label = str(first if agent is None else _whole(agent))
+        footnote = not said and (agent is None or (bool(names) and " " in label))
+        if fold(label) not in names and (SUMMARY.fullmatch(label) or footnote):
+            notes.append(f"{place} ({shown(label)}) is left out")
+        elif agent is None:
+            raise invalid(key, f"{place} has no {column!r}", "a name in every row")
+        else:
+            rows.append(AgentRow(place, agent, said))
+    if not rows:
+        raise invalid(key, "got only totals and remarks", "rows of data")
+    if unnamed:
+        notes.append("columns without a name are not read")
     return rows
-
-
-def _value(cell: str, point: str) -> Any:
-    """Parse a cell as an int or a float if it is numeric; otherwise return its text."""
-    if not _NUMBER.match(cell):
-        return cell
-    return int(cell) if cell.lstrip("+-").isdigit() else amount(cell, point)
 
 
 def nested(said: Mapping[str, Any]) -> dict[str, Any]:

@@ -13,14 +13,20 @@ import networkx as nx
 from vicinal.interface import plugins
 from vicinal.interface.environment import Environment
 from vicinal.interface.errors import Invalid, Problem, ScenarioError, listed, shown
+from vicinal.topologies._edge_sources import convert_graph
 from vicinal.topologies._node_attributes import lacks_utilities, read_attributes
+from vicinal.topologies._scenario_inputs import name_agents
+from vicinal.topologies._table_columns import keep_values
 from vicinal.topologies._user_objects import translate_objects
-from vicinal.topologies.agent_table import _keep_labels
+from vicinal.topologies.agent_table import _keep_labels, _names_file
+from vicinal.topologies.agent_table import read as read_table
 from vicinal.topologies.catalog import find
 from vicinal.topologies.files.naming import agent_ids, on_one_line
+from vicinal.topologies.files.reading import SUFFIXES
 from vicinal.topologies.files.sheet import counted
 from vicinal.topologies.given import ParsedAgents, put
-from vicinal.topologies.model import Scenario
+from vicinal.topologies.graphs import build_graph
+from vicinal.topologies.model import GraphFile, Scenario
 from vicinal.topologies.overrides import Overrides, apply, plain
 from vicinal.topologies.scenario import LoadedScenario, find_own, reporting, resolve
 from vicinal.topologies.scenario import read as read_file
@@ -52,6 +58,11 @@ def load(
     Raises:
         ScenarioError: as for ``load_scenario``. An error in a table names the row, column and agent.
     """
+    notes, drawn = list[str](), False
+    with reporting(PLACE, {}, {}):
+        source = _convert(source, notes)
+        if brought.get("capacities") is not None:
+            brought["capacities"] = _read_capacities(brought["capacities"], notes)
     path, text, data, nodes = _read(source)
     with reporting(path, data, {}):
         brought, code_folders = translate_objects(brought, nodes)
@@ -62,7 +73,6 @@ def load(
     if environment is not None and isinstance(data.setdefault("environment", {}), dict):
         data["environment"] |= plain(environment)
     origin, table = apply(data, overrides), ParsedAgents()
-    notes, drawn = list[str](), False
     with reporting(path, data, origin):
         find_own(data, path.parent)
         kind = _kind(data, told=told)
@@ -88,7 +98,10 @@ def load(
                 notes.append(f"utilities were read from the node attributes {listed(used)}")
         if kind is not None and utilities is not None:
             named = _keep_labels(capacities)
-            table = put(data, kind, utilities, nodes, list(named) if isinstance(named, dict) else None)
+            if _names_file(data.get("utilities")):
+                del data["utilities"]  # the argument replaces the scenario's table
+            agents = nodes or name_agents(data, path.parent)
+            table = put(data, kind, utilities, agents, list(named) if isinstance(named, dict) else None)
         elif kind is not None and path == PLACE:
             drawn = lacks_utilities(data, kind)
     if capacities is not None or utilities is not None:
@@ -116,6 +129,52 @@ def load(
     added = (f"{path}: {note}" for note in (*notes, *table.notes))
     loaded.graph.graph["notes"] = (*loaded.notes, *_left_out(source, loaded), *added)
     return loaded
+
+
+def _convert(source: Any, notes: list[str]) -> Any:
+    """Return a scenario unchanged, and any other source as a networkx graph."""
+    if isinstance(source, str | Path):
+        if not _is_graph_file(Path(source)):
+            return source
+        graph, directed = build_graph(GraphFile(file=str(source)), 0, Path())
+        notes += graph.graph["notes"]
+        labels = graph.graph["labels"]
+        # Use the file's own names as nodes, provided that they lead to the same ids.
+        if list(agent_ids(labels.get(i, i) for i in graph).values()) == list(graph):
+            graph = nx.relabel_nodes(graph, labels)
+        return graph if directed else nx.Graph(graph)
+    if isinstance(source, LoadedScenario | Scenario) or (
+        isinstance(source, Mapping) and _SECTIONS & set(source)
+    ):
+        return source
+    return _to_networkx(source, notes)
+
+
+def _is_graph_file(path: Path) -> bool:
+    """Tell a graph file from a scenario by its suffix or, if both can have that suffix, by its content."""
+    if path.suffix.lower() not in SUFFIXES or not path.is_file():
+        return False
+    if path.suffix.lower() == ".json":
+        return not _SECTIONS & read_file(path)[1].keys()
+    if path.suffix.lower() == ".txt":
+        with path.open("rb") as file:
+            return b"[topology]" not in file.read(2**20)
+    return True
+
+
+def _read_capacities(capacities: Any, notes: list[str]) -> Any:
+    """Convert a file or a frame to good -> amount. Other values are returned unchanged."""
+    if not (isinstance(capacities, str | Path) or _names_file(capacities) or hasattr(capacities, "columns")):
+        return capacities
+    rows = read_table(capacities, "capacities", notes=notes)
+    keep_values([row.said for row in rows], (), notes, scores=False)
+    amounts: dict[str, Any] = {}
+    for row in rows:
+        if len(row.said) != 1 or str(row.agent) in amounts:
+            got = f"{row.place}: got {shown(row.said)} for {row.agent}"
+            raise Invalid(Problem("capacities", got, "one row for each good, with one amount"))
+        (amounts[str(row.agent)],) = row.said.values()
+    return amounts
 
 
 def _describe_draw(source: Any, seed: int) -> str:
@@ -156,20 +215,25 @@ def _read(source: Any) -> tuple[Path, str, dict[str, Any], dict[str, Hashable] |
     return PLACE, "", {"name": called, "topology": topology}, {ids[names[node]]: node for node in graph}
 
 
-def _graph(source: Any) -> nx.Graph:
-    """Convert the source to a networkx graph without parallel edges and self-loops.
+def _to_networkx(source: Any, notes: list[str]) -> nx.Graph:
+    """Convert the source to a networkx graph.
 
     Raises:
-        ScenarioError: if networkx cannot convert it.
+        ScenarioError: if it describes none.
     """
     try:
-        graph = source if isinstance(source, nx.Graph) else nx.to_networkx_graph(source)
+        return convert_graph(source, notes)
     except (nx.NetworkXError, TypeError, ValueError) as error:
         raise ScenarioError(
             f"{PLACE}: got {type(source).__name__} {shown(source)} ({error}); expected a scenario (its path, "
             "its name or a dict of its sections) or a graph (of networkx, a dict of neighbours or a list of "
             "edges)"
         ) from None
+
+
+def _graph(source: Any) -> nx.Graph:
+    """Convert the source to a networkx graph without parallel edges and self-loops."""
+    graph = _to_networkx(source, [])
     simple = nx.DiGraph(graph) if graph.is_directed() else nx.Graph(graph)
     simple.remove_edges_from(list(nx.selfloop_edges(simple)))
     return simple

@@ -24,6 +24,7 @@ TRIES = 200
 # Give up at once if more isolated agents than this are expected: a connected graph has probability ~
 # exp(-20).
 HOPELESS = 20.0
+_MOST_EDGES = 10_000_000
 
 Agents = Annotated[int, Field(ge=2, le=262144, description="a number of agents, 2 to 262144")]
 # A lower size limit for generators whose cost is quadratic in the number of agents.
@@ -117,6 +118,7 @@ class SmallWorld(GraphGenerator):
     def draw(self, seed: int) -> nx.Graph:
         if self.neighbours >= self.agents:
             raise _wrong("neighbours", self.neighbours, f"fewer than agents = {self.agents}")
+        _check_size("neighbours", self.neighbours, self.agents * (self.neighbours // 2))
         return _connected(
             lambda s: nx.watts_strogatz_graph(self.agents, self.neighbours, self.p, seed=s), seed, "p", self.p
         )
@@ -133,6 +135,7 @@ class ScaleFree(GraphGenerator):
     def draw(self, seed: int) -> nx.Graph:
         if self.links >= self.agents:
             raise _wrong("links", self.links, f"fewer than agents = {self.agents}")
+        _check_size("links", self.links, (self.agents - self.links) * self.links)
         return nx.barabasi_albert_graph(self.agents, self.links, seed=seed)
 
 
@@ -253,6 +256,11 @@ def _connected(draw: Callable[[int], nx.Graph], seed: int, key: str, value: Any)
         f"{seed + TRIES - 1} is connected",
         "parameters that make a connected graph likely",
     )
+
+
+def _check_size(key: str, value: int, edges: int) -> None:
+    if edges > _MOST_EDGES:
+        raise _wrong(key, value, f"fewer: the graph would have {edges} edges, and the limit is {_MOST_EDGES}")
 
 
 def _wrong(key: str, value: Any, expected: str) -> Invalid:

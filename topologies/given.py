@@ -4,15 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Mapping
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, get_args, get_origin
 
 from pydantic import BaseModel
 
 from vicinal.interface.errors import Invalid, Problem, key_path, listed, shown
+from vicinal.interface.mechanism import PRIVATE_INPUTS
 from vicinal.interface.nearest import did_you_mean
 from vicinal.topologies._named_values import NamedValues, match_goods
-from vicinal.topologies.agent_table import nested, read
+from vicinal.topologies._table_columns import keep_values, match_parameters
+from vicinal.topologies.agent_table import _names_file, _whole, nested, read
 from vicinal.topologies.families import FAMILIES, GIVEN, sections_of
+from vicinal.topologies.files._tabular import fold, index_folded
 from vicinal.topologies.overrides import plain
 from vicinal.topologies.reporting import keys_of
 
@@ -44,10 +48,13 @@ def put(
     utilities: Any,
     nodes: Mapping[str, Hashable] | None,
     goods: Sequence[str] | None = None,
+    *,
+    folder: Path = Path(),
 ) -> ParsedAgents:
     """Write the agents' data from the table ``utilities`` into the scenario ``data``.
 
     Named values are matched by name; ``goods`` are the names of the capacities, if they have any.
+    ``folder`` is the base of a relative path.
 
     Raises:
         Invalid: naming row and agent.
@@ -59,10 +66,12 @@ def put(
     if kind.takes_utilities and _is_section(utilities, nodes):
         data["utilities"] = plain(utilities)
         return ParsedAgents()
-    rows = _by_agent(read(utilities, "utilities"), nodes)
+    notes: list[str] = []
+    rows = _by_agent(read(utilities, "utilities", nodes=nodes, folder=folder, notes=notes), nodes)
     tables = kind.takes_utilities or holds_tables(kind.section, keys[1:])
     where = {i: f"{row.place}, agent {i}" if row.place else f"agent {i}" for i, row in rows.items()}
-    notes: list[str] = []
+    if not (_names_file(utilities) and utilities.get("columns")) or tables:
+        _match_columns(data, kind, keys, rows, notes)
     if tables:
         told = {agent: _table_of(agent, row) for agent, row in rows.items()}
     else:
@@ -82,13 +91,47 @@ def put(
             places[key] = f"utilities, {row.place}"
     if kind.takes_utilities:
         match_goods(told, where, goods)
+        _move_bounds(told, data, kind)
         data["utilities"] = _one_or_mixed(told)
-        return ParsedAgents(frozenset(told), places)
+        return ParsedAgents(frozenset(told), places, tuple(notes))
     inside = data
     for key in keys[:-1]:
         inside = inside.setdefault(key, {})
     inside[keys[-1]] = told
     return ParsedAgents(frozenset(told), places, tuple(notes))
+
+
+def _match_columns(
+    data: Mapping[str, Any],
+    kind: Environment,
+    keys: Sequence[str],
+    rows: Mapping[str, AgentRow],
+    notes: list[str],
+) -> None:
+    """Rename or remove the columns of a file or a frame. The keys of a dict are taken as they are."""
+    cells = [row.said for row in rows.values() if row.place and isinstance(row.said, dict)]
+    if kind.takes_utilities:
+        known = {key for model in GIVEN.values() for key in keys_of(model)} - {"agents", "parameters", "seed"}
+        match_parameters(cells, known | {"floor", "ceiling"}, notes)
+    elif models := _table_models(kind.section, keys[1:]):
+        if not any(model.model_config.get("extra") == "allow" for model in models):
+            match_parameters(cells, {key for model in models for key in keys_of(model)}, notes)
+    elif kind.kind != PRIVATE_INPUTS:
+        lists = [value for value in data.get("environment", {}).values() if isinstance(value, list | dict)]
+        declared = [name for names in (rows, *lists) for name in names if isinstance(name, str)]
+        keep_values(cells, declared, notes, scores=keys[-1] == "scores")
+
+
+def _move_bounds(told: Mapping[str, Any], data: dict[str, Any], kind: Environment) -> None:
+    """Move each agent's ``floor`` and ``ceiling`` to the environment, if it has such bounds."""
+    for key in {"floors", "ceilings"} & keys_of(kind.section).keys():
+        bounds = {
+            agent: row.pop(key[:-1])
+            for agent, row in told.items()
+            if isinstance(row, dict) and key[:-1] in row and "class" not in row
+        }
+        if bounds and data["environment"].setdefault(key, bounds) is not bounds:
+            raise Invalid(Problem(f"environment.{key}", f"given beside a column {key[:-1]}", "one of them"))
 
 
 def _table_of(agent: str, row: AgentRow) -> Any:
@@ -149,11 +192,13 @@ def _by_agent(rows: Sequence[AgentRow], nodes: Mapping[str, Hashable] | None) ->
     for agent, node in (nodes or {}).items():
         ids |= {agent: agent, str(node): agent}
     ids |= {node: agent for agent, node in (nodes or {}).items()}
+    folded = index_folded((str(name), agent) for name, agent in ids.items())
     found: dict[str, AgentRow] = {}
     for row in rows:
         place = f"{row.place}: " if row.place else ""
         known = ids.get(row.agent) if isinstance(row.agent, Hashable) else None
-        known = known or ids.get(str(row.agent))
+        known = known or ids.get(str(row.agent)) or folded.get(fold(str(_whole(row.agent))))
+        known = known or ids.get(str(row.agent).removesuffix(".0"))
         if known is None and nodes is not None:
             names = sorted(map(str, nodes.values()))
             near = listed(names) + did_you_mean(str(row.agent), names)

@@ -148,7 +148,15 @@ def _check_connected(graph: nx.DiGraph, directed: bool, key: str) -> None:
 
 def _read(topology: GraphFile, folder: Path) -> tuple[nx.DiGraph, bool]:
     """Read a graph file, and set the attributes ``labels`` and ``notes`` described in ``build_graph``."""
-    sheet = read("topology", topology.file, folder, topology.format, topology.encoding, columns=topology.columns, worksheet=topology.sheet)
+    sheet = read(
+        "topology",
+        topology.file,
+        folder,
+        topology.format,
+        topology.encoding,
+        columns=topology.columns,
+        worksheet=topology.sheet,
+    )
     pairs, directed, notes = joined(sheet, topology.directed)
     called = names_of(sheet, topology.names)
     ids = made_ids(called.values())

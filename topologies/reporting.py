@@ -10,6 +10,7 @@ from pydantic_core import PydanticCustomError
 
 from vicinal.interface import plugins
 from vicinal.interface.errors import Problem, did_you_mean, key_path, shown
+from vicinal.topologies._table_file import TableFile
 from vicinal.topologies.families import FAMILIES, GIVEN
 from vicinal.topologies.faults import EVENTS, Faults, LinkFaults, Storm
 from vicinal.topologies.generators import AnyGenerator
@@ -156,7 +157,7 @@ def dotted_keys() -> list[str]:
     agents or links, are not expanded.
     """
     tables: dict[str, list[type[BaseModel]]] = {name: [model] for name, model in SECTIONS.items()}
-    tables["utilities"] = list(FAMILIES.values())
+    tables["utilities"] = [*FAMILIES.values(), TableFile]
     tables |= {name: list(plugins.sections(name)) for name in PICKED}
     tables["topology"] = [*GENERATORS.values(), Explicit, GraphFile, FromLinks]
     found = {name for name in keys_of(Scenario) if name not in tables}

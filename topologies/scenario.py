@@ -19,11 +19,12 @@ from vicinal.interface.errors import Invalid, ScenarioError, did_you_mean, inval
 from vicinal.interface.game import Game
 from vicinal.interface.plugins import BadFamily
 from vicinal.topologies import custom, faults, membership
+from vicinal.topologies._scenario_inputs import describe_default_draw, insert_table
 from vicinal.topologies.catalog import find
 from vicinal.topologies.families import CustomFamily, MixedFamily, QuadraticFamily
 from vicinal.topologies.graphs import build_graph
 from vicinal.topologies.model import FromLinks, Learning, Record, Scenario
-from vicinal.topologies.overrides import Overrides, apply
+from vicinal.topologies.overrides import Overrides, apply, plain
 from vicinal.topologies.reporting import problems_of
 from vicinal.topologies.text import NotText, decode
 
@@ -264,11 +265,13 @@ def resolve(
     """
     origin = dict(origin)
     if seed is not None:
-        data["seed"] = seed
+        data["seed"] = plain(seed)
         origin["seed"] = "--seed"
     data.setdefault("name", re.sub(r"[^A-Za-z0-9_-]+", "-", path.stem)[:64])
     with reporting(path, data, origin):
         find_own(data, path.parent)
+        table = insert_table(data, path.parent)
+        origin.update(table.places)
         spec = Scenario.model_validate(data)
         if spec.defaults == 1 and (legacy := getattr(spec.mechanism, "legacy_defaults", None)):
             # These keys had fixed defaults in version 0.1, which are part of the scenario's hash.
@@ -295,6 +298,9 @@ def resolve(
             custom.check_dynamics(spec.learning.dynamics, path.parent)
         family.check_graph(spec, graph, directed)
         utilities = environment.build(spec, graph, path.parent)
+        notes = graph.graph.get("notes", ())
+        added = (*table.notes, *describe_default_draw(path, spec, environment, graph, utilities))
+        graph.graph["notes"] = (*notes, *(f"{path.name}: {note}" for note in added))
         loaded = LoadedScenario(spec, path, text, graph, directed, utilities)
         if spec.recovery.capacity == "members" and (reason := loaded._why_indivisible()):
             raise invalid("recovery.capacity", 'got "members"', f"no such key, because {reason}")
@@ -321,6 +327,8 @@ def read(path: Path) -> tuple[str, dict[str, Any]]:
         ScenarioError: if it is neither TOML nor JSON.
     """
     try:
+        if (size := path.stat().st_size) > 2**30:
+            raise ScenarioError(f"{path}: has {size / 2**30:.1f} GiB; expected a scenario of 1 GiB at most")
         text = decode(path.read_bytes())
     except NotText as error:
         raise ScenarioError(f"{path}: {error}; expected a TOML file, saved as UTF-8") from None

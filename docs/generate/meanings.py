@@ -156,6 +156,7 @@ MEANINGS: dict[str, dict[str, str]] = {
     },
     "Backbone": {
         "edges": "the physical links",
+        "decimal": "the decimal mark of the capacities in the file",
         "demands": "the selection of the file's traffic demands that become flows",
         "capacity": "the capacity of edges that specify none",
         "directed": "whether an edge carries traffic in one direction only",

@@ -73,7 +73,9 @@ def parse_table(file: str, text: str, columns: Sequence[str] | None = None) -> S
                 got = f"{file}, line {line}: got {shown(cells[voter])} in column {shown(header[voter])}"
                 raise _error(got, "a different name in every row")
             seen.add(cells[voter])
-    scores = _scores(file, names, [(line, [cells[k] for k in scored]) for line, cells in body], notes, separator)
+    scores = _scores(
+        file, names, [(line, [cells[k] for k in scored]) for line, cells in body], notes, separator
+    )
     if columns is None:
         _refuse_identifiers(file, names, scores)
     voters = ["" if voter is None else cells[voter] for _, cells in body]
@@ -125,7 +127,9 @@ def _detect(file: str, header: list[str], body: Rows) -> list[int]:
     return scored
 
 
-def _scores(file: str, names: Sequence[str], body: Rows, notes: list[str], separator: str) -> list[tuple[float, ...]]:
+def _scores(
+    file: str, names: Sequence[str], body: Rows, notes: list[str], separator: str
+) -> list[tuple[float, ...]]:
     """Convert cells to numbers. An empty cell is 0, or the lowest score in the table if that is negative."""
     try:
         point = _detect_mark(((f"line {k}", cell) for k, cells in body for cell in cells), separator)

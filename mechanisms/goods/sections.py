@@ -51,7 +51,7 @@ class PublicGoodsSection(Section):
     """The ``[environment]`` section for a public good with P features."""
 
     kind: Literal["public-goods"] = Field(description="the name of an environment")
-    features: int = Field(default=1, ge=1, description="a whole number >= 1")
+    features: int = Field(default=1, ge=1, le=100_000, description="a whole number >= 1, at most 100000")
     eta: float | None = Field(default=None, gt=1, description=ETA)
     each: ClassVar[str] = "feature of environment.features"
 

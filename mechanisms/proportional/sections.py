@@ -88,8 +88,12 @@ class MarketSection(Section):
     resource: AgentId = Field(
         default="market", description=f"the id of the agent that clears the market: {ID_RULE}"
     )
-    consumers: int | None = Field(default=None, ge=1, le=100_000, description="a whole number >= 1")
-    suppliers: int | None = Field(default=None, ge=2, le=100_000, description="a whole number >= 2")
+    consumers: int | None = Field(
+        default=None, ge=1, le=100_000, description="a whole number >= 1, at most 100000"
+    )
+    suppliers: int | None = Field(
+        default=None, ge=2, le=100_000, description="a whole number >= 2, at most 100000"
+    )
     valuations: Annotated[tuple[CurveSection, ...], Field(strict=False)] = Field(
         default=(), description="a list of tables with form, from which every consumer draws one"
     )

@@ -190,7 +190,15 @@ class Bandwidth(Environment):
     section: ClassVar[type[Section]] = BandwidthSection
 
     def shared(self, capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, Any]:
-        """Return a section with one link per good. All agents need every link, and the first holds them."""
+        """Return a section with one link per good. All agents need every link.
+
+        Links that are nodes of the graph run there. Otherwise the first agent holds them.
+        """
+        if set(capacities) < set(agents):
+            return {
+                "links": capacities,
+                "needs": {i: list(capacities) for i in agents if i not in capacities},
+            }
         return {"links": capacities, "hosted": True, "needs": {i: list(capacities) for i in agents}}
 
     def why_indivisible(self, game: Game) -> str:

@@ -10,7 +10,7 @@ import pytest
 from vicinal.runner.commands.cli import main
 from vicinal.topologies import ScenarioError, load_scenario
 
-ENVIRONMENT = {"kind": "consensus"}
+ENVIRONMENT = {"kind": "consensus", "seed": 0}
 MECHANISM = {"name": "consensus", "primitive": "minimum"}
 
 
@@ -106,6 +106,24 @@ READ = {
     "neighbours in a row": ("g.csv", "a,b,c\nb,a\nc,a,\n", "a-b a-c"),
     "a matrix with names": ("g.csv", ";a;b;c\na;0;1;0\nb;1;0;1\nc;0;1;0\n", "a-b b-c"),
     "a matrix without names": ("g.txt", "0 1 0\n1 0 1\n0 1 0\n", "1-2 2-3"),
+    "a table of lines": ("g.csv", "line,from_bus,to_bus,km\n1,2,5,1\n2,3,5,1\n", "2-5 3-5"),
+    "a frame's index": ("g.csv", ",bus1,bus0\n0,2,5\n1,3,5\n", "2-5 3-5"),
+    "a total": ("g.csv", "F_BUS,T_BUS,km\n2,5,1\n3,5,1\nTotal,,2\n", "2-5 3-5"),
+    "ids as floats": ("g.csv", "From Bus,To Bus\n1,2.0\n2,3.0\n", "1-2 2-3"),
+    "dashes": ("g.txt", "a -- b\nb -- c\n", "a-b b-c"),
+    "arrows": ("g.txt", "a -> b\nb -> c\nc <-> a\n", "a-c a>b b>c"),
+    "DOT": (
+        "g.dot",
+        'graph G { rankdir=LR; a:n -- {b "c d"} -- e [label=<<b>x</b>>] /* e -- a */ }',
+        "a-b a-c_d b-e c_d-e",
+    ),
+    "directed DOT": (
+        "g.gv",
+        "digraph { node [shape=box] subgraph s { a->b->c } c->a [dir=both] }",
+        "a-c a>b b>c",
+    ),
+    "tuples as nodes": ("g.json", json.dumps(nx.adjacency_data(nx.grid_2d_graph(1, 2))), "0_0-0_1"),
+    "SNDlib with paths": ("g.txt", SNDLIB + "ADMISSIBLE_PATHS (\n D1 (\n P ( L1 L2 )\n )\n)\n", "a-b b-c"),
     # GML
     "GML without labels": (
         "g.gml",
@@ -232,6 +250,9 @@ def test_xml_says_itself_in_which_code_page_it_is(tmp_path):
 
 
 REFUSED = {
+    "an unknown header": ("g.csv", "line,p,q\n1,2,3\n2,3,1\n", "unknown header line, p, q; set columns"),
+    "a mixing matrix": ("g.csv", "0.5,0.5,0\n0.5,0,0.5\n0,0.5,0.5\n", 'format = "matrix"'),
+    "equally many neighbours": ("g.txt", "1 2 4\n2 1 3\n3 2 4\n4 1 3\n", "weights or neighbours"),
     "an old code page": (
         "g.csv",
         "Köln,b\nb,c\n".encode("cp1252"),
@@ -386,6 +407,19 @@ def capacities(scenario):
 
 ALONG = [("a", "c")] * 3
 BACKBONES = {
+    "a unit": ("g.csv", "from,to,Capacity (Mbps)\na,b,10\nb,c,5\n", "", {"a--b": 10.0, "b--c": 5.0}),
+    "attributes": (
+        "g.edgelist",
+        "a b {'capacity': 7.5, 'w': 1}\nb c {'capacity': 3}\n",
+        "",
+        {"a--b": 7.5, "b--c": 3.0},
+    ),
+    "named columns": (
+        "g.csv",
+        "kW;p;q\n1.250;a;b\n5;b;c\n",
+        'columns = ["p", "q", "kw"]\ndecimal = ","',
+        {"a--b": 1250.0, "b--c": 5.0},
+    ),
     "a fourth column": ("g.edgelist", "a b 10 3\nb c 5 4\n", "", {"a--b": 10.0, "b--c": 5.0}),
     "a decimal comma": ("g.csv", "a;b;1.250,5\nb;c;5\n", "", {"a--b": 1250.5, "b--c": 5.0}),
     "a column in another place": (

@@ -89,7 +89,7 @@ def test_a_directed_file_can_be_read_as_undirected(tmp_path: Path) -> None:
             '{"directed": 0, "nodes": [{"id": "a"}], "edges": [{"source": "a", "target": "z"}]}',
             "not a node",
         ),
-        ("g.json", '{"directed": 0, "nodes": [{"id": ["a"]}], "edges": []}', "neither text nor"),
+        ("g.json", '{"directed": 0, "nodes": [{"id": {}}], "edges": []}', "neither text nor"),
         (
             "g.json",
             '{"directed": 0, "nodes": [{"id": 1}, {"id": "1"}, {"id": 2}], "edges": []}',

@@ -27,7 +27,9 @@ MOST_BYTES = 32 * 1024 * 1024
 MOST_CELLS = 4_000_000  # in a worksheet
 REMARK = re.compile(r"timestamp|e-?mail( address)?|address|comments?|notes?|remarks?", re.I)
 SUMMARY = re.compile(r"((grand |sub)?totals?|sum|mean|average):?", re.I)
-IDENTIFIER = re.compile(r"(.+[ _-]|voter|user|student|response)?id|nr\.?|no\.|#|number|index|unnamed: 0", re.I)
+IDENTIFIER = re.compile(
+    r"(.+[ _-]|voter|user|student|response)?id|nr\.?|no\.|#|number|index|unnamed: 0", re.I
+)
 WITH_UNIT = re.compile(r"\W*\d[\d.,]*(\D*|/\d+)")
 # Invisible characters from fixed-width exports and web pages, which would make equal names differ.
 _INVISIBLE = dict.fromkeys((0x0000, 0x00AD, 0x200B, 0x200E, 0x200F, 0x2060, 0xFEFF))

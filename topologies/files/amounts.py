@@ -14,8 +14,8 @@ if TYPE_CHECKING:
 # Decimal mark -> the syntax of a number. Digits are grouped in threes, or as in India (12,34,567).
 _SYNTAX = {
     point: re.compile(
-        rf"[-+]?(([1-9]\d{{0,2}}([{group} ']\d{{3}})+|[1-9]\d?({group}\d\d)+{group}\d{{3}}|\d+)([{point}]\d*)?"
-        rf"|[{point}]\d+)([eE][-+]?\d+)?"
+        rf"[-+]?(([1-9]\d{{0,2}}([{group} ']\d{{3}})+|[1-9]\d?({group}\d\d)+{group}\d{{3}}|\d+)"
+        rf"([{point}]\d*)?|[{point}]\d+)([eE][-+]?\d+)?"
     )
     for point, group in ((".", ","), (",", r"\."))
 }

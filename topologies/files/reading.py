@@ -19,7 +19,17 @@ if TYPE_CHECKING:
 _DECLARED = re.compile(rb"""<\?xml[^>]*encoding=["']([A-Za-z0-9._-]+)["']""")
 MOST_BYTES = _tabular.MOST_BYTES
 Format = Literal[
-    "graphml", "gexf", "sndlib", "gml", "pajek", "json", "matrix-market", "edges", "adjacency", "matrix", "dot"
+    "graphml",
+    "gexf",
+    "sndlib",
+    "gml",
+    "pajek",
+    "json",
+    "matrix-market",
+    "edges",
+    "adjacency",
+    "matrix",
+    "dot",
 ]
 
 _READERS: dict[str, Callable[[str], GraphData]] = {
@@ -64,7 +74,14 @@ _BEGINNINGS: tuple[tuple[str, Callable[[str], GraphData]], ...] = (
 
 
 def read(
-    key: str, name: str, folder: Path, kind: str | None = None, encoding: str | None = None, *, columns: Sequence[str] | None = None, worksheet: str | None = None
+    key: str,
+    name: str,
+    folder: Path,
+    kind: str | None = None,
+    encoding: str | None = None,
+    *,
+    columns: Sequence[str] | None = None,
+    worksheet: str | None = None,
 ) -> GraphData:
     """Read and validate a graph file.
 

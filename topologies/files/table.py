@@ -17,7 +17,9 @@ Form = Literal["edges", "adjacency", "matrix"]
 _ARROWS = {"-": None, "--": None, "---": None, "<->": False, "->": True, "-->": True}  # sign -> one way
 
 
-def read(text: str, form: Form | None = None, *, blanks: bool = False, names: Sequence[str] | None = None) -> GraphData:
+def read(
+    text: str, form: Form | None = None, *, blanks: bool = False, names: Sequence[str] | None = None
+) -> GraphData:
     """Read the graph in a text or CSV table.
 
     Args:

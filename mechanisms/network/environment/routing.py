@@ -63,7 +63,15 @@ def _read(section: Backbone, folder: Path) -> tuple[Edges, dict[str, Any]]:
     An edge is (node, node, capacity or None). The capacities of parallel links are added.
     """
     assert section.file is not None
-    sheet = read("environment.backbone", section.file, folder, section.format, section.encoding, columns=section.columns, worksheet=section.sheet)
+    sheet = read(
+        "environment.backbone",
+        section.file,
+        folder,
+        section.format,
+        section.encoding,
+        columns=section.columns,
+        worksheet=section.sheet,
+    )
     if section.directed and not sheet.directed:
         sheet.directed = None  # treat each edge as directed, in the order in which its ends are written
     pairs, _, notes = joined(sheet, section.directed)

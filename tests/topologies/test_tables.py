@@ -1,0 +1,138 @@
+"""Test tables as people save them, and that damaged files give only results or clear errors."""
+
+import random
+
+import networkx as nx
+import numpy as np
+import pandas as pd
+import pytest
+
+from tests.topologies.test_graph_files import READ
+from vicinal.interface.errors import Invalid
+from vicinal.mechanisms.apex import ballots
+from vicinal.topologies import ScenarioError, load_scenario
+from vicinal.topologies.files import reading
+from vicinal.topologies.from_python import load
+
+TOWNS = nx.path_graph(["Köln", "New York", "Bonn"])
+IDS = ["Koln", "New_York", "Bonn"]
+MINIMUM = {"name": "consensus", "primitive": "minimum"}
+
+
+def values(table, graph=TOWNS):
+    return load(graph, utilities=table, mechanism=MINIMUM).resolved()["environment"]["values"]
+
+
+def save(frame, folder, rng):
+    """Shuffle a frame, and return it together with a CSV file in a random dialect and a workbook."""
+    frame = frame.sample(frac=1, random_state=rng.randrange(99))[rng.sample(list(frame), frame.shape[1])]
+    separator, decimal = rng.choice([",.", ";,", ";.", "\t.", "\t,"])
+    text = frame.to_csv(sep=separator, decimal=decimal, index=rng.random() < 0.5)
+    (folder / "t.csv").write_text(rng.choice(["", "Our data\n\n"]) + text, rng.choice(["utf-8", "utf-16"]))
+    frame.to_excel(folder / "t.xlsx", startrow=rng.randrange(3), startcol=rng.randrange(3))
+    return frame, folder / "t.csv", folder / "t.xlsx"
+
+
+@pytest.mark.parametrize("seed", range(10))
+def test_order_and_dialect_change_nothing(seed, tmp_path):
+    rng = random.Random(seed)
+    sigma = [rng.randrange(1, 10**6) / 1000 for _ in IDS]
+    names = {rng.choice(["Agent", "Name", "Town"]): ["KOLN", "new york", "Bonn"]}
+    frame = pd.DataFrame(names | {"Theta": -0.5, "Sigma (EUR)": sigma, "Address": "1, Main St; rear"})
+    for table in save(frame, tmp_path, rng):
+        loaded = load(TOWNS, utilities=table, capacities=[4.0])
+        assert [loaded.own[i]["sigma"][0] for i in IDS] == sigma
+        assert "not read: Address" in loaded.notes[-1]
+    lines = pd.DataFrame({"line": [1, 2, 3], "from_bus": [2, 3, 1], "to_bus": 4, "km": 0.5})
+    for table in save(lines, tmp_path, rng):
+        assert load(table, capacities=[4.0]).resolved()["topology"]["edges"] == [[i, "4"] for i in "123"]
+    for table in save(pd.DataFrame({"link": ["x", "y"], "capacity": [2.5, 7]}), tmp_path, rng):
+        assert load(TOWNS, capacities=table, mechanism="unicast").spec.environment.links["x"].capacity == 2.5
+
+
+def test_series_and_arrays(tmp_path):
+    series = pd.Series([1.0, 2.0, 3.0], list(TOWNS))
+    series.to_csv(tmp_path / "t.csv")
+    records = [{"agent": i, "x": x} for i, x in series.items()]
+    for table in (series[::-1], series.to_numpy(), [1, 2, 3], records, tmp_path / "t.csv"):
+        assert values(table) == {"Koln": [1], "New_York": [2], "Bonn": [3]}
+    assert values(np.array([[1, 2], [3, 4]]), [(1, 0)]) == {"0": [1, 2], "1": [3, 4]}
+    with pytest.raises(ScenarioError, match="2 rows without names; expected 3"):
+        values(np.ones(2))
+
+
+@pytest.mark.parametrize(
+    ("a", "b", "message"),
+    [
+        ("-0.5", "12,5", r"-0.5 \(line 2, column 'x'\) and 12,5 \(line 3"),
+        ("1.250", "980", "1.250 .* two ways.*utilities.decimal"),
+        ("1.2.3", "1,5", "1.2.3"),
+        ("1e999", "1", "line 2.*finite"),
+    ],
+)
+def test_doubtful_numbers_are_refused(a, b, message, tmp_path):
+    (tmp_path / "t.csv").write_text(f"agent;x\na;{a}\nb;{b}\n")
+    with pytest.raises(ScenarioError, match=message):
+        values(tmp_path / "t.csv", [("a", "b")])
+
+
+def test_a_scenario_names_a_table_or_is_told_of_the_draw(tmp_path):
+    (tmp_path / "g.csv").write_text("Köln,Bonn\n", "utf-8")
+    (tmp_path / "t.csv").write_text("Ort;t;s;min\nKöln;-1;1.250;1\nBonn;-1;[9, 8];0\nTotal;-2;;\n", "cp1252")
+    path = tmp_path / "s.toml"
+    path.write_text('[topology]\nfile = "g.csv"\n[environment]\ncapacities = [4.0, 4.0]\n')
+    assert "drawn at random (seed 3)" in load_scenario(path, seed=np.int64(3)).notes[0]
+    assert "drawn at random" in load_scenario(path, "utilities.sigma=1.0").notes[0]
+    assert not load_scenario(path, ["utilities.sigma=1.0", "utilities.theta=-1.0"]).notes
+    keys = {"file": "t.csv", "agent": "ort", "decimal": ",", "encoding": "cp1252"}
+    loaded = load_scenario(
+        path, {"utilities": keys | {"columns": {"theta": "t", "sigma": "s", "floor": "min"}}}
+    )
+    assert [own["sigma"] for own in loaded.own.values()] == [[9, 8], [1250, 1250]]
+    assert loaded.spec.environment.floors == {"Koln": 1, "Bonn": 0}
+    assert loaded.notes == ('s.toml: line 4 ("Total") is left out',)
+    assert load(loaded.resolved()).hash == loaded.hash
+
+
+def test_a_formula_without_a_result_is_not_an_empty_cell(tmp_path):
+    pd.DataFrame({"agent": IDS, "x": [1, "=1+1", 3]}).to_excel(tmp_path / "t.xlsx")
+    with pytest.raises(ScenarioError, match="formula in C3 has no result"):
+        values(tmp_path / "t.xlsx")
+
+
+def test_matrices_triples_and_links_as_nodes():
+    cycle = np.roll(np.eye(3), 1, axis=1)
+    assert list(load(cycle, mechanism=MINIMUM).graph.edges) == [("0", "1"), ("1", "2"), ("2", "0")]
+    assert not load(cycle + cycle.T, mechanism=MINIMUM).directed
+    loaded = load([("a", "x", 0.5), ("b", "x", 2)], capacities={"x": 6.0}, mechanism="maxmin")
+    assert loaded.own["x"]["holds"] == {"x": 6.0}
+
+
+def damage(text, rng):
+    pieces = [*',;\t\n"#{}[]()<>.-0 ²\0', "", "1e999", "agent", "sep=", "Total", "--", "9" * 400, "[[1]]"]
+    for _ in range(rng.randint(1, 4)):
+        at = rng.randrange(len(text) + 1)
+        text = text[:at] + rng.choice(pieces) + text[at + rng.choice([0, 0, 1, 3, 20]) :]
+    return text
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_damaged_files_give_a_result_or_a_clear_error(seed, tmp_path):
+    table = "agent,theta,sigma\nKöln,-0.5,10\nNew York,-1,11\nBonn,-1,[12]\n"
+    cases = [
+        (name, text, lambda p: reading.read("topology", p.name, p.parent)) for name, text, _ in READ.values()
+    ]
+    cases += 8 * [
+        ("t.csv", table, lambda path: load(TOWNS, utilities=path, capacities=[4.0])),
+        ("t.csv", table.replace("[12]", "2"), values),
+        ("t.csv", table.replace("[12]", "2"), ballots.read),
+    ]
+    rng, errors = random.Random(seed), []
+    for name, text, read in cases * 4:
+        (tmp_path / name).write_text(damage(text, rng), "utf-8")
+        try:
+            read(tmp_path / name)
+        except (Invalid, ScenarioError) as error:
+            errors.append(str(error))
+    assert 0 < len(errors) < 4 * len(cases)
+    assert all("expected" in error for error in errors)

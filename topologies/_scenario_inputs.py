@@ -1,0 +1,94 @@
+"""Read the table of agents that a scenario names, and detect values that it leaves to chance."""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import TYPE_CHECKING, Any
+
+from pydantic import ValidationError
+
+from vicinal.interface import plugins
+from vicinal.interface.errors import Invalid, invalid, listed
+from vicinal.interface.section import Section
+from vicinal.topologies.agent_table import _names_file
+from vicinal.topologies.catalog import _FOLDER
+from vicinal.topologies.given import ParsedAgents, put
+from vicinal.topologies.graphs import build_graph
+from vicinal.topologies.model import FromLinks, Scenario, Topology, with_mechanism
+from vicinal.topologies.values import Seed  # noqa: TC001 - pydantic reads the annotation
+
+if TYPE_CHECKING:
+    from collections.abc import Hashable, Mapping
+    from pathlib import Path
+
+    import networkx as nx
+
+    from vicinal.interface.environment import Environment
+
+# Keys with which a scenario states where its values come from.
+_STATED = frozenset({"uniform", "draw", "seed", "file", "counts", "opening"})
+
+
+class _GraphKeys(Section):
+    """The keys of a scenario that determine its graph."""
+
+    topology: Topology
+    seed: Seed = None
+
+
+def name_agents(data: Mapping[str, Any], folder: Path) -> dict[str, Hashable] | None:
+    """Return agent id -> its name in ``[topology]``; None if the graph follows from the environment."""
+    try:
+        keys = _GraphKeys.model_validate({key: data[key] for key in ("topology", "seed") if key in data})
+    except ValidationError:
+        return None  # validating the whole scenario reports the error
+    if isinstance(keys.topology, FromLinks):
+        return None
+    graph, _ = build_graph(keys.topology, keys.seed or 0, folder)
+    names = {agent: graph.graph.get("labels", {}).get(agent, agent) for agent in graph}
+    times = Counter(names.values())
+    return {i: name if times[name] == 1 and name not in names else i for i, name in names.items()}
+
+
+def insert_table(data: dict[str, Any], folder: Path) -> ParsedAgents:
+    """Replace a ``[utilities]`` section that names a file with that file's rows. Raises Invalid."""
+    if not _names_file(data.get("utilities")):
+        return ParsedAgents()
+    table, section = data.pop("utilities"), with_mechanism(data).get("environment")
+    if not isinstance(section, dict):
+        return ParsedAgents()  # validation reports this, and an unknown kind
+    try:
+        kind = plugins.environment(str(section.get("kind", plugins.USUAL)))
+    except KeyError:
+        return ParsedAgents()
+    nodes = name_agents(data, folder)
+    parsed = put(data, kind, table, nodes, folder=folder)
+    if kind.all_want and (missing := [agent for agent in nodes or () if agent not in parsed.agents]):
+        raise invalid("utilities", f"{table['file']}: nothing for {listed(missing)}", "a row for every agent")
+    return parsed
+
+
+def describe_default_draw(
+    path: Path, spec: Scenario, kind: Environment, graph: nx.DiGraph, private: Mapping[str, Any]
+) -> list[str]:
+    """Return a notice if the values in a user's scenario file depend on the seed, and it requests no draw."""
+    written = path.is_file() and path.name != "resolved.json" and path.parent.resolve() != _FOLDER.resolve()
+    if kind.agent_table is None or not written:
+        return []
+    stated = spec.model_dump(include={"environment", "utilities"}, exclude_unset=True, warnings=False)
+    if _has_key(stated, _STATED | {kind.agent_table.rpartition(".")[2]}):
+        return []
+    notice = (
+        f"values that the scenario does not give were drawn at random (seed {spec.seed}); "
+        f"set {kind.agent_table} or utilities.file"
+    )
+    try:  # two other seeds, because a draw among few values can repeat
+        others = (spec.model_copy(update={"seed": spec.seed + k}) for k in (1, 2))
+        drawn = any(repr(kind.build(other, graph, path.parent)) != repr(private) for other in others)
+    except Invalid:  # only the seed differs, so something depends on it
+        drawn = True
+    return [notice] if drawn else []
+
+
+def _has_key(value: Any, keys: frozenset[str]) -> bool:
+    return isinstance(value, dict) and any(k in keys or _has_key(v, keys) for k, v in value.items())

@@ -1,0 +1,108 @@
+"""Read the cells of a CSV file or a workbook with one row per agent."""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+from typing import TYPE_CHECKING, Annotated, Any, Literal
+
+from pydantic import Field
+
+from vicinal.interface.errors import invalid, listed, shown
+from vicinal.interface.nearest import did_you_mean
+from vicinal.interface.section import Section
+from vicinal.topologies.files._tabular import IDENTIFIER, REMARK, fold, load_text, split_table
+from vicinal.topologies.files.amounts import _detect_mark, _marks, amount
+from vicinal.topologies.files.sheet import Unreadable
+from vicinal.topologies.text import NotText
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+    from pathlib import Path
+
+Records = list[tuple[str, dict[str, Any]]]  # (location, column -> value without empty cells)
+
+
+class TableFile(Section):
+    """A table with one row per agent, and how to read it. docs/tables.md describes the keys."""
+
+    file: str = Field(min_length=1, description="the path of a CSV file or an .xlsx workbook")
+    agent: str | None = Field(default=None, description="the name of the column that names the agents")
+    columns: Annotated[tuple[str, ...], Field(strict=False)] | dict[str, str] | None = Field(
+        default=None, description="a list of the columns to read, or a table: parameter = its column"
+    )
+    decimal: Literal[".", ","] | None = Field(default=None, description='the decimal mark, "." or ","')
+    encoding: str | None = Field(default=None, min_length=1, description='an encoding such as "cp1252"')
+    sheet: str | None = Field(default=None, description="the name of a worksheet; by default the first")
+
+
+def read_cells(table: TableFile, folder: Path, key: str, notes: list[str]) -> tuple[list[str], Records, str]:
+    """Return the header, the rows as text, and the separator. Raises Invalid."""
+    try:
+        text = load_text(folder / table.file, notes, table.encoding, table.sheet)
+        header, body, separator = split_table(text, notes, table.agent or "agent")
+    except OSError as error:
+        raise invalid(key, f"{table.file}: {error.strerror}", "a CSV file or a workbook") from None
+    except NotText as error:
+        raise invalid(key, f"{table.file}: {error}", f'UTF-8, or {key}.encoding, such as "cp1252"') from None
+    except Unreadable as error:
+        raise invalid(key, f"{table.file}: {error}", "a CSV file or a workbook") from None
+    except LookupError:
+        raise invalid(f"{key}.encoding", f"got {shown(table.encoding)}", "a known encoding") from None
+    if not body:
+        raise invalid(key, f"{table.file}: has no data", "a header of at least 2 columns, and rows below it")
+    header = [name or f"Unnamed: {k}" for k, name in enumerate(header)]  # as pandas calls them
+    check_distinct(header, key)
+    records = [
+        (f"line {line}", {name: cell for name, cell in zip(header, cells, strict=False) if cell})
+        for line, cells in body
+    ]
+    return header, records, separator
+
+
+def check_distinct(header: Sequence[str], key: str) -> None:
+    """Raise Invalid if a column name is repeated."""
+    if twice := [name for name, count in Counter(header).items() if count > 1]:
+        raise invalid(key, f"got the column {shown(twice[0])} twice", "distinct column names")
+
+
+def find_column(name: str, header: Sequence[str], key: str) -> str:
+    """Return the column that the user means by ``name``. Raises Invalid."""
+    found = [name] if name in header else [other for other in header if fold(other) == fold(name)]
+    if len(found) != 1:
+        raise invalid(key, f"got {shown(name)}", f"one of {listed(header)}{did_you_mean(name, header)}")
+    return found[0]
+
+
+def parse_cells(records: Records, table: TableFile, separator: str, key: str, notes: list[str]) -> None:
+    """Convert numbers, and lists in brackets, in place. Raises Invalid for ambiguous or malformed ones."""
+    cells = [(f"{place}, column {name!r}", row, name) for place, row in records for name in row]
+    remarks = {n for n in {n for *_, n in cells} if REMARK.fullmatch(n) or IDENTIFIER.fullmatch(n)}
+    try:
+        evidence = ((place, row[name]) for place, row, name in cells if name not in remarks)
+        point = table.decimal or _detect_mark(evidence, separator)
+    except Unreadable as error:
+        expected = f'one decimal mark, which {key}.decimal = "." or "," can state; write a list as [10, 12]'
+        raise invalid(key, f"{table.file}: {error}", expected) from None
+    if point == separator and table.decimal is None:
+        notes.append("commas inside cells are read as decimal marks; write a list as [10, 12]")
+    for place, row, name in cells:
+        try:
+            if name not in remarks or point in _marks(row[name]):
+                row[name] = _parse(row[name], point)
+        except ValueError:
+            expected = f"a finite number with the decimal mark {shown(point)}"
+            raise invalid(key, f"{table.file}, {place}: got {shown(row[name])}", expected) from None
+
+
+def _parse(cell: str, point: str) -> Any:
+    if _marks(cell):
+        return int(cell) if cell.lstrip("+-").isdecimal() else amount(cell, point)
+    if not (cell.startswith("[") and cell.endswith("]")):
+        return cell
+    if point == "," and "," in cell.replace(", ", ""):  # [1,5] could hold one number or two
+        raise ValueError(cell)
+    try:
+        return json.loads(cell.replace("'", '"'))
+    except (ValueError, RecursionError):
+        return cell  # text in brackets
