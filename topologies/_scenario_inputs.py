@@ -5,11 +5,10 @@ from __future__ import annotations
 from collections import Counter
 from typing import TYPE_CHECKING, Any
 
-from pydantic import ValidationError
+from pydantic import BaseModel, ValidationError
 
 from vicinal.interface import plugins
 from vicinal.interface.errors import Invalid, invalid, listed
-from vicinal.interface.section import Section
 from vicinal.topologies.agent_table import _names_file
 from vicinal.topologies.catalog import _FOLDER
 from vicinal.topologies.given import ParsedAgents, put
@@ -29,7 +28,7 @@ if TYPE_CHECKING:
 _STATED = frozenset({"uniform", "draw", "seed", "file", "counts", "opening"})
 
 
-class _GraphKeys(Section):
+class _GraphKeys(BaseModel):
     """The keys of a scenario that determine its graph."""
 
     topology: Topology

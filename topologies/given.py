@@ -118,7 +118,7 @@ def _match_columns(
             match_parameters(cells, {key for model in models for key in keys_of(model)}, notes)
     elif kind.kind != PRIVATE_INPUTS:
         lists = [value for value in data.get("environment", {}).values() if isinstance(value, list | dict)]
-        declared = [name for names in (rows, *lists) for name in names if isinstance(name, str)]
+        declared = [name for names in (rows, ["family"], *lists) for name in names if isinstance(name, str)]
         keep_values(cells, declared, notes, scores=keys[-1] == "scores")
 
 

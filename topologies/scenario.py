@@ -300,7 +300,8 @@ def resolve(
         utilities = environment.build(spec, graph, path.parent)
         notes = graph.graph.get("notes", ())
         added = (*table.notes, *describe_default_draw(path, spec, environment, graph, utilities))
-        graph.graph["notes"] = (*notes, *(f"{path.name}: {note}" for note in added))
+        if added:
+            graph.graph["notes"] = (*notes, *(f"{path.name}: {note}" for note in added))
         loaded = LoadedScenario(spec, path, text, graph, directed, utilities)
         if spec.recovery.capacity == "members" and (reason := loaded._why_indivisible()):
             raise invalid("recovery.capacity", 'got "members"', f"no such key, because {reason}")
