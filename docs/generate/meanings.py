@@ -154,6 +154,12 @@ MEANINGS: dict[str, dict[str, str]] = {
         "coefficients": "the capacity that each user needs per unit of its allocation",
         "relays": "agents that forward the link's messages without using it",
     },
+    "TableFile": {
+        "file": "a table of agents, relative to the scenario file",
+        "agent": "the column that identifies each row",
+        "columns": "the columns that hold the agents' data",
+        "decimal": "the decimal mark of the numbers in the file",
+    },
     "Backbone": {
         "edges": "the physical links",
         "decimal": "the decimal mark of the capacities in the file",

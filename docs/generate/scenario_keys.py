@@ -21,6 +21,7 @@ from pydantic_core import PydanticUndefined
 
 from vicinal.interface import plugins
 from vicinal.interface.section import Section
+from vicinal.topologies._table_file import TableFile
 from vicinal.topologies.model import Scenario
 from vicinal.topologies.reporting import PICKED
 
@@ -62,6 +63,8 @@ def _below(model: type[Section], prefix: str) -> Iterator[Table]:
             inside = plugins.sections(key)
         else:
             inside = tuple(dict.fromkeys(_sections(_annotation(field))))
+        if model is Scenario and key == "utilities":  # a file is replaced by its rows before validation
+            inside = (*inside, TableFile)
         if not inside or inside[0].__name__ == "Uniform":
             continue
         name = prefix + (field.alias or key)
