@@ -50,7 +50,11 @@ def read_cells(table: TableFile, folder: Path, key: str, notes: list[str]) -> tu
     except LookupError:
         raise invalid(f"{key}.encoding", f"got {shown(table.encoding)}", "a known encoding") from None
     if not body:
-        raise invalid(key, f"{table.file}: has no data", "a header of at least 2 columns, and rows below it")
+        raise invalid(
+            key,
+            "; ".join([f"{table.file}: has no data", *notes]),
+            "a header of at least 2 columns, and rows below it",
+        )
     header = [name or f"Unnamed: {k}" for k, name in enumerate(header)]  # as pandas calls them
     check_distinct(header, key)
     records = [

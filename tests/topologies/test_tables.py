@@ -94,6 +94,13 @@ def test_a_scenario_names_a_table_or_is_told_of_the_draw(tmp_path):
     assert load(loaded.resolved()).hash == loaded.hash
 
 
+@pytest.mark.parametrize("head", ["name,x,y\n,kW,kW", "Who,Values,\nname,x,y", "name,x,y\nname,x,y"])
+def test_headers_of_two_rows(head, tmp_path):
+    (tmp_path / "t.csv").write_text(head + "\na,1,2\nb,3,4\nTotal,4,6\n")
+    assert values(tmp_path / "t.csv", [("a", "b")]) == {"a": [1, 2], "b": [3, 4]}
+    assert ballots.read(tmp_path / "t.csv").table == (("a", (1, 2)), ("b", (3, 4)))
+
+
 def test_a_formula_without_a_result_is_not_an_empty_cell(tmp_path):
     pd.DataFrame({"agent": IDS, "x": [1, "=1+1", 3]}).to_excel(tmp_path / "t.xlsx")
     with pytest.raises(ScenarioError, match="formula in C3 has no result"):

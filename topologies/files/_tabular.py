@@ -94,7 +94,7 @@ def _convert_workbook(data: bytes, sheet: str | None, notes: list[str]) -> str:
             if sheet is not None and sheet not in values.sheetnames:
                 raise Unreadable(f"no sheet {shown(sheet)} among {listed(names)}")
             if sheet is None and len(names) > 1:
-                notes.append(f"only the first of the sheets {listed(names)} is read")
+                notes.append(f"only the first of the sheets {listed(names)} is read; `sheet` selects another")
             return _convert_sheet(values[sheet or names[0]], formulas[sheet or names[0]])
     except Unreadable:
         raise
@@ -124,7 +124,7 @@ def _convert_sheet(values: Any, formulas: Any) -> str:
 def split_table(text: str, notes: list[str], anchor: str = "agent") -> tuple[list[str], Rows, str]:
     """Return a table's header, the rows below it and the separator. The header is empty if there is none.
 
-    The header is the first row that contains ``anchor`` and another name, or else the first with two names.
+    The header is the first row with ``anchor`` and another name, or else the fullest above the numbers.
 
     Raises:
         Unreadable: naming a malformed line.
@@ -134,7 +134,11 @@ def split_table(text: str, notes: list[str], anchor: str = "agent") -> tuple[lis
     wide = [k for k, (_, cells) in enumerate(rows[:30]) if sum(map(bool, cells)) > 1]
     if not wide:
         return [], [], separator
-    start = next((k for k in wide if fold(anchor) in map(fold, rows[k][1])), wide[0])
+    data = next((k for k in wide if any(map(_marks, rows[k][1]))), 0)
+    widest = max((k for k in wide if k < data), key=lambda k: sum(map(bool, rows[k][1])), default=wide[0])
+    if not rows[wide[0]][1][0]:  # an unnamed index makes a header narrower than its rows
+        widest = wide[0]
+    start = next((k for k in wide if fold(anchor) in map(fold, rows[k][1])), widest)
     if start and len(rows[start][1]) == 2 and not rows[start - 1][1][0] and _marks(rows[start][1][1]):
         start -= 1  # a saved Series, whose index has no name
     notes += [f"line {line} is read as a title" for line, _ in rows[:start]]
@@ -144,6 +148,8 @@ def split_table(text: str, notes: list[str], anchor: str = "agent") -> tuple[lis
             raise Unreadable(f"line {line}: got {counted(len(cells), 'cell')} under {len(header)} names")
         if cells == header and not all(map(_marks, cells)):
             notes.append(f"line {line} repeats the header and is left out")
+        elif line < rows[data][0] and not cells[0] and not body and rows[data][1][0]:
+            notes.append(f"line {line} is read as units, which are ignored")
         else:
             body.append((line, cells))
     return header, body, separator

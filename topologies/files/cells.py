@@ -56,7 +56,10 @@ def _separator(lines: Sequence[str], *, blanks: bool) -> str:
     # Ignore networkx edge attributes such as {'weight': 1, 'colour': 2}, whose commas are not separators.
     heads = [re.sub(r"\{[^{]*\}|\{.*", "", line) if "{" in line else line for line in lines]
     heads = [re.sub(r'"[^"]*"', '""', head) if '"' in head else head for head in heads]
-    if any("\t" in head and any(" " in cell.strip() for cell in head.split("\t")[:2]) for head in heads):
+    stray = 2 * sum("\t" in head for head in heads) < sum("," in head or ";" in head for head in heads)
+    if not stray and any(
+        "\t" in head and any(" " in cell.strip() for cell in head.split("\t")[:2]) for head in heads
+    ):
         return "\t"
     if blanks and not any(c in word for head in heads for word in head.split(None, 2)[:2] for c in ',;|"'):
         return " "

@@ -30,7 +30,8 @@ _ENDS = (
 _CAPACITY = re.compile(r"""['"](?:capacity|bandwidth)['"]\s*:\s*(?:np\.\w+\()?['"]?([^,})'"]+)""")
 _FLOAT_ID = re.compile(r"(\d+)\.0")
 _NAME_THEM = 'set columns = ["FROM", "TO"] to name the columns that hold the ends of an edge'
-_TELLING = {"source", "target", "src", "dst", "destination"}  # headers that are unlikely node names
+# Headers that are unlikely node names.
+_TELLING = {"source", "target", "src", "dst", "destination", "frombus", "tobus", "fromnode", "tonode"}
 _CARRIES = re.compile(r"(capacity|bandwidth)(in)?([kmgt]?(bps|bit/?s?|w|va))?")
 _HIGHEST = 10  # the number of rows searched for a header, since a title may precede it
 NUMBER = re.compile(r"[-+]?(\d[\d.,]*|\.\d+)([eE][-+]?\d+)?\Z")
@@ -67,7 +68,7 @@ def columns_of(rows: Rows) -> Columns:
     others = [others for _, others in rows[first + 1 :]]
     heads = [fold_header(cell) for cell in cells]
     telling = _TELLING & set(heads)
-    if telling and not set(heads[:2]) & {cell.casefold() for row in others for cell in row}:
+    if telling and not set(heads[:2]) & {fold_header(cell) for row in others for cell in row}:
         got = f"a column {min(telling)!r}, and none for the other end of an edge"
         raise Unreadable(f"line {line}: {got}; {_NAME_THEM}")
     numbered = bool(others) and all(len(row) > 1 and NUMBER.match(row[1]) for row in others)
