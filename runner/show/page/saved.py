@@ -23,6 +23,7 @@ if TYPE_CHECKING:
 MODULES = (
     "data",
     "states",
+    "periods",
     "verdict",
     "vendor/uPlot",
     "curves",
