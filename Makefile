@@ -6,7 +6,7 @@ BIN := $(VENV)/bin
 
 .PHONY: demo test test-quick test-docker test-kubernetes test-machines simulate lint types check docs bench images demos docker-demo clean
 
-demo: $(VENV)/.installed
+demo: $(VENV)/.demo
 	$(BIN)/vicinal run topologies/summary-tree-31.toml
 
 # The tests of one file go to the same worker, because they share runs that take seconds.
@@ -89,13 +89,24 @@ docker-demo: $(VENV)/.installed images
 	    $(if $(BROKER),--broker-image $(BROKER))
 	@sh docker/$(DEMO)/play.sh
 
-$(VENV)/.installed: pyproject.toml
-	@test -n "$(PYTHON)" || { echo "vicinal needs Python 3.11 or newer on PATH" >&2; exit 2; }
-	$(PYTHON) -m venv $(VENV)
-	$(BIN)/python -m pip install --quiet --disable-pip-version-check --editable '.[plot,compose,check,page,dask,fast,test,docs,dev]'
-	@# pip does not compile an editable package, and with PYTHONDONTWRITEBYTECODE every process would recompile it.
-	$(BIN)/python -m compileall -q vicinal mechanisms node broker topologies runner
+# Install the checkout with the extras $(1). pip does not compile an editable package, and with
+# PYTHONDONTWRITEBYTECODE every process would recompile it.
+define install
+@test -n "$(PYTHON)" || { echo "vicinal needs Python 3.11 or newer on PATH" >&2; exit 2; }
+$(PYTHON) -m venv $(VENV)
+$(BIN)/python -m pip install --quiet --disable-pip-version-check --editable '.[$(1)]'
+$(BIN)/python -m compileall -q vicinal mechanisms node broker topologies runner
+endef
+
+DEMO_EXTRAS := plot,page
+$(VENV)/.demo: pyproject.toml
+	$(call install,$(DEMO_EXTRAS))
 	@touch $@
+
+ALL_EXTRAS := plot,compose,check,page,dask,fast,test,docs,dev
+$(VENV)/.installed: pyproject.toml
+	$(call install,$(ALL_EXTRAS))
+	@touch $@ $(VENV)/.demo
 
 clean:
 	rm -rf $(VENV) site .mypy_cache .ruff_cache .pytest_cache .hypothesis

@@ -157,6 +157,7 @@ nav:
       - Check a recorded run: check.md
       - Measure gains from deviating: deviate.md
       - Sweep parameters and seeds: sweep.md
+      - Compare mechanisms: compare.md
       - Plot runs: plot.md
       - Watch a run in a browser: page.md
   - How it works:

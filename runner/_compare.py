@@ -75,10 +75,11 @@ def compare(
     given = {"utilities": utilities, "capacities": capacities, "environment": environment}
     given |= {"overrides": overrides, "seed": seed}
     translate = _shares_one_capacity(source, given) and any(map(_reads_utilities, entries.values()))
+    base = None
     if translate:
         problems = {label: _translate(source, entry, given) for label, entry in entries.items()}
     else:
-        problems = _swap_mechanisms(source, entries, given, named=mechanisms is not None)
+        base, problems = _swap_mechanisms(source, entries, given, named=mechanisms is not None)
     accepted = {label: found for label, found in problems.items() if not isinstance(found, str)}
     informed = [
         found for found in accepted.values() if not (translate and found.environment._ignores_utilities)
@@ -95,7 +96,7 @@ def compare(
     rows: dict[str, dict[str, Any]] = {label: {"reason": found} for label, found in problems.items()}
     with tempfile.TemporaryDirectory() as scratch, count_runs(len(accepted), progress=progress) as advance:
         for label, loaded in accepted.items():
-            valued = informed[0] if loaded.environment._ignores_utilities else loaded
+            valued = (base or informed[0]) if loaded.environment._ignores_utilities else loaded
             run_dir = Path(out or scratch) / _folder_name(label)
             rows[label] = _run_one(label, loaded, valued, run_dir, lockstep=lockstep)
             advance(label)
@@ -168,7 +169,7 @@ def _load(source: Any, **arguments: Any) -> LoadedScenario | str:
             source, **{key: value for key, value in arguments.items() if value is not None}
         )
     except ScenarioError as error:
-        return str(error).partition("\n")[0].removeprefix(f"{from_python.PLACE}: ")
+        return str(error).partition("\n")[0].removeprefix(f"{getattr(source, 'path', from_python.PLACE)}: ")
 
 
 def _translate(source: Any, entry: Any, given: Mapping[str, Any]) -> LoadedScenario | str:
@@ -184,7 +185,7 @@ def _translate(source: Any, entry: Any, given: Mapping[str, Any]) -> LoadedScena
 
 def _swap_mechanisms(
     source: Any, entries: Mapping[str, Any], given: Mapping[str, Any], *, named: bool
-) -> _Problems:
+) -> tuple[LoadedScenario, _Problems]:
     """Load the problem once, so that all mechanisms get the same inputs, then replace its mechanism."""
     arguments = {key: value for key, value in given.items() if value is not None}
     if named and not _is_scenario(source):
@@ -204,7 +205,7 @@ def _swap_mechanisms(
             found = problems[label] = _load(base, mechanism=entry)
             if not isinstance(found, str):
                 found.graph.graph["notes"] = base.notes
-    return problems
+    return base, problems
 
 
 def _run_one(
@@ -218,7 +219,7 @@ def _run_one(
             loaded, virtual=not lockstep, lockstep=lockstep, out=out, plot=False, progress=False, warn=warn
         )
     except UserError as error:
-        return {"reason": str(error).removeprefix(f"{from_python.PLACE}: ")}
+        return {"reason": str(error).removeprefix(f"{loaded.path}: ")}
     except RunFailed as error:
         return {"passed": False, "reason": str(error)}
     return _measure(result, loaded, valued)
@@ -231,13 +232,11 @@ def _measure(result: Result, loaded: LoadedScenario, valued: LoadedScenario) -> 
     if outcome is not None:
         payments = result.numbers.get(outcome.payment.key, {}) if outcome.payment is not None else {}
         row["payments"] = math.fsum(payments.values())
-    if (amounts := result.numbers.get("allocation")) and loaded.environment._sharing_keys is not None:
-        if valued is not loaded:
-            welfare = valued.environment.welfare(valued.game(), amounts)
-        row["gini"] = _gini(list(valued.environment.worth(valued.game(), amounts).values()))
-    elif amounts and welfare is not None:
+    if (amounts := result.numbers.get("allocation")) and valued is not loaded:
+        welfare = valued.environment.welfare(valued.game(), amounts)
+    if amounts and welfare is not None:
         with contextlib.suppress(NotImplementedError):  # the environment defines no utility of an allocation
-            row["gini"] = _gini(list(loaded.environment.worth(loaded.game(), amounts).values()))
+            row["gini"] = _gini(list(valued.environment.worth(valued.game(), amounts).values()))
     return row | {
         "welfare": welfare,
         "rounds": result.rounds,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Hashable, Mapping
 from typing import TYPE_CHECKING, Any
 
@@ -57,8 +58,32 @@ def translate_objects(
             **(arguments.get("environment") or {}),
             "values": values,
         }
-    root = find_root(name)
-    return translated, [] if root is None else [root]
+    names = [name]
+    if isinstance(utilities := arguments.get("utilities"), Mapping) and (
+        objects := {
+            i: _describe_utility(i, own)
+            for i, own in utilities.items()
+            if callable(own) or hasattr(type(own), "gradient")
+        }
+    ):
+        translated["utilities"] = {**utilities, **objects}
+        names += [own["class"] for own in objects.values()]
+    return translated, [root for root in map(find_root, dict.fromkeys(names)) if root is not None]
+
+
+def _describe_utility(agent: Hashable, utility: Any) -> dict[str, Any]:
+    """Return the class and arguments from which an agent rebuilds a utility object."""
+    if isinstance(utility, type) or not dataclasses.is_dataclass(utility):
+        raise invalid(
+            "utilities",
+            f"agent {agent}: got a {type(utility).__name__}, which an agent cannot rebuild",
+            "an instance of a dataclass with value(x), gradient(x) and curvature, or "
+            '{"class": "module:Class", "ARGUMENT": VALUE, ...}',
+        )
+    arguments = {
+        field.name: getattr(utility, field.name) for field in dataclasses.fields(utility) if field.init
+    }
+    return {"class": _name("utilities", type(utility)), **arguments}
 
 
 def _name(argument: str, target: object) -> str:

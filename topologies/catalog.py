@@ -26,7 +26,7 @@ def find(source: str | Path) -> Path:
         source: a path, or the name of a bundled scenario. An existing file takes precedence.
 
     Raises:
-        ScenarioError: if neither exists. The message suggests the closest bundled name.
+        ScenarioError: if neither exists. The message suggests the closest file or bundled name.
     """
     path = Path(source)
     try:
@@ -41,6 +41,9 @@ def find(source: str | Path) -> Path:
         ) from None
     near = nearest(path.stem, [other.stem for other in _FOLDER.glob("*.toml")])
     hint = f"did you mean the bundled scenario {near!r}? " if near is not None else ""
+    beside = nearest(path.stem, [other.stem for other in path.parent.glob("*.toml")])
+    if beside is not None and (near is None or nearest(path.stem, [beside, near]) == beside):
+        hint = f"did you mean {path.parent / beside}.toml? "
     what = "is a folder" if path.is_dir() else "no such file or bundled scenario"
     raise ScenarioError(
         f"{source}: {what}; {hint}expected a TOML file or a name that `vicinal scenarios` lists"

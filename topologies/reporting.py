@@ -9,6 +9,7 @@ from pydantic import BaseModel
 from pydantic_core import PydanticCustomError
 
 from vicinal.interface import plugins
+from vicinal.interface._hints import suggest_mechanism
 from vicinal.interface.errors import Problem, did_you_mean, key_path, shown
 from vicinal.topologies._table_file import TableFile
 from vicinal.topologies.families import FAMILIES, GIVEN
@@ -33,6 +34,13 @@ GENERATORS: dict[str, type[BaseModel]] = {
 EMPTY: Mapping[str, Any] = {}
 # Section -> the key whose value selects the section's model.
 PICKED = {"environment": "kind", "mechanism": "name"}
+# Section -> the key that is probably meant if the section itself is set to a word.
+_MAIN_KEYS = PICKED | {
+    "topology": "generator",
+    "utilities": "family",
+    "learning": "dynamics",
+    "synchrony": "mode",
+}
 
 SECTIONS: dict[str, type[BaseModel]] = {
     name: info.annotation
@@ -46,6 +54,8 @@ def problems_of(error: ValidationError, data: Mapping[str, Any] = EMPTY) -> list
     key.
     """
     items = sorted(error.errors(), key=lambda item: item["type"] != "extra_forbidden")
+    # The keys that the environment needs depend on the mechanism, so report an unknown mechanism first.
+    items.sort(key=lambda item: item["type"] != "unknown_name")
     read = with_mechanism(data)
     return [_problem(dict(item), read) for item in items]
 
@@ -59,10 +69,16 @@ def _problem(item: dict[str, Any], data: Mapping[str, Any]) -> Problem:
     if kind == "extra_forbidden":
         known = list(keys_of(model)) if model is not None else []
         got, expected = f"unknown key with value {shown(value)}", _one_of(known, str(keys[-1]))
+        if len(keys) == 1 and (nested := _find_in_sections(str(keys[0]))):
+            expected = f"one of {', '.join(known)} (did you mean {' or '.join(nested)}?)"
+    elif len(keys) == 1 and isinstance(value, str) and keys[0] in _MAIN_KEYS:
+        expected += f" (did you mean {keys[0]}.{_MAIN_KEYS[str(keys[0])]} = {shown(value)}?)"
     elif kind == "unknown_name":
         keys += (context["key"],)
         got = f"got {shown(context['tag'])}" if context["tag"] else "missing"
         expected = _one_of(context["known"], str(context["tag"]))
+        if keys[0] == "mechanism" and context["tag"]:
+            expected = f"one of {', '.join(context['known'])}{suggest_mechanism(str(context['tag']))}"
     elif kind == "union_tag_invalid" and keys[0] == "utilities":
         keys += ("family",)
         got, expected = f"got {shown(context['tag'])}", _one_of(list(FAMILIES), str(context["tag"]))
@@ -83,6 +99,12 @@ def _problem(item: dict[str, Any], data: Mapping[str, Any]) -> Problem:
         # A field's description quotes its allowed values; use them as spelling suggestions.
         expected += did_you_mean(value, _QUOTED.findall(expected))
     return Problem(key_path(keys), got, expected)
+
+
+def _find_in_sections(key: str) -> list[str]:
+    """Return the dotted keys that end in ``key``, in the order of the sections."""
+    known = dotted_keys()
+    return [dotted for section in keys_of(Scenario) if (dotted := f"{section}.{key}") in known]
 
 
 def _one_of(names: Sequence[str], seen: str) -> str:

@@ -9,6 +9,7 @@ import numpy as np
 
 from vicinal.interface.environment import Environment
 from vicinal.interface.errors import Invalid, Problem, listed, shown
+from vicinal.interface.mechanism import later
 from vicinal.interface.nearest import did_you_mean
 from vicinal.mechanisms.fair.allocation import allocate
 from vicinal.mechanisms.fair.sections import TypesEnvironment
@@ -34,6 +35,8 @@ class Types(Environment):
     section: ClassVar[type[Section]] = TypesEnvironment
     mechanism = "fair"
     capacity_rule = "capacity"
+    _sharing_keys: ClassVar[Mapping[str, Any] | None] = {}
+    match_names = later("vicinal.mechanisms.fair._from_utilities:match_types")
 
     def why_indivisible(self, game: Game) -> str | None:
         """Refuse a grid, whose supply has no limit."""

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from vicinal.runner import given
-from vicinal.runner.commands import completion, cut, record, run, standard_streams
+from vicinal.runner.commands import _new, completion, cut, record, run, standard_streams
 from vicinal.runner.commands.check import command as check
 from vicinal.runner.commands.compose import command as compose
 from vicinal.runner.commands.deploy import command as deploy
@@ -89,7 +89,7 @@ def _parser() -> argparse.ArgumentParser:
     _add(commands, "run", "run a scenario and evaluate its outcome", run, run.main, scenario=True)
     recording = "record and evaluate a run whose agents are started separately"
     _add(commands, "record", recording, record, record.main, scenario=True)
-    _add(commands, "check", "verify a finished run from its stored data", check, check.main)
+    _add(commands, "check", "verify a finished run from its stored data", check, _check)
     compose_help = "generate a Docker Compose project for a scenario"
     _add(commands, "compose", compose_help, compose, _compose, scenario=True)
     deploying = _add(commands, "deploy", "generate Kubernetes manifests for a scenario", deploy, _deploy)
@@ -176,10 +176,16 @@ def _parser() -> argparse.ArgumentParser:
     completing = partial(completion.main, parser=_parser)
     _add(commands, "completion", "print a shell completion script", completion, completing)
 
+    _add(commands, "new", "write a commented scenario to start from", _new, _new.main)
+    schema = commands.add_parser("schema", help="print the JSON schema of scenario files, for editors")
+    schema.set_defaults(command=_new.print_schema)
+
     scenarios = commands.add_parser("scenarios", help="list the bundled scenarios")
     scenarios.set_defaults(command=_scenarios)
 
-    show = commands.add_parser("show", help="print a resolved scenario and draw its graph")
+    show = commands.add_parser(
+        "show", help="print a resolved scenario with its graph, or the result of a run"
+    )
     given.add_arguments(show)
     show.add_argument("--json", action="store_true", help="print the resolved scenario as JSON")
     show.set_defaults(command=_show)
@@ -234,9 +240,23 @@ def _deploy(arguments: argparse.Namespace) -> int:
     return deploy.deploy(given.scenario(arguments), arguments)
 
 
+def _newest(path: Path) -> Path:
+    """Return the newest run if the path is a folder of runs, and say which one it is."""
+    found = page.newest(path) if os.access(path, os.X_OK) else path
+    if found != path:
+        sys.stderr.write(f"note: using the newest run, {found}\n")
+    return found
+
+
+def _check(arguments: argparse.Namespace) -> int:
+    arguments.run = _newest(arguments.run)
+    return check.main(arguments)
+
+
 def _plot(arguments: argparse.Namespace) -> int:
     if any(os.path.isfile(path / "sweep.json") for path in arguments.runs):
         return sweep._plot(arguments)
+    arguments.runs = [_newest(path) for path in arguments.runs]
     return figures.main(arguments)
 
 
@@ -272,6 +292,11 @@ def _scenarios(arguments: argparse.Namespace) -> int:
 
 
 def _show(arguments: argparse.Namespace) -> int:
+    if given._is_run_directory(arguments.scenario):
+        from vicinal.runner.commands.show import _show_run
+
+        _show_run(arguments)
+        return EXIT_OK
     loaded = given.scenario(arguments)
     if arguments.json:
         sys.stdout.write(json.dumps(loaded.resolved(), indent=2, allow_nan=False) + "\n")

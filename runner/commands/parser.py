@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import argparse
+import os.path
 import re
+import sys
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from vicinal.interface.nearest import did_you_mean
+from vicinal.interface.nearest import did_you_mean, nearest
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -16,13 +18,18 @@ FIRST = """examples:
   vicinal scenarios                  # list the bundled scenarios
   vicinal run star-9                 # run nine agents over an embedded MQTT broker
   vicinal plot runs/RUN              # plot the convergence of that run
+  vicinal new mine.toml              # start a scenario of your own
   vicinal COMMAND --help
 """
 # Examples for the commands whose modules define none.
 EXAMPLES: Mapping[str, str] = {
     "show": """examples:
   vicinal show directed-8
+  vicinal show runs/RUN
   vicinal show my-scenario.toml --set environment.eta=10.0 --json
+""",
+    "schema": """examples:
+  vicinal schema
 """,
     "scenarios": """examples:
   vicinal scenarios
@@ -49,17 +56,54 @@ class Parser(argparse.ArgumentParser):
         # Treat ``-1:1:5`` and ``-1,0,1`` as values. No option name starts with a digit.
         self._negative_number_matcher = re.compile(r"-\.?\d")
 
+    def parse_args(self, args: Any = None, namespace: Any = None) -> Any:
+        """Parse the arguments. Suggestions for an unknown option come from the chosen command only."""
+        words = list(sys.argv[1:] if args is None else args)
+        parsed, unknown = self.parse_known_args(words, namespace)
+        # Newer versions of argparse take the number in ``run NAME --agents 20`` for a further scenario.
+        unknown += [
+            word for word in getattr(parsed, "more", ()) if word.isdigit() and not os.path.exists(word)
+        ]
+        if unknown:
+            chosen = next((word for word in words if not word.startswith("-")), None)
+            command = next((each for each in _all(self) if each.prog == f"{self.prog} {chosen}"), self)
+            self.error(
+                f"unrecognized arguments: {' '.join(unknown)}{_suggest(self, command, words, unknown[0])}"
+            )
+        return parsed
+
     def error(self, message: str) -> NoReturn:
         """Print the usage and the error, then exit with code 2."""
         choice = re.search(r"invalid choice: '?([^' ]+)'? \(choose from (.*)\)", message)
         if choice is not None:
             message += did_you_mean(choice[1], re.findall(r"[\w.-]+", choice[2]))
-        elif message.startswith("unrecognized arguments:"):
-            known = {option for parser in _all(self) for option in parser._option_string_actions}
-            odd = [word.partition("=")[0] for word in message.split() if word.startswith("--")]
-            # An option of another command would match itself, so suggest nothing in that case.
-            message += did_you_mean(odd[0], known) if odd and odd[0] not in known else ""
         super().error(message)
+
+
+def _suggest(program: Parser, command: argparse.ArgumentParser, words: list[str], unknown: str) -> str:
+    """Return a hint for an unknown option, or for a value after an option that takes none."""
+    place = len(words) - 1 - words[::-1].index(unknown) if unknown in words else 0
+    place -= not unknown.startswith("-")
+    option, _, value = words[place].partition("=")
+    if not option.startswith("--"):
+        return ""
+    own = command._option_string_actions
+    if "--set" in own:
+        from vicinal.topologies.reporting import _MAIN_KEYS, _find_in_sections
+
+        key = option[2:].replace("-", "_")
+        keys = [f"{key}.{_MAIN_KEYS[key]}"] if key in _MAIN_KEYS else _find_in_sections(key)
+        value = value or "".join(words[place + 1 : place + 2])
+        if keys and value and not value.startswith("--"):
+            return f" (did you mean --set {keys[0]}={value}?)"
+    if option in own:
+        return ""
+    others = [each.prog for each in _all(program) if option in each._option_string_actions]
+    if others:
+        return f" ({option} is an option of {', '.join(others)})"
+    # Compare without the dashes, which would make all short options look alike.
+    near = nearest(option[2:], [name[2:] for name in own if name.startswith("--")])
+    return f" (did you mean --{near}?)" if near else ""
 
 
 def _all(parser: argparse.ArgumentParser) -> Iterator[argparse.ArgumentParser]:

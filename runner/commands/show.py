@@ -2,11 +2,17 @@
 
 from __future__ import annotations
 
+import json
+import sys
 from typing import TYPE_CHECKING, Any
 
+from vicinal.runner.errors import UserError
 from vicinal.topologies import draw
+from vicinal.topologies._toml import format_entry
 
 if TYPE_CHECKING:
+    import argparse
+
     from vicinal.topologies import LoadedScenario
 
 # Maximum number of agents to list. ``--json`` prints all of them.
@@ -54,6 +60,24 @@ def describe(loaded: LoadedScenario, width: int = 100) -> str:
     return "\n".join([*lines, "", draw(loaded.graph, loaded.directed, width=width), ""])
 
 
+def _show_run(arguments: argparse.Namespace) -> None:
+    """Print the stored result of a run."""
+    from rich.console import Console
+
+    from vicinal.runner.api import open_run
+    from vicinal.runner.show.table import print_result
+
+    if arguments.overrides or arguments.seed is not None:
+        raise UserError(
+            f"--set and --seed cannot change a run; its scenario is {arguments.scenario}/resolved.json"
+        )
+    result = open_run(arguments.scenario)
+    if arguments.json:
+        sys.stdout.write(json.dumps(result.as_dict(), allow_nan=False) + "\n")
+    else:
+        print_result(result, Console(emoji=False), agents=True)
+
+
 def _forecast(loaded: LoadedScenario) -> list[str]:
     """Format the mechanism's pre-run check. Most mechanisms have none."""
     seen = loaded.family.forecast(loaded.game(), thorough=True)
@@ -63,11 +87,16 @@ def _forecast(loaded: LoadedScenario) -> list[str]:
         return ["", f"[forecast]  cannot run: {seen.refuse}"]
     if list(seen.facts) == [""]:
         return ["", f"[forecast]  {seen.facts['']}"]
-    return ["", f"[forecast]  {seen.title}", *_entries(dict(seen.facts))]
+    return ["", f"[forecast]  {seen.title}", *(f"  {name} = {fact}" for name, fact in seen.facts.items())]
 
 
 def _entries(section: dict[str, Any]) -> list[str]:
-    return [f"  {key} = {value}" for key, value in section.items()]
+    return [
+        f"  {line}"
+        for key, value in section.items()
+        if value is not None
+        for line in format_entry(key, value)
+    ]
 
 
 def _value(value: Any) -> str:

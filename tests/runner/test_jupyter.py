@@ -16,6 +16,16 @@ SETUP = """
 import vicinal
 pair = dict(utilities={i: {"theta": -0.5, "sigma": 5.0 + i} for i in (0, 1)}, capacities=[3.0], plot=False)
 """
+UTILITY = """
+import dataclasses
+@dataclasses.dataclass
+class Near:
+    target: float
+    curvature = (1.0, 1.0)
+    def value(self, x): return float(-((x - self.target) ** 2).sum() / 2)
+    def gradient(self, x): return self.target - x
+own = pair | {"utilities": {0: Near(5.0), 1: Near(7.0)}}
+"""
 
 
 @pytest.fixture
@@ -55,6 +65,13 @@ def test_a_cell_runs_processes_shows_progress_and_can_be_interrupted(kernel, tmp
     assert reply["status"] == "ok", reply
     assert "2.0" in shown
     assert any("round: " in text for text in shown)
+
+    reply = execute(UTILITY + "round(vicinal.run([(0, 1)], lockstep=True, **own).allocation['1'][0], 3)")
+    assert "2.5" in shown, reply.get("evalue")
+    assert "move it to a module" in execute("vicinal.run([(0, 1)], **own)")["evalue"]
+    assert "dataclass" in execute("vicinal.run([(0, 1)], utilities={0: abs, 1: abs})")["evalue"]
+    execute("vicinal.sweep('star-9', lockstep=True, library='pyarrow')")
+    assert any(text.startswith("1 of 1 runs") for text in shown)
 
     def interrupt(message):
         if not shown and message["msg_type"] == "update_display_data":

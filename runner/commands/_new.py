@@ -1,0 +1,71 @@
+"""``vicinal new`` and ``vicinal schema``: help with writing scenario files."""
+
+from __future__ import annotations
+
+import json
+import shlex
+import sys
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    import argparse
+
+DESCRIPTION = """\
+Write a scenario that runs as it is, with a comment on every key. The schema
+vicinal.schema.json is written beside it, so that editors can complete and check
+keys. Without FILE, print the scenario."""
+EXAMPLES = """examples:
+  vicinal new street.toml
+  vicinal new vote.toml --mechanism apex-voting
+"""
+SCHEMA = "vicinal.schema.json"
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the arguments of ``vicinal new``."""
+    parser.add_argument("file", type=Path, nargs="?", metavar="FILE", help="the TOML file to create")
+    parser.add_argument("--mechanism", metavar="NAME", help="the mechanism to run (default: private-goods)")
+
+
+def main(arguments: argparse.Namespace) -> int:
+    """Write the scenario. Raises UserError if the file exists or the mechanism has no template."""
+    from vicinal.interface import plugins
+    from vicinal.topologies import ScenarioError
+    from vicinal.topologies._template import build_template
+
+    path = arguments.file
+    mechanism = arguments.mechanism or (str(path) if str(path) in plugins.names() else plugins.USUAL)
+    try:
+        text = build_template(mechanism)
+    except ScenarioError as error:
+        raise UserError(str(error)) from None
+    if path is None:
+        sys.stdout.write(text)
+        return 0
+    if not path.name or path.suffix not in ("", ".toml"):
+        raise UserError(f"{path}: expected the name of a .toml file")
+    path = path.with_suffix(".toml")
+    try:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        with path.open("x", encoding="utf-8") as file:
+            file.write(f"#:schema ./{SCHEMA}\n{text}")
+        path.with_name(SCHEMA).write_text(_format_schema(), encoding="utf-8")
+    except OSError as error:
+        raise UserError(f"{error.filename or path}: {error.strerror}; choose another name") from None
+    sys.stdout.write(f"wrote {path} ({mechanism}) and {SCHEMA}\nnext: vicinal run {shlex.quote(str(path))}\n")
+    return 0
+
+
+def print_schema(arguments: argparse.Namespace) -> int:
+    """Print the JSON schema."""
+    sys.stdout.write(_format_schema())
+    return 0
+
+
+def _format_schema() -> str:
+    from vicinal.topologies._schema import build_schema
+
+    return json.dumps(build_schema(), indent=1) + "\n"

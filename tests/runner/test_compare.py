@@ -1,0 +1,80 @@
+"""Tests of ``vicinal.compare`` against optima in closed form, and of the common spelling of utilities."""
+
+from __future__ import annotations
+
+import math
+
+import pytest
+
+import vicinal
+from vicinal.interface import plugins
+from vicinal.topologies import ScenarioError, from_python
+
+EDGES = [(0, 1), (1, 2)]
+
+
+def compare(utilities, mechanisms=None, capacity=6, **options):
+    table = dict(enumerate(utilities))
+    return vicinal.compare(EDGES, mechanisms, utilities=table, capacities=[capacity], **options).set_index(
+        "mechanism"
+    )
+
+
+def test_every_mechanism_has_numbers_or_a_reason(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    rows = compare([{"theta": -0.5, "sigma": sigma} for sigma in (1, 8, 10)])
+    assert sorted(rows.index) == sorted(plugins.names())
+    assert (rows.welfare.isna() == rows.reason.notna()).all()
+    for name in ("private-goods", "summary", "linear"):  # the shares 0, 2, 4 are worth 0, 14, 32
+        assert (rows.welfare[name], rows.gini[name]) == pytest.approx((46, 64 / 138))
+        assert rows.bytes[name] > 0
+    assert "no edge between 2 and 0" in rows.reason["maxmin"]
+    assert "increasing" in rows.reason["unicast"]
+    assert list(tmp_path.iterdir()) == []
+
+
+def test_equal_shares_are_valued_with_the_utilities():
+    utilities = {i: {"theta": -0.5, "sigma": sigma} for i, sigma in enumerate((1, 8, 10))}
+    rows = vicinal.compare([(0, 1), (0, 2)], ["maxmin", "summary"], utilities=utilities, capacities=[6])
+    assert list(rows.welfare) == pytest.approx([0 + 14 + 18, 46])
+
+
+def test_variants_have_labels_and_their_runs_can_be_kept(tmp_path):
+    variants = {"strong": "unicast", "weak": {"name": "unicast", "balance": "weak"}}
+    rows = compare([{"w": w} for w in (2, 3, 4)], variants, lockstep=True, out=tmp_path)
+    assert list(rows.welfare) == pytest.approx([sum(w * math.log(w) for w in (2, 3, 4))] * 2)
+    assert list(rows.payments) == pytest.approx([0, 6], abs=1e-4)  # the price is 1
+    assert vicinal.open_run(tmp_path / "weak").rounds == rows.rounds["weak"]
+
+
+@pytest.mark.parametrize(
+    ("pairs", "welfare"), [([(0, 1), (0, 1), (0, 2)], 2), ([(-1, 2), (-1, 2), (-2, 4)], 2.4)]
+)
+def test_fair_sharing_reads_quadratic_utilities(pairs, welfare):
+    rows = compare([{"sigma": s, "theta": t} for t, s in pairs], ["clarke", "summary"], 1, lockstep=True)
+    assert list(rows.welfare) == pytest.approx([welfare] * 2)
+
+
+def test_a_scenario_defines_the_welfare_of_all_rows():
+    rows = vicinal.compare("trading-lie-5", ["maxmin", "trading-post"], lockstep=True)
+    assert list(rows.welfare) == pytest.approx([0.5, (0.6**3 * 0.4**2) ** 0.2])
+
+
+def test_mistakes_raise():
+    with pytest.raises(vicinal.UserError, match="mean clarke"):
+        compare([], ["vcg"])
+    with pytest.raises(vicinal.UserError, match="no mechanism accepts"):
+        compare([{"theta": -1, "sigm": 2}] * 3)
+
+
+def test_a_market_reads_both_spellings():
+    def load(consumer):
+        supplier = {"cost": {"form": "quadratic", "slope": 1.0}}
+        return from_python.load(
+            EDGES, mechanism="proportional-gossip", utilities={0: consumer, 1: supplier, 2: supplier}
+        ).hash
+
+    assert load({"w": 2.0, "s": 3.0}) == load({"valuation": {"form": "log", "weight": 2.0, "scale": 3.0}})
+    assert load({"theta": 0, "sigma": 2.0}) == load({"valuation": {"form": "linear", "slope": 2.0}})
+    with pytest.raises(ScenarioError, match="increasing"):
+        load({"theta": -1, "sigma": 2.0})

@@ -1,0 +1,67 @@
+"""The JSON schema of scenario files, generated from the models of all installed plugins."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from pydantic.json_schema import models_json_schema
+
+from vicinal.interface import plugins
+from vicinal.topologies._table_file import TableFile
+from vicinal.topologies.model import Scenario
+from vicinal.topologies.reporting import PICKED
+
+
+def build_schema() -> dict[str, Any]:
+    """Return a schema that checks keys, types and ranges. Rules that involve several keys are left out."""
+    variants = {
+        "environment": {kind: plugins.environment(kind).section for kind in plugins.kinds()},
+        "mechanism": {name: plugins.family(name).section for name in plugins.names()},
+    }
+    models = [Scenario, TableFile, *plugins.sections("environment"), *plugins.sections("mechanism")]
+    references, schema = models_json_schema([(model, "validation") for model in models])
+    root = schema["$defs"].pop("Scenario")
+    root["required"].remove("mechanism")
+    root["properties"]["utilities"] = {
+        "anyOf": [root["properties"]["utilities"], references[TableFile, "validation"]]
+    }
+    for section, key in PICKED.items():
+        named = {name: references[model, "validation"] for name, model in variants[section].items()}
+        cases: list[dict[str, Any]] = [
+            {"if": {"required": [key], "properties": {key: {"const": name}}}, "then": reference}
+            for name, reference in named.items()
+        ]
+        names = [*named, *(name for group, name in plugins._ADAPTERS if group == f"{section}s")]
+        root["properties"][section] = {
+            "type": "object",
+            "properties": {key: {"anyOf": [{"enum": names}, {"type": "string", "pattern": ":"}]}},
+            "allOf": cases,
+        }
+        if section == "mechanism":
+            cases.append({"if": {"required": [key]}, "else": {"anyOf": list(named.values())}})
+            for reference in named.values():  # the environment may imply the name
+                _make_optional(schema["$defs"][reference["$ref"].rpartition("/")[2]], key)
+        else:
+            # Without a kind, a user's mechanism brings its own environment, and others use the usual one.
+            custom = {"required": ["name"], "properties": {"name": {"pattern": ":|^protocol$"}}}
+            root["if"] = {"required": ["mechanism"], "properties": {"mechanism": custom}}
+            root["else"] = {
+                "properties": {section: {"if": {"required": [key]}, "else": named[plugins.USUAL]}}
+            }
+    for definition in schema["$defs"].values():
+        _make_optional(definition, "family")  # it can be inferred from the parameters
+    return {"$schema": "https://json-schema.org/draft/2020-12/schema", **_loosen_unions({**root, **schema})}
+
+
+def _make_optional(definition: dict[str, Any], key: str) -> None:
+    if key in definition.get("required", ()):
+        definition["required"].remove(key)
+
+
+def _loosen_unions(node: Any) -> Any:
+    """Replace ``oneOf`` with ``anyOf``: a table that leaves its tag at the default fits several variants."""
+    if isinstance(node, dict):
+        return {
+            "anyOf" if k == "oneOf" else k: _loosen_unions(v) for k, v in node.items() if k != "discriminator"
+        }
+    return [_loosen_unions(item) for item in node] if isinstance(node, list) else node
