@@ -66,7 +66,7 @@ def build_graph(
     both = edges if directed else edges + [(b, a) for a, b in edges]
     graph = nx.DiGraph()
     if isinstance(topology, Explicit) and topology.labels:
-        graph.graph["labels"] = dict(topology.labels)
+        graph.graph["labels"] = {agent: on_one_line(label) for agent, label in topology.labels.items()}
     graph.add_nodes_from(sorted(nodes))
     graph.add_edges_from(sorted(set(both)))
     _check_connected(graph, directed, key)

@@ -14,7 +14,9 @@ import numpy as np
 from vicinal.interface.errors import Invalid, Problem, listed, shown
 from vicinal.interface.nearest import did_you_mean
 from vicinal.mechanisms.apex._score_table import parse_table
-from vicinal.topologies.text import NotText, decode
+from vicinal.topologies.files._tabular import fold, index_folded, load_text
+from vicinal.topologies.files.sheet import Unreadable
+from vicinal.topologies.text import NotText
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -24,7 +26,9 @@ KEY = "environment.file"
 # File suffix -> (whether rankings are complete, whether ties are allowed).
 ORDERS = {".soc": (True, False), ".soi": (False, False), ".toc": (True, True), ".toi": (False, True)}
 CATEGORIES, TABLE = ".cat", ".csv"
-SUFFIXES = (*ORDERS, CATEGORIES, TABLE, ".tsv")
+SUFFIXES = (*ORDERS, CATEGORIES, TABLE, ".tsv", ".xlsx")
+_MOST_VOTERS = 10_000_000
+_MOST_ALTERNATIVES = 1_000_000
 
 _HEADER = re.compile(r"#\s*([A-Z ]+?)\s*(\d+)?\s*:\s*(.*)")
 _PLACES = re.compile(r"\s*(?:\{([\d,\s]*)\}|(\d+))\s*(?:,|$)")
@@ -95,13 +99,18 @@ def read(path: Path, columns: Sequence[str] | None = None) -> Ballots:
     """
     if path.suffix.lower() not in SUFFIXES:
         raise Invalid(Problem(KEY, f"got {shown(path.name)}", f"a file that ends in {listed(SUFFIXES)}"))
+    notes: list[str] = []
     try:
-        text = decode(path.read_bytes())
-    except (OSError, NotText) as error:
-        raise Invalid(Problem(KEY, f"{path} cannot be read: {error}", "a text file in UTF-8")) from None
-    if path.suffix.lower() in (TABLE, ".tsv"):
+        text = load_text(path, notes)
+    except (OSError, NotText, Unreadable) as error:
+        raise Invalid(
+            Problem(KEY, f"{path} cannot be read: {error}", "a text file in UTF-8, or a workbook")
+        ) from None
+    if path.suffix.lower() in (TABLE, ".tsv", ".xlsx"):
         table = parse_table(path.name, text, columns)
-        return Ballots(table.names, table=table.rows, voter_column=table.voter_column, notes=table.notes)
+        return Ballots(
+            table.names, table=table.rows, voter_column=table.voter_column, notes=(*notes, *table.notes)
+        )
     if columns is not None:
         raise Invalid(Problem("environment.columns", f"given for {path.name}", "it only with a .csv file"))
     return _orders(path, text)
@@ -128,10 +137,12 @@ def _match(
 ) -> dict[str, tuple[str, list[float]]] | None:
     """Return each agent's voter and scores by id or label; None if the file does not name the agents."""
     known = {label: i for i, label in labels.items()} | {i: i for i in agents}
-    folded = {name.casefold() for name in known}
+    folded = {fold(name) for name in known}
     names = [name for name, _ in found.table]
-    if found.voter_column.casefold() != "agent" and not any(name.casefold() in folded for name in names):
+    if found.voter_column.casefold() != "agent" and not any(fold(name) in folded for name in names):
         return None
+    similar = index_folded(known.items())
+    known = {name: similar[fold(name)] for name in names if fold(name) in similar} | known
     if strange := sorted(set(names) - set(known)):
         near = f"one of {listed(agents)}{did_you_mean(strange[0], known)}"
         raise Invalid(Problem(KEY, f"{where}: no agent {strange[0]} in the topology", near))
@@ -205,6 +216,9 @@ def _orders(path: Path, text: str) -> Ballots:
             Problem(KEY, f"{path.name}: {voters} voters, but NUMBER VOTERS: {told}", "a complete file")
         )
     count = said["NUMBER ALTERNATIVES"]
+    if voters > _MOST_VOTERS or count > _MOST_ALTERNATIVES:
+        got = f"{path.name}: {voters} voters and {count} alternatives"
+        raise Invalid(Problem(KEY, got, f"at most {_MOST_VOTERS} and {_MOST_ALTERNATIVES}"))
     unique = tuple(names.get(k, f"{k}") or f"{k}" for k in range(1, count + 1))
     if len(set(unique)) < count:
         unique = tuple(f"{k} {name}" for k, name in enumerate(unique, 1))

@@ -76,6 +76,11 @@ def test_what_is_wrong_is_said_with_its_line(tmp_path, suffix, line, said):
     assert said in str(caught.value)
 
 
+def test_voters_are_counted_before_they_are_expanded(tmp_path):
+    with pytest.raises(Invalid, match="at most 10000000"):
+        read(written(tmp_path, ".soi", "2000000000: 1", voters=2000000000))
+
+
 SCENARIO = """
 [topology]
 generator = "ring"

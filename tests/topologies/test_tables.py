@@ -43,6 +43,11 @@ def test_order_and_dialect_change_nothing(seed, tmp_path):
         loaded = load(TOWNS, utilities=table, capacities=[4.0])
         assert [loaded.own[i]["sigma"][0] for i in IDS] == sigma
         assert "not read: Address" in loaded.notes[-1]
+    for path in save(
+        pd.DataFrame({"Agent": ["KOLN", "new york", "Bonn"], "p": sigma, "q": 0.5}), tmp_path, rng
+    )[1:]:
+        own = load(TOWNS, mechanism="apex-voting", environment={"file": str(path)}).own
+        assert [own[i]["scores"][own[i]["names"].index("p")] for i in IDS] == sigma
     lines = pd.DataFrame({"line": [1, 2, 3], "from_bus": [2, 3, 1], "to_bus": 4, "km": 0.5})
     for table in save(lines, tmp_path, rng):
         assert load(table, capacities=[4.0]).resolved()["topology"]["edges"] == [[i, "4"] for i in "123"]

@@ -142,7 +142,8 @@ def split_table(text: str, notes: list[str], anchor: str = "agent") -> tuple[lis
     if start and len(rows[start][1]) == 2 and not rows[start - 1][1][0] and _marks(rows[start][1][1]):
         start -= 1  # a saved Series, whose index has no name
     notes += [f"line {line} is read as a title" for line, _ in rows[:start]]
-    header, body = rows[start][1], []
+    header = rows[start][1]
+    body: Rows = []
     for line, cells in rows[start + 1 :]:
         if any(cells[len(header) :]):
             raise Unreadable(f"line {line}: got {counted(len(cells), 'cell')} under {len(header)} names")
