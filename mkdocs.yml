@@ -141,6 +141,7 @@ nav:
       - Use graph files: graphs.md
       - Use tables of agents: tables.md
       - Choose or write utilities: utilities.md
+      - Run your own code: own-code.md
       - Add a mechanism: adding-a-mechanism.md
       - Write a protocol: protocol.md
       - Test a protocol: testing.md

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.broker.transport import parse_url
 from vicinal.interface.nearest import did_you_mean
+from vicinal.node.protocol._user_code import locate
 from vicinal.node.utilities import UtilityError
 from vicinal.runner._blocking import run_blocking
 from vicinal.runner._execution import execute
@@ -296,9 +297,9 @@ def finish(loaded: LoadedScenario, ended: RunReports, foreseen: Mapping[str, Any
     try:
         result = judge(loaded, ended, recorded, foreseen=foreseen)
     except Exception as error:  # record why the run has no result, then raise again
-        why = str(error) or type(error).__name__
+        why = (str(error) or type(error).__name__) + locate(error)
         if isinstance(error, UtilityError):
-            why = f"the agents finished, but the optimum could not be computed: {error}"
+            why = f"the agents finished, but the optimum could not be computed: {why}"
         directory.write_json(run_dir / "failed.json", {"error": why})
         if isinstance(error, UtilityError):
             raise RunFailed(why) from error
@@ -306,6 +307,10 @@ def finish(loaded: LoadedScenario, ended: RunReports, foreseen: Mapping[str, Any
     result = replace(result, notices=collector.notices)  # shares the list, so later notices appear too
     finished = {"finished": time.strftime("%Y-%m-%dT%H:%M:%S%z")}
     try:
+        if loaded._own_classes():
+            from vicinal.runner.record._view import write_end
+
+            write_end(run_dir, loaded, result, recorded)
         directory.write_json(run_dir / "result.json", {**result.as_dict(), **finished})
     except OSError as error:
         chosen.warn(f"the result could not be saved: {error}")

@@ -2,19 +2,44 @@
 
 from __future__ import annotations
 
+import contextlib
 import sys
+from contextvars import ContextVar
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface import learning
+from vicinal.interface._importable import find_root
 from vicinal.interface.errors import Invalid, Problem, invalid, shown
-from vicinal.node.protocol.imports import extend_path, resolve
+from vicinal.node.protocol._user_code import locate
+from vicinal.node.protocol.imports import extend_path
 from vicinal.node.utilities import Custom, UtilityError
+from vicinal.topologies._reloading import import_current, remember
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Iterator, Mapping, Sequence
 
+    from vicinal.topologies._bundle import Bundle
     from vicinal.topologies.families import CustomFamily
+
+_skipped: ContextVar[list[str] | None] = ContextVar("skipped", default=None)
+# A scenario can be resolved without importing the objects that these keys name.
+_SKIPPABLE = ("utilities.class", "learning.dynamics", "mechanism.function")
+
+
+class _CodeRequired(Exception):
+    """The scenario cannot be loaded without importing the user's code."""
+
+
+@contextlib.contextmanager
+def _skipping_imports() -> Iterator[list[str]]:
+    """Within the block, list the user's objects instead of importing them."""
+    names: list[str] = []
+    token = _skipped.set(names)
+    try:
+        yield names
+    finally:
+        _skipped.reset(token)
 
 
 def inside(curvature: float, eta: float) -> bool:
@@ -44,23 +69,24 @@ def utilities(
     Raises:
         Invalid: if the class cannot be imported or instantiated, or fails a test evaluation at x = 0.
     """
-    extend_path([str(folder.resolve())])
-    try:
-        resolve(section.class_)
-    except ValueError as error:
-        raise Invalid(_problem("utilities.class", str(error))) from None
-    _check_origin("utilities.class", section.class_, folder)
-    specs, problems = {}, []
+    find_in(folder, "utilities.class", section.class_)
+    specs = {
+        agent: {"family": "custom", "class": section.class_, "goods": goods, "parameters": dict(own)}
+        for agent, own in arguments.items()
+    }
+    if _skipped.get() is not None:
+        return specs
+    problems = []
     for agent, own in arguments.items():
         key = "utilities.parameters" if section.agents is None else f"utilities.agents.{agent}"
         try:
             utility = Custom.make(section.class_, own, goods)
             utility.probe()
         except (ValueError, UtilityError) as error:
-            problems.append(_problem(key, f"agent {agent}: {error}"))
+            problems.append(_problem(key, f"agent {agent}{locate(error)}: {error}"))
         except Exception as error:
             # The user's code raised an exception that would also crash the agent. Report it with its type.
-            text = f"agent {agent}: {section.class_} raised {type(error).__name__}: {error}"
+            text = f"agent {agent}: {section.class_} raised {type(error).__name__}: {error}{locate(error)}"
             problems.append(Problem(key, text, "a utility that can be evaluated everywhere"))
         else:
             lowest, highest = (
@@ -69,7 +95,6 @@ def utilities(
             if not (inside(lowest, eta) and inside(highest, eta)):
                 text = f"agent {agent}: {section.class_} declares curvatures from {lowest!r} to {highest!r}"
                 problems.append(Problem(key, text, rule(eta)))
-        specs[agent] = {"family": "custom", "class": section.class_, "goods": goods, "parameters": dict(own)}
     if problems and section.agents is None:  # all agents share one section, so report the error once
         more = f" (and {len(problems) - 1} more agents likewise)" if len(problems) > 1 else ""
         problems = [Problem(problems[0].key, f"{problems[0].got}{more}", problems[0].expected)]
@@ -84,12 +109,44 @@ def find_in(folder: Path, key: str, name: str) -> None:
     Raises:
         Invalid: if it does not exist, or another module of the same name shadows it.
     """
+    if (skipped := _skipped.get()) is not None:
+        skipped.append(name)
+        if key not in _SKIPPABLE:
+            raise _CodeRequired(name)
+        return
     extend_path([str(folder.resolve())])
     try:
-        resolve(name)
+        bundle = import_current(name, folder)
     except ValueError as error:
         raise Invalid(_problem(key, str(error))) from None
     _check_origin(key, name, folder)
+    for module, own in bundle.modules.items():
+        _require_same(key, name, module, getattr(sys.modules.get(module), "__file__", None), own)
+
+
+def _require_same(key: str, name: str, what: str, used: str | Path | None, own: Path) -> None:
+    """Raise ``Invalid`` if this process uses another folder's version of a file."""
+    if used is not None and Path(used).is_file() and Path(used).read_bytes() != own.read_bytes():
+        got = f"got {shown(name)}, but Python takes {what} from {used}, not {own}"
+        raise invalid(key, got, "a module name that is not already in use, or a new process")
+
+
+def _register(names: Sequence[str], bundle: Bundle) -> list[str]:
+    """Watch a scenario's files for edits, and return a notice for each data file that is left out."""
+    if _skipped.get() is not None:
+        return []
+    for name in dict.fromkeys(names):
+        if name.partition(":")[0] in bundle.modules and (root := find_root(name)) is not None:
+            for file, own in (bundle.mentioned | bundle.paths).items():
+                if root not in bundle.roots:
+                    _require_same("include", name, file, root / file, own)
+        remember(name, bundle)
+    return [
+        f"your code mentions {file}, which is not copied to run directories, containers or workers; "
+        f'if the code reads it, add include = ["{file}"] at the top of the scenario'
+        for file in sorted(bundle.mentioned.keys() - bundle.paths.keys())
+        if not file.endswith((".py", ".toml"))
+    ]
 
 
 def check_dynamics(name: str, folder: Path) -> None:
@@ -102,12 +159,13 @@ def check_dynamics(name: str, folder: Path) -> None:
     Raises:
         Invalid: if it cannot.
     """
-    extend_path([str(folder.resolve())])
+    find_in(folder, "learning.dynamics", name)
+    if _skipped.get() is not None:
+        return
     try:
         learning.build(name)
     except ValueError as error:
         raise Invalid(_problem("learning.dynamics", str(error))) from None
-    _check_origin("learning.dynamics", name, folder)
 
 
 def _check_origin(key: str, name: str, folder: Path) -> None:

@@ -295,6 +295,9 @@ class Scenario(Section):
     defaults: Literal[1, 2] = Field(
         default=2, description="2 for defaults derived from the problem, or 1 for those of version 0.1"
     )
+    include: list[str] | None = Field(
+        default=None, description="a list of files or folders, relative to the scenario's folder"
+    )
     topology: Topology = Field(
         description="a table with `generator`, with `nodes` and `edges`, with `file`, "
         "or, for a network, with `links`"

@@ -8,6 +8,7 @@ import json
 import re
 import tomllib
 from dataclasses import dataclass, field, replace
+from functools import cached_property
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
@@ -19,6 +20,7 @@ from vicinal.interface.errors import Invalid, ScenarioError, did_you_mean, inval
 from vicinal.interface.game import Game
 from vicinal.interface.plugins import BadFamily
 from vicinal.topologies import custom, faults, membership
+from vicinal.topologies._bundle import Bundle, collect
 from vicinal.topologies._scenario_inputs import describe_default_draw, insert_table
 from vicinal.topologies.catalog import find
 from vicinal.topologies.families import CustomFamily, MixedFamily, QuadraticFamily
@@ -85,15 +87,23 @@ class LoadedScenario:
 
     @property
     def _code_folders(self) -> tuple[Path, ...]:
-        """The scenario's folder, and the folders of the objects that a program passed in place of names."""
-        return (self.path.parent, *self.graph.graph.get("code_folders", ()))
+        """The scenario's folder, and the other folders that hold the user's modules."""
+        return (self.path.parent, *self.graph.graph.get("code_folders", ()), *self._bundle.roots)
 
     @property
     def own_modules(self) -> tuple[Path, ...]:
-        """The files of the user's modules that the scenario names. Packages are not included."""
-        names = dict.fromkeys(name.partition(":")[0] for name in self._own_classes())
-        modules = (folder / f"{name}.py" for folder in self._code_folders for name in names)
-        return tuple(module for module in modules if module.is_file())
+        """The files of the user's modules that the scenario names, and of their local imports."""
+        return tuple(self._bundle.modules.values())
+
+    @cached_property
+    def _bundle(self) -> Bundle:
+        """The user's modules and data files."""
+        return collect(self._own_classes(), self.path.parent, self.spec.include or ())
+
+    @property
+    def _stand_in(self) -> Mechanism | None:
+        """The object that replaces the mechanism if a stored run was opened without its code."""
+        return None
 
     def _own_classes(self) -> tuple[str, ...]:
         """Return all ``module:name`` paths that the scenario refers to."""
@@ -303,6 +313,8 @@ def resolve(
         if added:
             graph.graph["notes"] = (*notes, *(f"{path.name}: {note}" for note in added))
         loaded = LoadedScenario(spec, path, text, graph, directed, utilities)
+        if notices := custom._register(loaded._own_classes(), loaded._bundle):
+            graph.graph["notes"] = [*loaded.notes, *(f"{path}: {notice}" for notice in notices)]
         if spec.recovery.capacity == "members" and (reason := loaded._why_indivisible()):
             raise invalid("recovery.capacity", 'got "members"', f"no such key, because {reason}")
     return loaded

@@ -103,6 +103,7 @@ MEANINGS: dict[str, dict[str, str]] = {
     },
     "Scenario": {
         "name": "the name of the scenario, used in the run id",
+        "include": "data files that are copied along with your own code",
         "title": "the heading of the result table",
         "seed": "the seed for every table that sets none",
         "defaults": "the edition of the default settings; a stored run keeps the edition it was made with",

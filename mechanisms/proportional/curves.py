@@ -6,6 +6,7 @@ import math
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, ClassVar, Protocol
 
+from vicinal.node.protocol._user_code import locate
 from vicinal.node.protocol.imports import resolve
 
 if TYPE_CHECKING:
@@ -108,7 +109,7 @@ def build(own: Mapping[str, Any]) -> Curve:
     try:
         found: Curve = made(**given)
     except Exception as error:  # a custom class may raise any exception; report it as the cause
-        raise ValueError(f"{name}: {type(error).__name__}: {error}") from error
+        raise ValueError(f"{name}: {type(error).__name__}: {error}{locate(error)}") from error
     for method in ("value", "slope"):
         if not callable(getattr(found, method, None)):
             raise ValueError(f"{name}: has no method {method}; expected value(x) and slope(x)")

@@ -9,6 +9,7 @@ from vicinal.interface.errors import Invalid, Problem, shown
 from vicinal.mechanisms.proportional.bidding import CONSUMER
 from vicinal.mechanisms.proportional.curves import FORMS, build
 from vicinal.mechanisms.proportional.market import LARGEST
+from vicinal.node.protocol._user_code import locate
 from vicinal.topologies.values import Uniform
 
 if TYPE_CHECKING:
@@ -142,7 +143,7 @@ def checked_curve(agent: str, own: Mapping[str, Any], supply: float, key: str) -
     try:
         wrong = flaw(build(spec), valuation=buys, most=supply if buys else own.get("capacity", 1.0))
     except Exception as error:  # the same error in a custom class would crash the agent later
-        wrong = f"{type(error).__name__}: {error}", "a curve that can be evaluated everywhere"
+        wrong = f"{type(error).__name__}: {error}{locate(error)}", "a curve that can be evaluated everywhere"
     if wrong is not None:
         raise Invalid(Problem(key, f"agent {agent}: {spec['form']}: {wrong[0]}", wrong[1]))
 

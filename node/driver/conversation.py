@@ -8,6 +8,7 @@ from vicinal.broker import codec, topics
 from vicinal.node.driver._rejections import RejectionLog
 from vicinal.node.driver.store import ENTRY_LIMIT, StoredState
 from vicinal.node.protocol import Factory, Heard, Protocol, Say
+from vicinal.node.protocol._user_code import locate
 from vicinal.node.protocol._validation import find_rejection
 from vicinal.node.protocol.errors import AgentError, TooFew
 
@@ -225,6 +226,7 @@ class ProtocolInstance:
         if isinstance(error, AgentError):
             return error
         text = f"agent {self._agent}, round {self.round} ({self.kind}): {type(error).__name__}: {error}"
+        text += locate(error)
         if notes := getattr(error, "__notes__", ()):  # in a host group, the notes name the failed member
             text += f" ({'; '.join(notes)})"
         largest = {j: codec.largest((message.body, message.told)) for j, message in (said or {}).items()}

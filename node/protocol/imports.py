@@ -6,6 +6,8 @@ import importlib
 import sys
 from typing import TYPE_CHECKING, Any
 
+from vicinal.node.protocol._user_code import locate
+
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
@@ -46,11 +48,12 @@ def resolve(name: str) -> Any:
     except ModuleNotFoundError as error:
         # The missing module is either the named module or one of its imports.
         raise ValueError(
-            f"{name!r}: {error}; expected a module in the scenario's folder or on the path"
+            f"{name!r}: {error}{locate(error)}; expected a module in the scenario's folder or on the path"
         ) from None
     except Exception as error:
         raise ValueError(
-            f"{name!r}: importing it raised {type(error).__name__}: {error}; expected a module without errors"
+            f"{name!r}: importing it raised {type(error).__name__}: {error}{locate(error)}; "
+            "expected a module without errors"
         ) from error
     try:
         return getattr(module, attribute)

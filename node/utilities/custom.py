@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 import numpy as np
 
+from vicinal.node.protocol._user_code import locate
 from vicinal.node.protocol.imports import resolve
 from vicinal.node.utilities.checked import GradientChecker
 from vicinal.node.utilities.errors import NotFinite, NotInverted, UtilityError, shown
@@ -94,7 +95,7 @@ class Custom:
         except Exception as error:
             # The user's constructor may raise any exception; report it as the cause.
             raise ValueError(
-                f"{name}: {type(error).__name__}: {error}; expected a class that accepts the "
+                f"{name}: {type(error).__name__}: {error}{locate(error)}; expected a class that accepts the "
                 f"arguments {', '.join(parameters) or '(none)'}"
             ) from error
         return cls(user, goods, name)

@@ -32,6 +32,7 @@ from vicinal.runner.commands.ending import (
 from vicinal.runner.commands.parser import Parser, add_examples
 from vicinal.runner.commands.sweep import command as sweep
 from vicinal.runner.errors import Interrupted, RunFailed, UserError
+from vicinal.runner.record._consent import command_policy
 from vicinal.runner.show.figures import command as figures
 from vicinal.runner.show.page import command as page
 
@@ -63,7 +64,7 @@ def main(argv: Sequence[str] | None = None) -> int:
 def _command(argv: Sequence[str] | None) -> int:
     arguments = _parser().parse_args(argv)
     try:
-        with in_order(), insisting():
+        with in_order(), insisting(), command_policy(no_code=getattr(arguments, "no_code", None)):
             code: int = arguments.command(arguments)
         return code
     except UserError as error:

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 
     from vicinal.interface.checks import Check
+    from vicinal.interface.mechanism import Mechanism
     from vicinal.runner.judge.recorded_run import RecordedRun
     from vicinal.runner.record.parquet import Record
 
@@ -36,6 +37,10 @@ class _RestrictedScenario(LoadedScenario):
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "hash", self.whole.hash)
+
+    @property
+    def family(self) -> Mechanism:
+        return self.whole.family
 
     def contract(self) -> dict[str, Any]:
         """Return the rules with the capacity that these agents had, if they are one component."""

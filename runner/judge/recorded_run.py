@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.runner import given
 from vicinal.runner.errors import UserError
 from vicinal.runner.judge._split_runs import find_components, find_stranded, restrict
 from vicinal.runner.judge.facts import RunReports
 from vicinal.runner.judge.result import judge
 from vicinal.runner.record import accounts
 from vicinal.runner.record import parquet as record
+from vicinal.runner.record._stored_code import load_for_display, load_with_code
 from vicinal.runner.record.directory import read_meta, read_object
 
 if TYPE_CHECKING:
@@ -100,8 +100,8 @@ class RecordedRun:
         return rounds[whole], values[whole]
 
 
-def gather(directory: Path) -> RecordedRun:
-    """Read a run's directory.
+def gather(directory: Path, *, code: bool = True) -> RecordedRun:
+    """Read a run's directory. With ``code=False``, stored data stands in for the user's code.
 
     Raises:
         UserError: if the directory is missing, incomplete, still being written or in an unknown format, if
@@ -109,7 +109,7 @@ def gather(directory: Path) -> RecordedRun:
     """
     meta = read_meta(directory)
     result = _result(directory)
-    loaded = given.load(directory / "resolved.json")
+    loaded = load_with_code(directory) if code else load_for_display(directory)
     if loaded.hash != meta.get("hash"):
         raise UserError(
             f"{directory / 'resolved.json'}: hash {loaded.hash[:12]}; expected that of meta.json, "

@@ -61,6 +61,7 @@ class Result(RunStatistics):
     nodes: dict[str, Any] = field(default_factory=dict, compare=False)
     stalled: str | None = None
     notices: list[str] = field(default_factory=list, compare=False)
+    _family: Mechanism | None = field(default=None, compare=False)  # see LoadedScenario._stand_in
 
     def __repr__(self) -> str:
         """Return a one-line summary with the verdict."""
@@ -154,7 +155,7 @@ class Result(RunStatistics):
     @property
     def family(self) -> Mechanism:
         """The mechanism that was run."""
-        return plugins.family(self.mechanism)
+        return self._family or plugins.family(self.mechanism)
 
     @property
     def checks(self) -> list[Check]:
@@ -206,9 +207,9 @@ class Result(RunStatistics):
 
     def as_dict(self) -> dict[str, Any]:
         """Return the result as JSON data."""
-        facts = RunStatistics.as_dict(self)
+        facts = RunStatistics.as_dict(replace(self, _family=None))
         numbers = facts.pop("numbers")
-        del facts["nodes"]  # nodes can be arbitrary Python objects
+        del facts["nodes"], facts["_family"]  # these can be arbitrary Python objects
         laws = [law.as_dict() for law in self.checks]
         return {**facts, **numbers, "kept_promise": self.passed, "verdict": self.verdict, "laws": laws}
 
@@ -287,6 +288,7 @@ def read(path: Path, data: dict[str, Any], loaded: LoadedScenario) -> Result:
         UserError: if required keys are missing.
     """
     found = {"mechanism": loaded.spec.mechanism.name, **loaded.family.upgraded(data)}
+    found["_family"] = loaded._stand_in
     known = {f.name: f for f in fields(Result) if f.name not in ("numbers", "nodes")}
     needed = {name for name, f in known.items() if f.default is MISSING and f.default_factory is MISSING}
     if missing := sorted(needed - found.keys()):

@@ -58,6 +58,8 @@ def describe(directory: Path, loaded: LoadedScenario, run: str, settings: dict[s
     Raises:
         UserError: if it cannot be written, naming the directory and the cause.
     """
+    if edited := loaded._bundle.list_edited():
+        raise UserError(f"{edited[0]} has changed since the scenario was loaded; load the scenario again")
     try:
         _describe(directory, loaded, run, settings)
     except OSError as error:
@@ -72,8 +74,13 @@ def _describe(directory: Path, loaded: LoadedScenario, run: str, settings: dict[
     name = "scenario.json" if text.lstrip().startswith("{") else "scenario.toml"
     (directory / name).write_text(text, encoding="utf-8")
     write_json(directory / "resolved.json", loaded.resolved())
-    for module in loaded.own_modules:  # copy the user's modules so that resolved.json can be rerun
-        shutil.copy(module, directory)
+    for name, content in loaded._bundle.contents.items():  # so that resolved.json can be rerun
+        (directory / name).parent.mkdir(parents=True, exist_ok=True)
+        (directory / name).write_bytes(content)
+    if loaded._own_classes():
+        from vicinal.runner.record._view import write_start
+
+        write_start(directory, loaded, live=not (settings.get("virtual") or settings.get("lockstep")))
     write_json(
         directory / "meta.json",
         {
@@ -81,6 +88,7 @@ def _describe(directory: Path, loaded: LoadedScenario, run: str, settings: dict[
             "run": run,
             "scenario": loaded.spec.name,
             "hash": loaded.hash,
+            **({"code": loaded._bundle.digests} if loaded._bundle.contents else {}),
             "seed": loaded.spec.seed,
             "started": time.strftime("%Y-%m-%dT%H:%M:%S%z"),
             "settings": settings,

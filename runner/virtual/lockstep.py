@@ -15,6 +15,7 @@ from vicinal.interface.registry import block_of, protocol_of
 from vicinal.node.driver.telemetry import Telemetry
 from vicinal.node.process.account import counts_of
 from vicinal.node.protocol import AgentConfig, lockstep
+from vicinal.node.protocol._user_code import locate
 from vicinal.node.protocol.errors import AgentError
 from vicinal.node.protocol.plain import plain
 from vicinal.runner.errors import Interrupted, RunFailed
@@ -70,7 +71,7 @@ def _play(
     except Exception as error:
         # Protocols are user code and may raise anything. Report the error with its agent and round.
         where = "; ".join(getattr(error, "__notes__", []))
-        raise RunFailed(f"{where}: {type(error).__name__}: {error}") from error
+        raise RunFailed(f"{where}: {type(error).__name__}: {error}{locate(error)}") from error
 
 
 def run_stepped(

@@ -316,7 +316,7 @@ def test_a_failure_after_ordinary_numbers_names_nobody_else():
 
     wire = playing(make=failing)
     wire.message("a", 0, body=(1.0, -(2**60), "text", None, {"k": np.zeros(0)}))
-    with pytest.raises(AgentError, match=r"KeyError: 'x'$"):
+    with pytest.raises(AgentError, match=r"KeyError: 'x' \(.*test_hostile.py, line \d+\)$"):
         wire.message("c", 0, body=1e99)
 
 

@@ -38,7 +38,7 @@ CASES = {
     ),
     "edge = -1.0, press = -0.7": r"CurvatureLeft: good 0: the curvature -v'' is 0\.[34]\S* between x = ",
     'edge = -1.0, code = "nan"': r"NotFinite: \S+Fragile: good 0: gradient\(-\S+\) is nan; expected a finite",
-    'edge = -1.0, code = "raise"': r"LookupError: there is nothing down there$",
+    'edge = -1.0, code = "raise"': r"LookupError: there is nothing down there \(.*\.py, line \d+\)$",
 }
 
 

@@ -5,6 +5,9 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
+# The attribute that marks a module which vicinal has reloaded after an edit.
+RELOADED = "__vicinal_reloaded__"
+
 
 def name_object(target: object) -> str:
     """Return ``module:name`` for a function or class. A string is returned unchanged.
@@ -15,7 +18,9 @@ def name_object(target: object) -> str:
     if isinstance(target, str):
         return target
     module, name = getattr(target, "__module__", ""), getattr(target, "__qualname__", "")
-    if getattr(sys.modules.get(module), name, None) is not target:
+    home = sys.modules.get(module)
+    superseded = hasattr(home, RELOADED) and hasattr(home, name)
+    if getattr(home, name, None) is not target and not superseded:
         raise ValueError(
             f"{name or repr(target)} cannot be imported by name; expected a function or class defined "
             "at the top level of a module"

@@ -42,6 +42,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("run", type=Path, metavar="RUN", help="the run's directory")
     parser.add_argument("--json", action="store_true", help="print one JSON object instead of the table")
     parser.add_argument(
+        "--no-code", action="store_true", help="skip the checks that run code stored with the run"
+    )
+    parser.add_argument(
         "--tolerance",
         action="append",
         default=[],
@@ -85,8 +88,10 @@ def main(arguments: argparse.Namespace) -> int:
 
     from vicinal.runner.commands.check.judging import judgement, lines_of
     from vicinal.runner.judge.recorded_run import gather
+    from vicinal.runner.record._stored_code import verify_files
 
-    evidence = gather(arguments.run)
+    evidence = gather(arguments.run, code=not getattr(arguments, "no_code", False))
+    verify_files(arguments.run)
     lines = lines_of(evidence)
     if arguments.probe:
         lines.append(asyncio.run(_probed(evidence, arguments)))

@@ -47,6 +47,7 @@ STOP = "stop-round"
 DISTRIBUTED = "distributedness"
 PROBE = "probe"
 _RESULTS = "missing-results"  # listed only if it fails
+_NO_CODE = "this needs the run's code, and --no-code was given"
 # Check names in print order. Mechanism-specific checks are printed just before STOP.
 NAMES = (
     EFFICIENCY,
@@ -128,6 +129,8 @@ def judgement(evidence: RecordedRun, lines: list[Line], tolerances: Mapping[str,
     judged = under([line for line in lines if line.verdict != "shown"], tolerances)
     if any(line.verdict == "fail" and line.name != PROBE for line in judged):
         stored = unchecked(STORED_RESULT, "result.json is compared only if no other check fails")
+    elif evidence.whole._stand_in is not None:
+        stored = unchecked(STORED_RESULT, _NO_CODE)
     else:
         stored = check_stored_result(evidence)
     measurements = tuple(line for line in lines if line.verdict == "shown")
@@ -160,6 +163,9 @@ def _account_lines(evidence: RecordedRun) -> Iterator[Line]:
     try:
         yield stop_round(evidence, lambda result: bool(result.get("satisfied")))
         yield distributed(evidence)
+        if evidence.whole._stand_in is not None:
+            yield from (unchecked("outcome", _NO_CODE), accounts)
+            return
         for law in verify_reported(evidence):
             laws.append(law)
             if law.verdict != "shown":

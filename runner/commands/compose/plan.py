@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
+import re
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Literal
 
@@ -105,11 +107,18 @@ def plan_of(
         seats=seats,
         restart=recovery.restart,
         durable=recovery.durable != "none",
-        modules=tuple(path.name for path in loaded.own_modules),
+        modules=tuple(loaded._bundle.contents),
         guest=guest,
         page=page,
         harm=harm_of(loaded, [seat.agents for seat in seats]),
     )
+
+
+def _secret_key(file: str) -> str:
+    """Return a name for a file that Docker and Kubernetes accept: they allow no slashes or spaces."""
+    if re.fullmatch(r"[A-Za-z0-9_.-]+", file):
+        return file
+    return f"code-{hashlib.sha256(file.encode()).hexdigest()[:16]}"
 
 
 def secrets_of(loaded: LoadedScenario, plan: DeploymentPlan, run: str) -> dict[str, str]:
@@ -133,7 +142,8 @@ def secrets_of(loaded: LoadedScenario, plan: DeploymentPlan, run: str) -> dict[s
     if harm is not None and harm.messages:
         agents_place = {**place, "host": RECORDER, "port": PROXY_PORT}
     client = loaded.spec.broker.client
-    files = {path.name: path.read_text("utf-8") for path in loaded.own_modules}
+    # Data files may be binary. Encoding with the same error handler restores their bytes.
+    files = {name: data.decode(errors="surrogateescape") for name, data in loaded._bundle.contents.items()}
     for k, seat in enumerate(plan.seats):
         start = _start(loaded, seat, parts, grants, agents_place)
         party = {"party": parties[k].start} if parties is not None else {}

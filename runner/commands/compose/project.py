@@ -112,7 +112,9 @@ def write(loaded: LoadedScenario, wishes: ComposeOptions, warn: Warn = lambda te
             f"holds {MOST_CONTAINERS}; use --hosts H to run several agents per container"
         )
     run = directory.new_run_id(str(loaded.spec.name))
-    files = {name: text.encode() for name, text in secrets_of(loaded, plan, run).items()}
+    files = {
+        name: text.encode(errors="surrogateescape") for name, text in secrets_of(loaded, plan, run).items()
+    }
     files |= certificates(plan, run, wishes.days)
     images = tuple(f"{wishes.images}-{kind}:{version('vicinal')}" for kind in ("agent", "recorder"))
     text = dump(
@@ -195,6 +197,9 @@ def lay_secrets(out: Path, files: dict[str, bytes], owner: tuple[int, int]) -> N
     made = Path(tempfile.mkdtemp(prefix=".secrets-", dir=out))  # mode 0700
     try:
         for name, content in files.items():
+            for parent in reversed(Path(name).parents[:-1]):
+                (made / parent).mkdir(exist_ok=True)
+                os.chown(made / parent, *owner)
             # Restrict the file's mode before writing the secret.
             handle = os.open(made / name, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o400)
             with os.fdopen(handle, "wb") as file:

@@ -13,6 +13,7 @@ from vicinal.runner.commands.compose.plan import (
     SECRETS,
     STORE,
     DeploymentPlan,
+    _secret_key,
 )
 from vicinal.runner.commands.compose.text import AnchoredMapping
 from vicinal.runner.launch.restart_agents import MOST_RESTARTS
@@ -70,7 +71,7 @@ def document(plan: DeploymentPlan, images: tuple[str, str], checkout: str | None
         "services": services,
         "networks": {"agents": {"internal": True}, **({"outside": {}} if plan.guest or plan.page else {})},
         "configs": {"mosquitto": {"file": "./mosquitto.conf"}},
-        "secrets": {name: {"file": f"./secrets/{name}"} for name in _secrets(plan)},
+        "secrets": {_secret_key(name): {"file": f"./secrets/{name}"} for name in _secrets(plan)},
         **({"volumes": {_store(seat): {} for seat in plan.seats}} if plan.restart else {}),
     }
 
@@ -124,7 +125,7 @@ def _recorder(plan: DeploymentPlan, image: str) -> dict[str, Any]:
     return {
         **_image(image),
         "command": ["vicinal", "record", *files, *runs, "--ready", READY],
-        "secrets": [*_recorder_secrets(plan), *plan.modules],
+        "secrets": [*_recorder_secrets(plan), *_mount_code(plan)],
         # Share the broker's process namespace so that the recorder can kill it.
         **({"pid": f"service:{BROKER}"} if plan.harm and plan.harm.broker else {}),
         "volumes": [
@@ -192,7 +193,7 @@ def _seat(plan: DeploymentPlan, seat: HostPlan) -> dict[str, Any]:
     volume = {"type": "volume", "source": _store(seat), "target": STORE}
     return {
         # Each container gets only its own agents' configuration.
-        "secrets": [{"source": f"{seat.service}.json", "target": "part.json"}, "ca.pem", *plan.modules],
+        "secrets": [{"source": f"{seat.service}.json", "target": "part.json"}, "ca.pem", *_mount_code(plan)],
         **({"volumes": [volume]} if plan.restart else {}),
     }
 
@@ -242,6 +243,14 @@ def _broker_secrets(plan: DeploymentPlan) -> list[str]:
 def _recorder_secrets(plan: DeploymentPlan) -> list[str]:
     certificate = ["recorder.pem", "recorder-key.pem"] if plan.harm else []
     return ["ca.pem", "scenario.json", "recorder.json", *certificate]
+
+
+def _mount_code(plan: DeploymentPlan) -> list[str | dict[str, str]]:
+    """Return the secrets that place the user's files at their relative paths."""
+    return [
+        name if _secret_key(name) == name else {"source": _secret_key(name), "target": f"{SECRETS}/{name}"}
+        for name in plan.modules
+    ]
 
 
 def _secrets(plan: DeploymentPlan) -> list[str]:

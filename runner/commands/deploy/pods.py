@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from vicinal.runner.commands.compose.plan import SECRETS
+from vicinal.runner.commands.compose.plan import SECRETS, _secret_key
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -62,7 +62,7 @@ def pulled(image: str) -> Object:
 def mounts(volume: str, files: Sequence[str]) -> list[Object]:
     """Return one mount per file, so that several volumes can share the secrets directory."""
     return [
-        {"name": volume, "mountPath": f"{SECRETS}/{name}", "subPath": name, "readOnly": True}
+        {"name": volume, "mountPath": f"{SECRETS}/{name}", "subPath": _secret_key(name), "readOnly": True}
         for name in files
     ]
 

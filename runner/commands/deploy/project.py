@@ -13,6 +13,7 @@ from vicinal.runner.commands.compose.plan import (
     BROKER,
     NATS_USERS,
     DeploymentPlan,
+    _secret_key,
     mosquitto_conf,
     plan_of,
     secrets_of,
@@ -96,7 +97,9 @@ def write(loaded: LoadedScenario, wishes: DeployOptions, warn: Callable[[str], N
     # Kubernetes names, unlike scenario names, allow at most 63 characters and no underscores.
     plan = replace(plan, name=plan.name.replace("_", "-")[:63].rstrip("-"))
     run = directory.new_run_id(str(loaded.spec.name))
-    files = {name: text.encode() for name, text in secrets_of(loaded, plan, run).items()}
+    files = {
+        name: text.encode(errors="surrogateescape") for name, text in secrets_of(loaded, plan, run).items()
+    }
     files |= certificates(plan, run, wishes.days)
     secrets = _secrets(plan, files)
     if max(sum(len(files[file]) for file in held.values()) for held in secrets.values()) > APPLY_LIMIT:
@@ -141,7 +144,7 @@ def _secrets(plan: DeploymentPlan, files: Mapping[str, bytes]) -> dict[str, dict
     """
 
     def own(names: list[str]) -> dict[str, str]:
-        return {name: name for name in names}
+        return {_secret_key(name): name for name in names}
 
     users = [NATS_USERS] if plan.nats else ["broker-acl", "broker-passwords"]
     secrets = {
@@ -160,6 +163,8 @@ def _secrets(plan: DeploymentPlan, files: Mapping[str, bytes]) -> dict[str, dict
     for name, held in secrets.items():
         if (size := sum(len(files[file]) for file in held.values())) > SECRET_LIMIT:
             expected = "more --hosts" if name.startswith("parts-") else "fewer agents"
+            if name == "public":
+                expected = "--images with images that contain the large files"
             raise UserError(
                 f"{', '.join(held.values())} have {size:,} bytes, and the Secret {name} holds "
                 f"{SECRET_LIMIT:,} at most; use {expected}"

@@ -49,7 +49,11 @@ def default_directory(
             stored = _read_manifest(manifest)
         except UserError:
             continue  # another sweep's unreadable manifest must not block this one
-        former_name = name_of(loaded, {**current, "scenario": stored["text"]}, grid, seeds)
+        former = {**current, "scenario": stored["text"]}
+        named = {f"{name.partition(':')[0]}.py" for name in loaded._own_classes()}
+        if not stored.get("includes_imports") or stored["modules"] == current["modules"]:
+            former["modules"] = {name: digest for name, digest in current["modules"].items() if name in named}
+        former_name = name_of(loaded, former, grid, seeds)
         if manifest.parent.name == former_name and _same_scenario(manifest.parent, stored, plan, loaded):
             return manifest.parent
     return own

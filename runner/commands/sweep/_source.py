@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import json
+import multiprocessing
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from vicinal.runner.given import _is_run_directory
+from vicinal.runner.record._consent import confirm
+from vicinal.runner.record._stored_code import verify_files
 from vicinal.topologies import load_scenario
 from vicinal.topologies.overrides import apply
 from vicinal.topologies.scenario import resolve
@@ -39,4 +42,10 @@ def load_source(source: Source, overrides: Sequence[str] = (), seed: int | None 
 
 def locate_scenario(source: str | Path) -> str | Path:
     """Return the resolved scenario of a run directory, and any other source unchanged."""
-    return Path(source) / "resolved.json" if _is_run_directory(source) else source
+    if not _is_run_directory(source):
+        return source
+    run = Path(source)
+    if multiprocessing.parent_process() is None and any(run.rglob("*.py")):  # workers do not ask again
+        verify_files(run)
+        confirm(run, [])
+    return run / "resolved.json"

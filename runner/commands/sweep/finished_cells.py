@@ -39,7 +39,7 @@ _COUNTS = ("rounds", "play_rounds", "messages", "bytes", "published", "retransmi
 
 def identity(plan: SweepPlan, loaded: LoadedScenario) -> dict[str, Any]:
     """Return the settings that must match for a sweep to resume. The grid and the seeds may change."""
-    modules = {path.name: _digest(path.read_bytes()) for path in loaded.own_modules}
+    modules = loaded._bundle.digests
     content = (json.loads if loaded.text.lstrip().startswith("{") else tomllib.loads)(loaded.text)
     content.pop("title", None)
     return {
@@ -49,6 +49,7 @@ def identity(plan: SweepPlan, loaded: LoadedScenario) -> dict[str, Any]:
         "defaults": plan.defaults or loaded.spec.defaults,
         "counts_steps": plan.counts_steps,
         "modules": modules,
+        **({"includes_imports": True} if modules else {}),
         "overrides": list(plan.overrides),
         "mode": "lockstep" if plan.lockstep else "virtual",
     }
@@ -159,6 +160,9 @@ class FinishedCells:
         before, hint = _read_manifest(manifest), ""
         if before["format"] == 1 and before["text"] == self._what.get("text"):
             before["scenario"] = self._what["scenario"]
+        # Earlier versions hashed only the modules that the scenario names.
+        if not before.get("includes_imports") and before["modules"].items() <= self._what["modules"].items():
+            before["modules"] = self._what["modules"]
         differs = [key for key in _COMPARED if before[key] != self._what[key]]
         if before["format"] == 1 and differs == ["scenario"]:
             hint = " (if only the title has changed, resume once with the old title)"

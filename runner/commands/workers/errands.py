@@ -235,6 +235,7 @@ def _agents(start: Mapping[str, Any]) -> list[str]:
 
 def _lay(folder: Path, files: Mapping[str, bytes]) -> None:
     for name, content in files.items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
         (folder / name).write_bytes(content)  # only the owner can access the directory
 
 

@@ -80,7 +80,7 @@ async def run_on_workers(
             client = loaded.spec.broker.client
             stack.push_async_callback(clean_up, reached.address, client, speakers, run, options.warn)
         recovery = loaded.spec.recovery
-        files = {**reached.files, **{path.name: path.read_bytes() for path in loaded.own_modules}}
+        files = {**reached.files, **loaded._bundle.contents}
         hosts = WorkerHosts(
             scheduler,
             run,

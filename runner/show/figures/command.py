@@ -30,6 +30,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the arguments of ``vicinal plot`` to the parser."""
     parser.add_argument("runs", metavar="RUN", nargs="+", type=Path, help="a run directory")
     parser.add_argument(
+        "--no-code", action="store_true", help="refuse an older run that cannot be shown without its code"
+    )
+    parser.add_argument(
         "--what",
         action="append",
         metavar="WHAT,...",

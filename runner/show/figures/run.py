@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.interface.legend import Quantity
-from vicinal.runner import given
 from vicinal.runner.errors import UserError
 from vicinal.runner.judge import result as results
 from vicinal.runner.judge.components import Component
 from vicinal.runner.judge.result import Result
 from vicinal.runner.record import parquet as record
+from vicinal.runner.record._stored_code import load_for_display
 from vicinal.runner.record.directory import read_meta, read_object
 
 if TYPE_CHECKING:
@@ -122,7 +122,7 @@ def _open(directory: Path) -> Run:
     kept = record.read(directory)
     if kept.unreadable:
         raise UserError(f"{kept.unreadable[0]}: not a valid Parquet record; the run's directory is damaged")
-    loaded = given.load(directory / "resolved.json")
+    loaded = load_for_display(directory)
     path = directory / "result.json"
     if path.is_file():
         return Run("", results.read(path, read_object(path), loaded), kept, loaded)
@@ -146,6 +146,7 @@ def _unfinished(meta: Mapping[str, Any], kept: record.Record, loaded: LoadedScen
         scenario=str(loaded.spec.name),
         synchrony=loaded.spec.synchrony.mode,
         stopped_unsatisfied=whole.size,
+        _family=loaded._stand_in,
     )
 
 

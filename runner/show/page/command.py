@@ -50,6 +50,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "run", nargs="?", metavar="RUN", help="the directory of a run, or a folder of such directories"
     )
     parser.add_argument(
+        "--no-code", action="store_true", help="refuse an older run that cannot be shown without its code"
+    )
+    parser.add_argument(
         "--list", action="store_true", help="list all runs in the folder instead of showing the newest"
     )
     parser.add_argument(

@@ -14,6 +14,7 @@ import networkx as nx
 from vicinal.runner.errors import UserError
 from vicinal.runner.judge import result as results
 from vicinal.runner.record import directory
+from vicinal.runner.record._stored_code import load_for_display
 from vicinal.runner.show.page import words
 from vicinal.runner.show.page.frames import ConvergenceTarget
 from vicinal.runner.show.placing import place
@@ -75,12 +76,11 @@ def read(run_dir: Path) -> Scene:
     """
     meta = directory.read_meta(run_dir)
     directory.read_object(run_dir / "resolved.json")
-    from vicinal.topologies import ScenarioError, load_scenario
-
     try:
-        loaded = load_scenario(run_dir / "resolved.json")
-    except ScenarioError as error:
-        raise UserError(f"{run_dir}: {str(error).splitlines()[0]}") from None
+        loaded = load_for_display(run_dir)
+    except UserError as error:
+        cause = str(error).splitlines()[0].removeprefix(f"{run_dir}: ")
+        raise UserError(f"{run_dir}: {cause}") from None
     if "run" not in meta or loaded.hash != meta.get("hash"):
         raise UserError(
             f"{run_dir}: meta.json and resolved.json belong to different runs "
@@ -236,7 +236,9 @@ def outcome_of(scene: Scene, outcome: Mapping[str, Any] | None) -> Result | None
     """Parse the outcome into a ``Result``. Return None for a failed or unfinished run."""
     if outcome is None or "failed" in outcome:
         return None
-    return results.read(scene.run_dir / "result.json", dict(outcome), scene.loaded)
+    # The stored view gains its checks and quantities when the run ends.
+    loaded = scene.loaded if scene.loaded._stand_in is None else load_for_display(scene.run_dir)
+    return results.read(scene.run_dir / "result.json", dict(outcome), loaded)
 
 
 def aim_of(result: Result | None) -> ConvergenceTarget | None:

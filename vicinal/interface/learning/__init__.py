@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.learning.dynamics import OWN, Cournot, Exponential, Fictitious, KPeriod, Learning
+from vicinal.node.protocol._user_code import locate
 from vicinal.node.protocol.imports import resolve
 
 if TYPE_CHECKING:
@@ -48,7 +49,9 @@ def _imported(name: str) -> Learning:
     try:
         learning: Learning = made()
     except Exception as error:  # a user's constructor can raise any exception
-        raise ValueError(f"{name!r}: making one raised {type(error).__name__}: {error}") from error
+        raise ValueError(
+            f"{name!r}: making one raised {type(error).__name__}: {error}{locate(error)}"
+        ) from error
     missing = [method for method in _METHODS if not callable(getattr(learning, method, None))]
     if missing:
         raise ValueError(f"{name!r}: has no method {', '.join(missing)}; expected {', '.join(_METHODS)}")

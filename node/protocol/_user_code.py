@@ -1,0 +1,32 @@
+"""Tell the user's source files from installed ones, and locate errors in them."""
+
+from __future__ import annotations
+
+import functools
+import os
+import traceback
+from pathlib import Path
+
+
+@functools.cache
+def _list_library_folders() -> tuple[Path, ...]:
+    package = Path(__file__).parents[2]
+    # In a checkout, the subpackages are symbolic links.
+    return tuple(path.resolve() for path in (Path(os.__file__).parent, package, *package.iterdir()))
+
+
+@functools.cache
+def is_user_file(file: str) -> bool:
+    """Return whether a file belongs neither to Python, nor to vicinal, nor to an installed package."""
+    path = Path(file).resolve()
+    if file.startswith("<") or file.endswith(".pyx") or {"site-packages", "dist-packages"} & {*path.parts}:
+        return False
+    return not any(path.is_relative_to(folder) for folder in _list_library_folders())
+
+
+def locate(error: BaseException) -> str:
+    """Return " (FILE, line N)" for the user's innermost frame in a traceback, or "" if there is none."""
+    for frame, line in reversed(list(traceback.walk_tb(error.__traceback__))):
+        if is_user_file(frame.f_code.co_filename):
+            return f" ({frame.f_code.co_filename}, line {line})"
+    return ""

@@ -1,0 +1,64 @@
+"""Name the code in a run directory, and ask before it runs."""
+
+from __future__ import annotations
+
+import contextlib
+import sys
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+    from pathlib import Path
+
+
+@dataclass
+class _Policy:
+    """How a command treats stored code. Calls from Python name the files but never ask."""
+
+    forbid: bool | None = None  # None if the command has no --no-code
+    ask: bool = False
+    accepted: set[Path] = field(default_factory=set)
+
+
+# A stack and not a context variable, because the page's server opens runs in other threads.
+_policies = [_Policy()]
+
+
+@contextlib.contextmanager
+def command_policy(*, no_code: bool | None) -> Iterator[None]:
+    """Within the block, refuse stored code if ``no_code`` is set, and otherwise ask on a terminal."""
+    _policies.append(_Policy(no_code, ask=True))
+    try:
+        yield
+    finally:
+        _policies.pop()
+
+
+def confirm(directory: Path, names: list[str]) -> None:
+    """Name the files that ``names`` may import, and raise ``UserError`` if the user declines."""
+    policy = _policies[-1]
+    if directory.resolve() in policy.accepted:
+        return
+    files = [
+        str(path.relative_to(directory))
+        for path in sorted(directory.rglob("*"))
+        if path.suffix in (".py", ".pyc", ".so") and path.parent.name != "__pycache__"
+    ]
+    listed = ", ".join(map(repr, files or dict.fromkeys(names)))
+    if policy.forbid:
+        raise UserError(f"{directory}: cannot be opened without running {listed}; omit --no-code to run it")
+    hint = "" if policy.forbid is None else " (--no-code prevents this)"
+    sys.stderr.write(f"note: {directory}: about to run the code in {listed}{hint}\n")
+    if policy.ask and _is_interactive():
+        sys.stderr.write("Run it? [y/N] ")
+        sys.stderr.flush()
+        if sys.stdin.readline().strip().lower() not in ("y", "yes"):
+            raise UserError(f"{directory}: its code was not run; `vicinal check --no-code` needs none")
+    policy.accepted.add(directory.resolve())
+
+
+def _is_interactive() -> bool:
+    return all(stream is not None and stream.isatty() for stream in (sys.stdin, sys.stdout, sys.stderr))

@@ -1,0 +1,82 @@
+"""Open a run's scenario without its code where possible, and otherwise announce the code before it runs."""
+
+from __future__ import annotations
+
+import hashlib
+from typing import TYPE_CHECKING
+
+from vicinal.interface.errors import Invalid, ScenarioError
+from vicinal.runner import given
+from vicinal.runner.errors import UserError
+from vicinal.runner.record import _view
+from vicinal.runner.record._consent import confirm
+from vicinal.runner.record.directory import read_meta, read_object
+from vicinal.topologies import custom, scenario
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from vicinal.topologies import LoadedScenario
+
+
+def load_for_display(directory: Path) -> LoadedScenario:
+    """Return a run's scenario. Code runs only if the mechanism needs it and the run has no ``view.json``.
+
+    Raises:
+        UserError: if the files are damaged, or code is needed and refused.
+    """
+    path = directory / "resolved.json"
+    if (directory / _view.NAME).is_file():
+        view = read_object(directory / _view.NAME)
+    else:
+        loaded, names = _load_without_imports(path)
+        if loaded is None:
+            return load_with_code(directory)
+        if not names:
+            return loaded
+        view = _view.describe(loaded)
+    try:
+        return _view.restore(path, *scenario.read(path), view)
+    except (ScenarioError, Invalid, LookupError, TypeError, ValueError, AttributeError) as error:
+        cause = " ".join(f"{type(error).__name__}: {error}".split())[:300]
+        raise UserError(f"{directory}: {_view.NAME} or {path.name} cannot be read ({cause})") from None
+
+
+def load_with_code(directory: Path) -> LoadedScenario:
+    """Return a run's scenario with its code imported, after verifying and naming the files.
+
+    Raises:
+        UserError: if a file differs from the one that was run, or the code is refused.
+    """
+    path = directory / "resolved.json"
+    loaded, names = _load_without_imports(path)
+    if loaded is not None and not names:
+        return loaded
+    verify_files(directory)
+    confirm(directory, names)
+    try:
+        return given.load(path)
+    except UserError as error:
+        raise UserError(f"{error}\n`vicinal check --no-code` runs the checks that need no code") from None
+
+
+def verify_files(directory: Path) -> None:
+    """Raise ``UserError`` if an archived file is missing or differs from its hash in ``meta.json``."""
+    digests = read_meta(directory).get("code", {})
+    if not isinstance(digests, dict):
+        raise UserError(f"{directory / 'meta.json'}: code = {digests!r:.40}; expected hashes by file name")
+    for name, digest in digests.items():
+        file = directory / name
+        if not file.is_file() or hashlib.sha256(file.read_bytes()).hexdigest() != digest:
+            raise UserError(f"{file}: missing or changed; expected the file that was run, as in meta.json")
+
+
+def _load_without_imports(path: Path) -> tuple[LoadedScenario | None, list[str]]:
+    """Return the scenario, or None if it cannot be loaded without code, and the code that it names."""
+    with custom._skipping_imports() as names:
+        try:
+            return given.load(path), names
+        except (custom._CodeRequired, UserError, ValueError):
+            if not names:
+                raise
+            return None, names

@@ -1,0 +1,201 @@
+"""Write and read ``view.json``: what figures and the page would otherwise ask of the user's code."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass, field, fields
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+from pydantic import ConfigDict, create_model
+
+from vicinal.interface import plugins
+from vicinal.interface.checks import Check
+from vicinal.interface.environment import Environment
+from vicinal.interface.legend import Legend, Link, Quantity
+from vicinal.interface.mechanism import Mechanism
+from vicinal.interface.outcome import Column, OutcomeSpec
+from vicinal.topologies.graphs import build_graph
+from vicinal.topologies.model import Scenario
+from vicinal.topologies.scenario import LoadedScenario
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping
+    from pathlib import Path
+
+    from vicinal.interface.game import Game
+    from vicinal.runner.judge.result import Result
+    from vicinal.runner.record.parquet import Record
+
+NAME = "view.json"
+FORMAT = 1
+# The page shows no target while a larger run is live.
+_MAX_TARGET_AGENTS = 2000
+
+
+def describe(loaded: LoadedScenario) -> dict[str, Any]:
+    """Return the part of the view that is known before the run, as JSON data."""
+    family, rules, base = loaded.family, loaded.contract(), loaded.spec.mechanism.name
+    if ":" in base:
+        names = plugins.names() if family._bundled else ()
+        base = next((name for name in names if isinstance(family, type(plugins.family(name)))), "")
+    view = {
+        "format": FORMAT,
+        "rules": rules,
+        "private": loaded.utilities,
+        "legend": loaded.environment.legend(loaded.game()),
+        "name": family.name,
+        "base": base,
+        "says": family.says,
+        "agreed": family.agreed,
+        "stop_text": getattr(family, "stop_text", "converged"),
+        "silent": family.silent(rules),
+        "outcome": family._declared_outcome,
+    }
+    return dict(json.loads(json.dumps(view, default=_encode)))
+
+
+def write_start(directory: Path, loaded: LoadedScenario, *, live: bool) -> None:
+    """Store the view of a run that is about to start, with its target if it can be watched live."""
+    view = describe(loaded)
+    if live and loaded.spec.record.every and len(loaded.agents) <= _MAX_TARGET_AGENTS:
+        try:
+            view["target"] = loaded.family.target(loaded.game())
+        except Exception as error:  # the run needs no target, and reports errors of the user's code itself
+            view["target_error"] = repr(error)
+    _write(directory, view)
+
+
+def write_end(directory: Path, loaded: LoadedScenario, result: Result, record: Record | None) -> None:
+    """Store the view of a finished run."""
+    quantities, series = result.quantities, {}
+    if record is not None and len(record):
+        record = loaded.family.counted(record, result.as_dict())
+        largest = next((part for part in result.components if part.stranded is None), None)
+        series = {q.key: q.read(record, loaded.game(), largest) for q in quantities if q.read is not None}
+    ended = {
+        "target": next((q for q in quantities[:1] if q.of == "agent" and q.targets), None),
+        "checks": list(loaded.family.checks(result)),
+        "quantities": quantities,
+        "series": series,
+    }
+    _write(directory, describe(loaded) | ended)
+
+
+def _write(directory: Path, view: Mapping[str, Any]) -> None:
+    temporary = directory / f"{NAME}.tmp"
+    temporary.write_text(json.dumps(view, default=_encode), encoding="utf-8")
+    temporary.replace(directory / NAME)
+
+
+def _encode(value: Any) -> Any:
+    if isinstance(value, np.ndarray | np.generic):
+        return value.tolist()
+    if hasattr(value, "__dataclass_fields__"):
+        return {f.name: getattr(value, f.name) for f in fields(value) if f.name != "read"}
+    return dict(value) if hasattr(value, "keys") else list(value)
+
+
+class StoredMechanism(Mechanism):
+    """A stand-in that answers from a stored view. It cannot run or judge anything."""
+
+    def __init__(self, view: Mapping[str, Any]) -> None:
+        self._base = plugins.family(view["base"]) if view["base"] in plugins.names() else Mechanism()
+        self._silent = bool(view["silent"])
+        self._target = Quantity(**view["target"]) if view.get("target") else None
+        self._checks = [Check(**check) for check in view["checks"]] if "checks" in view else None
+        self._quantities = [
+            Quantity(
+                **q, read=_StoredSeries(view["series"][q["key"]]) if q["key"] in view["series"] else None
+            )
+            for q in view.get("quantities", ())
+        ]
+        vars(self).update({key: view[key] for key in ("name", "says", "agreed", "stop_text")})
+        if outcome := view["outcome"]:
+            main = {key: outcome[key] and Column(**outcome[key]) for key in ("payment", "allocation")}
+            vars(self)["outcome"] = OutcomeSpec(**main, extra=tuple(Column(**c) for c in outcome["extra"]))
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(object.__getattribute__(self, "_base"), name)
+
+    def checks(self, found: Result) -> Iterable[Check]:
+        return self._base.checks(found) if self._checks is None else self._checks
+
+    def quantities(self, found: Result) -> Iterable[Quantity]:
+        return self._base.quantities(found) if self._checks is None else self._quantities
+
+    def target(self, game: Game) -> Quantity | None:
+        return self._target
+
+    def silent(self, rules: Mapping[str, Any]) -> bool:
+        return self._silent
+
+    def upgraded(self, found: Mapping[str, Any]) -> dict[str, Any]:
+        return self._base.upgraded(found)
+
+    def counted(self, record: Record, found: Mapping[str, Any]) -> Record:
+        return self._base.counted(record, found)
+
+
+@dataclass(frozen=True)
+class _StoredSeries:
+    """The stored return value of ``Quantity.read``."""
+
+    series: list[Any] | None
+
+    def __call__(self, *_: object) -> tuple[Any, Any, tuple[str, ...]] | None:
+        if self.series is None:
+            return None
+        rounds, values, names = self.series
+        shape = len(rounds), len(names)
+        return np.array(rounds, dtype=int), np.array(values, dtype=float).reshape(shape), tuple(names)
+
+
+class _StoredEnvironment(Environment):
+    def __init__(self, legend: Mapping[str, Any]) -> None:
+        links = [Link(**{**link, "ends": link["ends"] and tuple(link["ends"])}) for link in legend["links"]]
+        self._legend = Legend(**{**legend, "links": links, "givers": frozenset(legend["givers"])})
+
+    def legend(self, game: Game) -> Legend:
+        return self._legend
+
+
+@dataclass(frozen=True)
+class StoredScenario(LoadedScenario):
+    """A run's scenario, rebuilt for display without importing the code that it names."""
+
+    _rules: dict[str, Any] = field(repr=False)
+    _mechanism: Mechanism = field(repr=False)
+    _environment: Environment = field(repr=False)
+
+    @property
+    def family(self) -> Mechanism:
+        return self._mechanism
+
+    @property
+    def environment(self) -> Environment:
+        return self._environment
+
+    @property
+    def _stand_in(self) -> Mechanism:
+        return self._mechanism
+
+    def contract(self) -> dict[str, Any]:
+        return self._rules
+
+    def resolved(self) -> dict[str, Any]:
+        return dict(json.loads(self.text))
+
+
+def restore(path: Path, text: str, data: dict[str, Any], view: Mapping[str, Any]) -> StoredScenario:
+    """Rebuild a scenario from ``resolved.json`` and a view. Sections of plugins are not validated."""
+    if view["format"] != FORMAT:
+        raise ValueError(f"format {view['format']!r}, but this version of vicinal reads format {FORMAT}")
+    any_table = create_model("AnyTable", __config__=ConfigDict(extra="allow"))
+    sections: dict[str, Any] = {name: (f.annotation, f) for name, f in Scenario.model_fields.items()}
+    sections |= dict.fromkeys(("environment", "mechanism", "utilities"), (any_table, None))
+    spec = Scenario.model_construct(**dict(create_model("StoredSections", **sections).model_validate(data)))
+    topology: Any = spec.topology
+    graph, directed = build_graph(topology, spec.seed, path.parent)
+    stand_ins = StoredMechanism(view), _StoredEnvironment(view["legend"])
+    return StoredScenario(spec, path, text, graph, directed, view["private"], view["rules"], *stand_ins)

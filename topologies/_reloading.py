@@ -1,0 +1,116 @@
+"""Import the user's modules again after an edit, so that a long-lived process runs the code on disk."""
+
+from __future__ import annotations
+
+import contextlib
+import importlib
+import importlib.util
+import sys
+from importlib.machinery import ModuleSpec, SourceFileLoader
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from vicinal.interface import plugins
+from vicinal.interface._importable import RELOADED
+from vicinal.node.protocol.imports import resolve
+from vicinal.topologies._bundle import Bundle, collect
+
+if TYPE_CHECKING:
+    from types import ModuleType
+
+# ``module:name`` -> the files that it was last imported from.
+_imported: dict[str, Bundle] = {}
+# The contents of each file at its last import, for modules that several names share.
+_contents: dict[Path, bytes] = {}
+# Undeclared data files may be large, so their modification times stand in for their contents.
+_stamps: dict[tuple[str, Path], int] = {}
+
+
+def remember(name: str, bundle: Bundle) -> None:
+    """Note the files that ``module:name`` depends on, including undeclared data files that it mentions."""
+    watched = _imported.setdefault(name, Bundle())
+    watched.modules |= bundle.modules
+    for key, path in bundle.paths.items():
+        watched.paths[str(path)] = path
+        watched.contents[str(path)] = _contents[path] = bundle.contents[key]
+    _stamps.update({(name, path): _stamp(path) for path in bundle.mentioned.values()})
+
+
+def _stamp(path: Path) -> int:
+    return path.stat().st_mtime_ns if path.exists() else 0
+
+
+def import_current(name: str, folder: Path) -> Bundle:
+    """Import ``module:name``, reloading it and its local imports if any has changed. Return its files.
+
+    Raises:
+        ValueError: if it cannot be imported.
+    """
+    importlib.invalidate_caches()
+    bundle, before = collect([name], folder), _imported.get(name, Bundle())
+    modules = before.modules | bundle.modules
+    loaded = {key: sys.modules[key] for key in modules if _is_reloadable(key)}
+    outdated = {key for key, path in modules.items() if _drop_outdated_bytecode(path)}
+    edited = (
+        before.list_edited()
+        or any(key in loaded and modules[key] not in _contents for key in outdated)
+        or any(_contents.get(p, bundle.contents[k]) != bundle.contents[k] for k, p in bundle.paths.items())
+        or any(_stamps.get((name, p), _stamp(p)) != _stamp(p) for p in bundle.mentioned.values())
+    )
+    try:
+        if edited:
+            _imported.pop(name, None)
+            _reload(name, loaded)
+        resolve(name)
+    finally:
+        remember(name, bundle)  # after a failure too: some of its imports may have succeeded
+    return bundle
+
+
+def _is_reloadable(name: str) -> bool:
+    loader = getattr(sys.modules.get(name), "__loader__", None)
+    return isinstance(loader, SourceFileLoader) and Path(loader.path).is_file()
+
+
+def _drop_outdated_bytecode(source: Path) -> bool:
+    """Delete bytecode that is older than its source, and return whether there was any.
+
+    Python compares only the size and whole seconds, so it misses a quick edit of one digit.
+    """
+    cached = Path(importlib.util.cache_from_source(str(source)))
+    outdated = 0 < _stamp(cached) < _stamp(source)
+    if outdated:
+        with contextlib.suppress(OSError):  # in a read-only folder, Python's own comparison applies
+            cached.unlink()
+    return outdated
+
+
+def _reload(name: str, modules: dict[str, ModuleType]) -> None:
+    """Execute the modules again in their natural import order, keeping the objects that the user holds."""
+
+    class ReusingLoader(SourceFileLoader):
+        def create_module(self, spec: ModuleSpec) -> ModuleType:
+            module = modules.pop(spec.name)
+            vars(module).clear()
+            vars(module).update({"__doc__": None, RELOADED: True})
+            return module
+
+    class Finder:
+        def find_spec(self, key: str, path: object, target: object = None) -> ModuleSpec | None:
+            if key not in modules:
+                return None
+            file = str(modules[key].__file__)
+            return importlib.util.spec_from_file_location(key, file, loader=ReusingLoader(key, file))
+
+    for key, module in modules.items():
+        del sys.modules[key]
+        parent, _, child = key.rpartition(".")
+        if getattr(sys.modules.get(parent), child, None) is module:
+            delattr(sys.modules[parent], child)  # or `from parent import child` would skip the import
+    plugins.family.cache_clear()
+    plugins.environment.cache_clear()
+    sys.meta_path.insert(0, finder := Finder())
+    try:
+        resolve(name)
+    finally:
+        sys.meta_path.remove(finder)
