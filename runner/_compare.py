@@ -78,6 +78,7 @@ def compare(
     base = None
     if translate:
         problems = {label: _translate(source, entry, given) for label, entry in entries.items()}
+        problems |= _refuse_dropped_bounds(problems)
     else:
         base, problems = _swap_mechanisms(source, entries, given, named=mechanisms is not None)
     accepted = {label: found for label, found in problems.items() if not isinstance(found, str)}
@@ -89,7 +90,8 @@ def compare(
         reasons = [f"  {label}: {problems[label]}" for label in relevant]
         raise UserError("\n".join(["no mechanism accepts this problem:", *reasons]))
     for note in dict.fromkeys(note for found in informed for note in found.notes):
-        logging.getLogger("vicinal").warning("%s", note)
+        labels = ", ".join(label for label, found in accepted.items() if note in found.notes)
+        logging.getLogger("vicinal").warning("%s: %s", labels, note.removeprefix(f"{from_python.PLACE}: "))
     for label in accepted:
         if out is not None and (Path(out) / _folder_name(label)).exists():
             raise UserError(f"{out}: contains a run of {label} already; choose another folder")
@@ -183,6 +185,19 @@ def _translate(source: Any, entry: Any, given: Mapping[str, Any]) -> LoadedScena
     return _load(source, mechanism=entry, **arguments)
 
 
+def _refuse_dropped_bounds(problems: _Problems) -> _Problems:
+    """Return a reason for each mechanism that would ignore bounds from the table that another one obeys."""
+    refused: _Problems = {}
+    sections = {
+        label: found.spec.environment for label, found in problems.items() if not isinstance(found, str)
+    }
+    for key in ("floors", "ceilings"):
+        unbounded = [label for label, section in sections.items() if not getattr(section, key, None)]
+        if len(unbounded) < len(sections):
+            refused.update(dict.fromkeys(unbounded, f"does not read the agents' {key} from the table"))
+    return refused
+
+
 def _swap_mechanisms(
     source: Any, entries: Mapping[str, Any], given: Mapping[str, Any], *, named: bool
 ) -> tuple[LoadedScenario, _Problems]:
@@ -204,7 +219,7 @@ def _swap_mechanisms(
         else:
             found = problems[label] = _load(base, mechanism=entry)
             if not isinstance(found, str):
-                found.graph.graph["notes"] = base.notes
+                found.graph.graph |= base.graph.graph | found.graph.graph | {"notes": base.notes}
     return base, problems
 
 

@@ -24,7 +24,7 @@ def match_types(section: dict[str, Any], table: NamedValues) -> Mapping[str, Any
 
     A table with a single column contains the types themselves.
     """
-    if len(table.columns) == 1 and "valuation" in section:
+    if len(table.columns) == 1 and ("valuation" in section or table.columns != ["w"]):
         return Environment().match_names(section, table)
     forms = ["linear", "corn", *([] if "capacity" in section else ["grid"])]
     if "valuation" in section:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal.runner.errors import UserError
 from vicinal.topologies import draw
 from vicinal.topologies._toml import format_entry
+from vicinal.topologies.files.naming import on_one_line
 
 if TYPE_CHECKING:
     import argparse
@@ -24,7 +25,7 @@ def describe(loaded: LoadedScenario, width: int = 100) -> str:
     resolved = loaded.resolved()
     lines = [
         str(resolved["name"]),
-        str(resolved.get("title", "")),
+        on_one_line(str(resolved.get("title", ""))),
         f"{loaded.path}",
         f"hash {loaded.hash[:16]}",
     ]

@@ -60,6 +60,12 @@ def test_a_scenario_defines_the_welfare_of_all_rows():
     assert list(rows.welfare) == pytest.approx([0.5, (0.6**3 * 0.4**2) ** 0.2])
 
 
+def test_a_mechanism_that_would_ignore_floors_does_not_apply():
+    rows = compare([{"theta": -0.5, "sigma": s, "floor": 1} for s in (1, 8, 10)], ["summary", "linear"])
+    assert rows.welfare["summary"] == pytest.approx(40.25)  # the shares are 1, 1.5 and 3.5
+    assert "floor" in rows.reason["linear"]
+
+
 def test_mistakes_raise():
     with pytest.raises(vicinal.UserError, match="mean clarke"):
         compare([], ["vcg"])

@@ -107,7 +107,8 @@ def _freeze(source: Any, problem: Mapping[str, Any], settings: Sequence[str]) ->
     loaded = from_python.load(source, overrides=settings, **problem)
     for note in loaded.notes:
         _warn(note)
-    return InlineScenario(loaded.path, json.dumps(from_python._sections(loaded.spec)))
+    folders = tuple(loaded.graph.graph.get("code_folders", ()))
+    return InlineScenario(loaded.path, json.dumps(from_python._sections(loaded.spec)), folders)
 
 
 def _format(value: Any) -> str:

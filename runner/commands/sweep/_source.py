@@ -27,6 +27,7 @@ class InlineScenario:
 
     path: Path
     text: str
+    code_folders: tuple[Path, ...] = ()
 
 
 Source = str | InlineScenario
@@ -36,7 +37,9 @@ def load_source(source: Source, overrides: Sequence[str] = (), seed: int | None 
     """Load a sweep's scenario, as ``load_scenario`` does."""
     if isinstance(source, InlineScenario):
         data = json.loads(source.text)
-        return resolve(source.path, source.text, data, apply(data, overrides), seed)
+        loaded = resolve(source.path, source.text, data, apply(data, overrides), seed)
+        loaded.graph.graph["code_folders"] = list(source.code_folders)
+        return loaded
     return load_scenario(locate_scenario(source), overrides, seed)
 
 
