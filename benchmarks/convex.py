@@ -218,11 +218,8 @@ def rivals(arguments):
         f"ADMM, penalty {penalty:g}: {count * 2 * run.depth} rounds, {seconds:.2f} s, error {error:.0e}",
         flush=True,
     )
-    for step in (1e-3, 1e-4):
-        (count, error), seconds = timed(
-            converge, dual_subgradient(programs, upper, run.game.graph, step), 1000
-        )
-        print(f"disropt, first step {step:g}: {count} rounds, {seconds:.1f} s, error {error:.0e}", flush=True)
+    (count, error), seconds = timed(converge, dual_subgradient(programs, upper, run.game.graph, 1e-3), 1000)
+    print(f"disropt: {count} rounds, {seconds:.1f} s, error {error:.0e}")
 
 
 if __name__ == "__main__":

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.mechanisms.convex._program import Array, Program, largest
+from vicinal.mechanisms.convex._program import Array, Program, largest, measure_violation
 from vicinal.mechanisms.convex._search import OVERSIZED, Solution, Task, Units, agree_on_units, solve_linear
 from vicinal.mechanisms.convex._solver import prepare, respond
 from vicinal.node.consensus._waves import Reply, Wave
@@ -44,7 +44,7 @@ def admm(task: Task) -> Generator[Wave | Solution, Any, None]:
             np.abs(limits.worth(state.price) - state.price * state.load + task.soft * np.abs(excess)).sum()
         )
         allowed = task.tolerance * state.turnover
-        if feasible and slack <= allowed and step >= next_proof:
+        if feasible and slack <= allowed and step >= next_proof and method.violation <= task.tolerance:
             own, total = yield from _sum_regrets(program, state.z, task.coefficients @ state.price)
             next_proof = step + _PROOF_WAIT
             if total is not None and abs(total) + slack <= allowed:
@@ -138,7 +138,9 @@ class _Splitting:
             residuals @ residuals.T,
             np.array([(states * states).sum()]),
         ]
-        (load, totals, self.mix), _ = yield Wave(sums, (), _weigh_history, [part.shape for part in sums[:3]])
+        (load, totals, self.mix), (self.violation,) = yield Wave(
+            sums, [measure_violation(program, minimum.z)], _weigh_history, [part.shape for part in sums[:3]]
+        )
         self.residual_norm, self.use_norm, turnover, used = totals.tolist()
         self.task.observe(use, self.residual_norm**0.5 / largest(self.units.size))
         turnover, used = max(turnover, self.units.least_turnover), max(used, self.units.resolution)

@@ -109,21 +109,6 @@ class Planner:
         return dict(zip(self.tasks, parts, strict=True)) if minimum.solved else None
 
 
-def measure_violation(program: Program, z: Array) -> float:
-    """Return the largest violation of a normalised program's constraints."""
-    slack, start = program.h - program.G @ z, program.linear_rows
-    worst = largest(np.abs(program.A @ z - program.b), -slack[:start])
-    for kind, size in program.cones:
-        point, start = slack[start : start + size], start + size
-        if kind == "second-order":
-            worst = max(worst, float(np.linalg.norm(point[1:]) - point[0]))
-        else:  # y exp(x / y) <= w, which either a smaller x or a larger w can restore
-            x, y, w = point[0], max(point[1], 1e-100), max(point[2], 1e-100)
-            missing = min(x - y * math.log(w / y), y * math.exp(min(x / y, 300.0)) - w)
-            worst = max(worst, largest(-point[1:], missing))
-    return worst
-
-
 def price_use(program: Program, use: Array) -> float:
     """Return the least cost at which a program attains this use, or infinity if it cannot."""
     program, _ = program.normalise()

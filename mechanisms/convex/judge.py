@@ -10,8 +10,8 @@ import numpy as np
 from vicinal.interface._comparison import relative
 from vicinal.interface.checks import DEVIATION, EFFICIENCY, FEASIBILITY, TAXES, measured, shown, unchecked
 from vicinal.mechanisms._result_fields import ExpectedField, compare_fields
-from vicinal.mechanisms.convex._planner import Planner, measure_violation
-from vicinal.mechanisms.convex._program import Array, largest
+from vicinal.mechanisms.convex._planner import Planner
+from vicinal.mechanisms.convex._program import Array, largest, measure_violation
 from vicinal.mechanisms.convex._search import FEASIBLE
 
 if TYPE_CHECKING:
@@ -122,7 +122,14 @@ def list_checks(found: Result) -> Iterator[Check]:
     yield shown("status", None, f"after {found.steps} steps of {found.price_rule}", value=found.status)
     if found.status == "infeasible":
         flaw = found.numbers["infeasible"] or "the agents' proof of infeasibility does not hold"
-        yield measured(FEASIBILITY, found.overload, 0.0, "the overload", flaw, value=f"{found.overload:.6g}")
+        yield measured(
+            FEASIBILITY,
+            found.overload,
+            0.0,
+            "raise these limits or reduce the needs",
+            flaw,
+            value=f"{found.overload:.6g}",
+        )
         yield measured(
             "least-overload", found.overload_error, found.tolerance, "relative distance from its lower bound"
         )

@@ -105,7 +105,9 @@ def test_corner_cases(rule, overrides, cost):
     assert result.cost == pytest.approx(cost, abs=1e-4)
 
 
-@pytest.mark.parametrize("overrides", [{"stopping.max_rounds": 2}, {"stopping.tolerance": 1e-30}])
+@pytest.mark.parametrize(
+    "overrides", [{"stopping.max_rounds": 2}, {"stopping.tolerance": 1e-30}, {UPPER: 1e300}]
+)
 def test_a_stall_is_never_optimal(overrides):
     result = run(STREET, overrides)
     assert (result.status, result.passed) == ("stalled", False)

@@ -9,9 +9,9 @@ export function showPeriodCharts(box, charts) {
   if (charts.length === 0) return;
   const holder = document.createElement("div");
   holder.className = "periods";
-  Object.assign(holder.style, { display: "flex", flexWrap: "wrap", gridColumn: "1 / -1", marginTop: "12px" });
+  Object.assign(holder.style, { display: "flex", flexWrap: "wrap", marginTop: "12px" });
   holder.append(...charts.map(draw));
-  box.append(holder);
+  box.querySelector(".laws").after(holder);
 }
 
 function shape(name, attributes, text = "") {
@@ -33,7 +33,7 @@ function draw({ title, unit, stacked, lines }) {
   const x = (t) => LEFT + (RIGHT - LEFT) * t / periods;
   const y = (value) => BOTTOM - (BOTTOM - TOP) * (value - low) / (high - low || 1);
   const svg = shape("svg", { viewBox: "0 0 530 205", role: "img", "aria-label": title, "font-size": 11, fill: "currentColor" });
-  svg.style.width = "min(100%, 560px)";
+  Object.assign(svg.style, { width: "560px", maxWidth: "100%" });
   const label = (left, top, text, anchor = "start") => svg.append(shape("text", { x: left, y: top, "text-anchor": anchor }, text));
   let row = TOP;
   const add = (name, path, sample, style) => {
@@ -51,7 +51,7 @@ function draw({ title, unit, stacked, lines }) {
     add(name, path, "h16", { fill: "none", stroke, "stroke-width": 1.5, "stroke-dasharray": DASHES[k % DASHES.length] });
   });
   label(LEFT, 13, `${title} (${unit})`);
-  for (const value of [low, (low + high) / 2, high]) {
+  for (const value of [low, Math.min(-low, high) > 0.1 * (high - low) ? 0 : (low + high) / 2, high]) {
     label(LEFT - 6, y(value) + 4, Math.abs(value) < 1e-4 * (high - low) ? 0 : Number(value.toPrecision(3)), "end");
   }
   for (let t = 0; t < periods; t += Math.ceil(periods / 8)) label(x(t + 0.5), BOTTOM + 14, t, "middle");

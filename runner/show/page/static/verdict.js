@@ -27,7 +27,7 @@ export function showVerdict(box, sketch) {
   }[state];
   box.className = `card verdict ${state}`;
   box.querySelector(".sign").textContent = sign;
-  box.querySelector("h2").textContent = said ? `${title}: ${said}` : title;
+  box.querySelector("h2").textContent = said?.startsWith("infeasible: ") ? `The problem is ${said}` : said ? `${title}: ${said}` : title;
   const { summary = [], groups = [] } = sketch.verdict ?? {};
   box.querySelector(".summary").replaceChildren(...summary.map((line) => element("li", line)));
   showPeriodCharts(box, sketch.verdict?.charts ?? []);
