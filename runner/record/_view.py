@@ -112,8 +112,12 @@ class StoredMechanism(Mechanism):
         ]
         vars(self).update({key: view[key] for key in ("name", "says", "agreed", "stop_text")})
         if outcome := view["outcome"]:
-            main = {key: outcome[key] and Column(**outcome[key]) for key in ("payment", "allocation")}
-            vars(self)["outcome"] = OutcomeSpec(**main, extra=tuple(Column(**c) for c in outcome["extra"]))
+            main: dict[str, Any] = {"extra": tuple(Column(**column) for column in outcome["extra"])}
+            main |= {key: outcome[key] and Column(**outcome[key]) for key in ("payment", "allocation")}
+            vars(self)["outcome"] = OutcomeSpec(**main)
+            # A layout names a function, so it must come from the installed mechanism.
+            if self._base._declared_outcome is not None and self._checks is None:
+                vars(self)["outcome"] = self._base._declared_outcome
 
     def __getattr__(self, name: str) -> Any:
         return getattr(object.__getattribute__(self, "_base"), name)
@@ -152,7 +156,8 @@ class _StoredSeries:
 
 
 class _StoredEnvironment(Environment):
-    def __init__(self, legend: Mapping[str, Any]) -> None:
+    def __init__(self, kind: str, legend: Mapping[str, Any]) -> None:
+        vars(self)["kind"] = kind
         links = [Link(**{**link, "ends": link["ends"] and tuple(link["ends"])}) for link in legend["links"]]
         self._legend = Legend(**{**legend, "links": links, "givers": frozenset(legend["givers"])})
 
@@ -188,14 +193,16 @@ class StoredScenario(LoadedScenario):
 
 
 def restore(path: Path, text: str, data: dict[str, Any], view: Mapping[str, Any]) -> StoredScenario:
-    """Rebuild a scenario from ``resolved.json`` and a view. Sections of plugins are not validated."""
+    """Rebuild a scenario from ``resolved.json`` and a view. Custom sections are not validated."""
     if view["format"] != FORMAT:
         raise ValueError(f"format {view['format']!r}, but this version of vicinal reads format {FORMAT}")
     any_table = create_model("AnyTable", __config__=ConfigDict(extra="allow"))
     sections: dict[str, Any] = {name: (f.annotation, f) for name, f in Scenario.model_fields.items()}
     sections |= dict.fromkeys(("environment", "mechanism", "utilities"), (any_table, None))
+    if (kind := data["environment"]["kind"]) in plugins.kinds():
+        sections["environment"] = (plugins.environment(kind).section, ...)
     spec = Scenario.model_construct(**dict(create_model("StoredSections", **sections).model_validate(data)))
     topology: Any = spec.topology
     graph, directed = build_graph(topology, spec.seed, path.parent)
-    stand_ins = StoredMechanism(view), _StoredEnvironment(view["legend"])
+    stand_ins = StoredMechanism(view), _StoredEnvironment(spec.environment.kind, view["legend"])
     return StoredScenario(spec, path, text, graph, directed, view["private"], view["rules"], *stand_ins)

@@ -96,6 +96,9 @@ def test_check_names_the_files_and_detects_a_change(archived, capsys):
 def test_views_and_no_code_import_nothing(archived, older, capsys):
     if older:
         (archived / "view.json").unlink()
+        result = json.loads((archived / "result.json").read_text())
+        result.pop("presentation", None)
+        (archived / "result.json").write_text(json.dumps(result))
     assert main(["check", "r", "--no-code", "--json"]) == 0
     verdicts = {line["name"]: line["verdict"] for line in json.loads(capsys.readouterr().out)["lines"]}
     assert (verdicts["outcome"], verdicts["accounts"]) == ("not checked", "pass")

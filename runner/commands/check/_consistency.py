@@ -140,6 +140,9 @@ def check_stored_result(evidence: RecordedRun) -> Check:
     elif not gone:  # with missing agents, the verdict depends on why they have no result
         names.append("kept_promise")
     flaws = [flaw for name in names for flaw in _differences(name, stored.get(name), expected[name])]
+    if isinstance(shown := stored.get("presentation"), dict):
+        utility = expected.get("presentation", {}).get("utility")
+        flaws += _differences("presentation.utility", shown.get("utility"), utility)
     return measured(STORED_RESULT, float(len(flaws)), 0.0, reason, "; ".join(flaws[:3]) or None)
 
 
