@@ -51,9 +51,13 @@ def assign(weights: Integers) -> Assignment:
     # moves[a, b] is the weight lost when the owner of column a takes column b instead.
     owned = weights[row]
     moves = owned[np.arange(n), np.arange(n)][:, None] - owned
-    paths = moves.copy()
-    for k in range(n):
+    # Moves between equal columns, such as the places of one item, cost nothing. Merge them into one node.
+    differs = np.r_[True, (weights[:, 1:] != weights[:, :-1]).any(axis=0)]
+    starts, node = np.flatnonzero(differs), np.cumsum(differs) - 1
+    paths = np.minimum.reduceat(moves[:, starts], starts)
+    for k in range(len(starts)):
         np.minimum(paths, paths[:, k, None] + paths[k], out=paths)
+    paths = paths[node][:, node]
     if (paths.diagonal() < 0).any():
         raise ArithmeticError("the solver's assignment can be improved; expected an optimal one")
     loss = weights[np.arange(n), column][:, None] + paths[:, column].T
@@ -68,45 +72,38 @@ def _first(column: Integers, free: NDArray[np.bool_]) -> Integers:
     """Return the lexicographically first assignment that uses only ``free`` entries.
 
     All such assignments are optimal. Each row in turn takes the lowest column possible without moving earlier
-    rows. The displaced rows move along a shortest chain that ends at the vacated column.
+    rows. The displaced rows move along a chain that ends at the vacated column.
     """
-    column, n = column.copy(), len(column)
-    row = np.empty(n, np.int64)
-    row[column] = np.arange(n)
-    for i in range(n):
-        for j in np.flatnonzero(free[i, : column[i]]):
-            chain = _chain(i, int(j), column, row, free)
-            if chain is not None:
-                for mover, place in chain:
-                    column[mover], row[place] = place, mover
-                break
-    return column
+    # Sets of columns are integers with one bit per column.
+    options = [int.from_bytes(bits.tobytes(), "little") for bits in np.packbits(free, 1, bitorder="little")]
+    place, owner = column.tolist(), np.argsort(column).tolist()
+    movable = (1 << len(place)) - 1
+    for i in range(len(place)):
+        chain = _chain(place[i], owner, options, movable)
+        for mover, target in zip([owner[j] for j in chain], chain[-1:] + chain[:-1], strict=True):
+            place[mover], owner[target] = target, mover
+        movable ^= 1 << place[i]
+    return np.array(place, np.int64)
 
 
-def _chain(
-    i: int, j: int, column: Integers, row: Integers, free: NDArray[np.bool_]
-) -> list[tuple[int, int]] | None:
-    """Return the (row, new column) moves that give column j to row i; None if an earlier row must move."""
-    left, start = int(column[i]), int(row[j])
-    if start < i:
-        return None
-    came, frontier = {start: (i, j)}, [start]
-    while frontier:
-        later: list[int] = []
-        for k in frontier:
-            if free[k, left]:
-                chain, mover = [(k, left)], k
-                while mover != i:
-                    mover, place = came[mover]
-                    chain.append((mover, place))
-                return chain
-            for other in np.flatnonzero(free[k]).tolist():
-                owner = int(row[other])
-                if owner > i and owner not in came:
-                    came[owner] = (k, other)
-                    later.append(owner)
-        frontier = later
-    return None
+def _chain(vacated: int, owner: list[int], options: list[int], unseen: int) -> list[int]:
+    """Return a cycle of columns that gives the owner of ``vacated`` its lowest column; empty if it has it.
+
+    The owner of each column moves to the preceding one. Only the columns in ``unseen`` are used.
+    """
+    while lower := options[owner[vacated]] & unseen & ((1 << vacated) - 1):
+        unseen ^= lower & -lower
+        path = [vacated, (lower & -lower).bit_length() - 1]
+        while len(path) > 1:
+            reachable = options[owner[path[-1]]] & unseen
+            if reachable >> vacated & 1:
+                return path[::-1]
+            if reachable:
+                path.append(reachable.bit_length() - 1)
+                unseen ^= 1 << path[-1]
+            else:
+                path.pop()
+    return []
 
 
 def row_menus(loss: Integers, others: Integers) -> Integers:

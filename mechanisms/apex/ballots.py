@@ -183,11 +183,32 @@ def _deal(
     }
 
 
+def _modernise(path: Path, lines: list[str]) -> list[str]:
+    """Convert PrefLib's earlier format, which has no ``#`` headers, line by line. Keep other files as is."""
+    if not lines or not re.fullmatch(r"\s*\d{1,9}\s*", lines[0]):
+        return lines
+    count = int(lines[0])
+    shift = int(len(lines) > 1 and lines[1].startswith("0,"))  # some files number the alternatives from 0
+    converted = [f"# NUMBER ALTERNATIVES: {count}"]
+    for k, line in enumerate(lines[1:], 1):
+        first, _, rest = line.partition(",")
+        if k <= count:
+            if first.strip() != str(k - shift):
+                raise _wrong(path, k + 1, line, f"{k - shift}, a comma and the name of that alternative")
+            converted.append(f"# ALTERNATIVE NAME {k}: {rest}")
+        elif k == count + 1:
+            converted.append(f"# NUMBER VOTERS: {first}")
+        else:
+            ranking = re.sub(r"\d{1,9}", lambda number: str(int(number[0]) + shift), rest)
+            converted.append(f"{first}: {ranking}" if rest else line)
+    return converted
+
+
 def _orders(path: Path, text: str) -> Ballots:
     names: dict[int, str] = {}
     said: dict[str, int] = {}
     orders: list[tuple[int, Order]] = []
-    for number, line in enumerate(text.splitlines(), 1):
+    for number, line in enumerate(_modernise(path, text.splitlines()), 1):
         if not line.strip():
             continue
         if line.startswith("#"):
