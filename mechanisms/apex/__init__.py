@@ -13,4 +13,5 @@ ENVIRONMENTS = {
     "items": "environment:Items",
     "partners": "environment:Partners",
 }
+DECISIONS = {"vote": "_decide:vote", "assign": "_decide:assign", "match": "_decide:match"}
 REPRODUCTIONS = {"apex": "reproduction.reproduction:Apex"}

@@ -15,6 +15,8 @@ Integers = NDArray[np.int64]
 
 # The solver uses float64, so a sum of one weight per row must stay below this limit to be exact.
 EXACT = 1 << 53
+# The price of a pair that no permitted assignment contains. It exceeds the budget of the longest run.
+_UNAFFORDABLE = 1 << 62
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,8 +33,11 @@ class Assignment:
     loss: Integers
 
 
-def assign(weights: Integers) -> Assignment:
+def assign(weights: Integers, allowed: NDArray[np.bool_] | None = None) -> Assignment:
     """Find the assignment of rows to columns with the largest total weight.
+
+    Args:
+        allowed: (n, n) the pairs that may be used, which must contain an assignment; None allows all.
 
     Raises:
         ArithmeticError: if the weights are too large, or the solver's answer is not optimal.
@@ -43,6 +48,9 @@ def assign(weights: Integers) -> Assignment:
     high = int(weights.max())
     if (high - int(weights.min())) * (n + 1) >= EXACT:
         raise ArithmeticError(f"weights up to {high} in {n} rows; their sums do not fit into 53 bits")
+    if allowed is not None:
+        # One forbidden pair loses more than all other rows can gain.
+        weights = np.where(allowed, weights, int(weights.min()) - int(np.ptp(weights, axis=1).sum()) - 1)
     # The solver treats 1e6 as infinite. Scale the weights down by a power of two, which is exact.
     _, found, _ = lap.lapjv(np.ldexp((high - weights).astype(np.float64), -high.bit_length()))
     column = np.asarray(found, np.int64)
@@ -104,6 +112,13 @@ def _chain(vacated: int, owner: list[int], options: list[int], unseen: int) -> l
             else:
                 path.pop()
     return []
+
+
+def _permitted_menus(loss: Integers, others: Integers, allowed: NDArray[np.bool_], axis: int) -> Integers:
+    """Return ``row_menus`` (axis 1) or ``column_menus`` (axis 0) if only the ``allowed`` pairs can occur."""
+    without = others - loss
+    best = without.max(axis=axis, keepdims=True, where=allowed, initial=-_UNAFFORDABLE)
+    return np.where(allowed, best - without, _UNAFFORDABLE)
 
 
 def row_menus(loss: Integers, others: Integers) -> Integers:

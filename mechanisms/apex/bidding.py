@@ -134,6 +134,19 @@ class Pace(Bidder):
         return seen.bid * math.exp(min(1.0, max(-1.0, seen.step * (aim - seen.charge / seen.budget))))
 
 
+class _Hold(Pace):
+    """A variant of ``Pace`` that does not raise a bid which already wins the agent's favourite.
+
+    Under ``Pace`` such a bid grows for as long as the favourite is cheap. Once the price exceeds the budget,
+    the bid needs thousands of rounds to fall again, and the agent overspends meanwhile.
+    """
+
+    def next(self, seen: BidContext) -> float:
+        """Return the bid of ``Pace``, but at most the previous bid if the utility was 1."""
+        bid = super().next(seen)
+        return min(bid, seen.bid) if seen.utility > 1.0 - 0.5 / UNIT else bid
+
+
 def _factor(seen: BidContext, aim: float) -> float:
     return math.exp(min(1.0, max(-1.0, seen.step * (1.0 - seen.charge / aim))))
 
@@ -145,6 +158,7 @@ RULES: Mapping[str, type[Bidder]] = {
     "dual": Dual,
     "root": Root,
     "pace": Pace,
+    "hold": _Hold,
 }
 
 

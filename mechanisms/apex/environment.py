@@ -11,7 +11,7 @@ from vicinal.interface.environment import Environment
 from vicinal.interface.errors import Invalid, Problem, invalid, listed, shown
 from vicinal.interface.mechanism import later
 from vicinal.interface.nearest import did_you_mean
-from vicinal.mechanisms.apex import ballots, sections
+from vicinal.mechanisms.apex import _forbidden, ballots, sections
 from vicinal.mechanisms.apex.units import UNIT, normalised
 from vicinal.topologies.values import Uniform
 
@@ -194,12 +194,14 @@ class Items(Environment):
             rows = rows_of(scores, agents, len(items), spec.seed, environment.common)
         capacities = _capacities(environment.capacities, items, len(agents))
         public = {"names": list(items), **({"capacities": capacities} if max(capacities) > 1 else {})}
-        return {i: {"family": "scores", "scores": row, **public} for i, row in rows.items()}
+        banned = _forbidden.restrict_items(spec, graph, rows, items, capacities)
+        return {i: {"family": "scores", "scores": row, **public, **banned} for i, row in rows.items()}
 
     def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
         """Return the environment section with every agent's scores listed explicitly."""
         first = next(iter(own.values()))
         named = {"capacities": first["capacities"]} if "capacities" in first else {}
+        named |= _forbidden.resolve(first)
         if spec.environment.items is not None or (spec.environment.file is not None and spec.defaults > 1):
             named["items"] = first["names"]
         return {
@@ -255,9 +257,11 @@ class Partners(Environment):
         for k, side in enumerate(sides):
             theirs = scores if not given else {i: scores[i] for i in given if i in side}
             rows |= rows_of(theirs, side, len(sides[1 - k]), spec.seed + k, environment.common)
+        banned = _forbidden.restrict_partners(spec, graph, rows, sides)
         alone = {i: {"alone": score} for i, score in environment.alone.items()}
         return {
-            i: {"family": "scores", "scores": rows[i], "sides": sides, **alone.get(i, {})} for i in agents
+            i: {"family": "scores", "scores": rows[i], "sides": sides, **alone.get(i, {}), **banned}
+            for i in agents
         }
 
     def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
@@ -268,6 +272,7 @@ class Partners(Environment):
                 "side": next(iter(own.values()))["sides"][0],
                 "scores": {i: o["scores"] for i, o in own.items()},
                 "alone": {i: o["alone"] for i, o in own.items() if "alone" in o},
+                **_forbidden.resolve(next(iter(own.values()))),
             }
         }
 
@@ -307,7 +312,7 @@ def _assigned(game: Game) -> Amounts:
     market = _market_for(
         game.rules, game.private[agents[0]], tuple(wish_of(i, game.private[i]) for i in agents)
     )
-    column, ones = assign(market.own + market.theirs).column, np.eye(market.size)
+    column, ones = assign(market.own + market.theirs, market.allowed).column, np.eye(market.size)
     row = np.argsort(column)
     seats = {i: market.seats[i] for i in agents}
     return {

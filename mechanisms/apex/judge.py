@@ -18,7 +18,7 @@ from vicinal.interface.checks import (
     unchecked,
 )
 from vicinal.interface.errors import listed
-from vicinal.mechanisms.apex import places, voting
+from vicinal.mechanisms.apex import _forbidden, places, voting
 from vicinal.mechanisms.apex._reports import differences, invalid_bids
 from vicinal.mechanisms.apex._scaling import is_revised
 from vicinal.mechanisms.apex.waves import ALTERED, FALSE
@@ -111,6 +111,7 @@ def judge(run: FinishedRun, again: Play) -> dict[str, Any]:
             an agent did not report its bids.
         mistake: the agent and field with that difference, if it exceeds rounding.
         drawn_names: agent -> the name of its alternative, item or partner; None for no partner.
+        forbidden_chance: the largest chance of a forbidden pair; absent if no pair is forbidden.
         max_gain: the limit of ``bound``, which follows from the rules alone; None if there is none.
         inequality, unequal: the largest difference between the lotteries of two identical agents, and their
             ids; None if equal treatment is not checked.
@@ -144,6 +145,7 @@ def judge(run: FinishedRun, again: Play) -> dict[str, Any]:
         "drawn_names": _drawn_names(run),
         "max_gain": _gain_limit(rules, terms),
         "tried": 0,
+        **_forbidden.measure(run),
     }
     if any(part.unheard for part in run.finished_components):
         return found
@@ -281,6 +283,10 @@ def laws(found: Result) -> Iterator[Check]:
     yield measured(
         FEASIBILITY, found.off_simplex, ROUNDING, "largest error in a lottery's sign or sum", group=group
     )
+    if "forbidden_chance" in found.numbers:
+        yield measured(
+            "forbidden", found.forbidden_chance, 0.0, "largest chance of a forbidden pair", group=group
+        )
     if found.numbers.get("inequality") is not None:
         text = "largest difference between the chances of identical agents"
         unequal = f"agents {listed(found.unequal)} differ" if found.inequality > _EQUAL_CHANCES else None

@@ -14,11 +14,13 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.mechanisms.apex.assignment import assign, column_menus, row_menus
+from vicinal.mechanisms.apex.assignment import _permitted_menus, assign, column_menus, row_menus
 from vicinal.mechanisms.apex.units import UNIT
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
+
+    from numpy.typing import NDArray
 
     from vicinal.mechanisms.apex.assignment import Integers
     from vicinal.mechanisms.apex.units import Row
@@ -60,6 +62,7 @@ class AssignmentMarket:
         sides: the ids on both sides, in the order that the utilities use; None if columns are items.
         capacities: the number of places in each item; None means one each. Every place is a column.
         symmetric: whether identical agents share their places, and agents on both sides may stay unmatched.
+        forbidden: the (row agent, index of an item or partner) pairs that must not occur.
     """
 
     def __init__(
@@ -68,6 +71,7 @@ class AssignmentMarket:
         sides: tuple[tuple[str, ...], ...] | None,
         capacities: tuple[int, ...] | None = None,
         symmetric: bool = False,
+        forbidden: tuple[tuple[str, int], ...] = (),
     ) -> None:
         self.agents = tuple(agent for agent, _, _ in wishes)
         rows = [wish for wish in wishes if wish[1] == 0]
@@ -75,8 +79,8 @@ class AssignmentMarket:
         if sides is None:
             items = np.repeat(np.arange(len(rows[0][2])), [min(c, len(rows)) for c in capacities or (1,)])
             n = len(items)
-        elif symmetric and any(row[-1] > min(row) for _, _, row in wishes):
-            n = len(wishes)  # an agent prefers staying unmatched to some partner, so add one dummy per agent
+        elif forbidden or (symmetric and any(row[-1] > min(row) for _, _, row in wishes)):
+            n = len(wishes)  # agents on both sides may stay unmatched, so add one dummy per agent
         else:
             n = max(len(rows), len(columns))
         self.size = n
@@ -103,7 +107,17 @@ class AssignmentMarket:
             self._width = max(map(len, sides)) if symmetric else n
         # Version 0.1 identifies partners by their matrix index.
         self._outcomes = self._entries if symmetric or sides is None else [np.arange(n)] * 2
+        self.allowed = self._find_allowed(forbidden) if forbidden else None
         self._twins = self.identical() if symmetric else []
+
+    def _find_allowed(self, forbidden: Sequence[tuple[str, int]]) -> NDArray[np.bool_]:
+        """Return which pairs (n, n) occur in some assignment that has no forbidden pair."""
+        permitted = np.ones((self.size, self.size), np.int64)
+        for agent, index in forbidden:
+            if agent in self.seats:
+                permitted[self.seats[agent][1], self._entries[0] == index] = 0
+        allowed: NDArray[np.bool_] = (permitted == 1) & (assign(permitted).loss == 1)
+        return allowed
 
     def identical(self) -> list[list[int]]:
         """Return the groups of two or more identical agents, as indices into ``agents``.
@@ -111,8 +125,9 @@ class AssignmentMarket:
         Agents are identical if they have the same utilities and the other side is indifferent between them.
         """
         groups: dict[tuple[int, bytes, bytes], list[int]] = {}
+        own = self.own if self.allowed is None else np.where(self.allowed, self.own, -1)
         for number, (side, k) in enumerate(self._bidding):
-            key = side, self.own.take(k, side).tobytes(), self.theirs.take(k, side).tobytes()
+            key = side, own.take(k, side).tobytes(), self.theirs.take(k, side).tobytes()
             groups.setdefault(key, []).append(number)
         return [group for group in groups.values() if len(group) > 1]
 
@@ -210,18 +225,24 @@ def market_of(
     sides: tuple[tuple[str, ...], ...] | None,
     capacities: tuple[int, ...] | None = None,
     symmetric: bool = False,
+    forbidden: tuple[tuple[str, int], ...] = (),
 ) -> AssignmentMarket:
     """Return a cached market, shared by all agents in the process that have the same preference data."""
-    return AssignmentMarket(wishes, sides, capacities, symmetric)
+    return AssignmentMarket(wishes, sides, capacities, symmetric, forbidden)
 
 
 @functools.lru_cache(maxsize=128)
 def settle(market: AssignmentMarket, bids: tuple[int, ...]) -> AssignmentRound:
     """Solve one round's assignment. The cache lets all agents in a process share the solve."""
     own, theirs = market.weights(bids)
-    found = assign(own + theirs)
+    found = assign(own + theirs, market.allowed)
     row = np.empty(market.size, np.int64)
     row[found.column] = np.arange(market.size)
-    return AssignmentRound(
-        found.column, row, row_menus(found.loss, theirs), column_menus(found.loss, own), market.pools(bids)
-    )
+    if market.allowed is None:
+        prices = row_menus(found.loss, theirs), column_menus(found.loss, own)
+    else:
+        prices = (
+            _permitted_menus(found.loss, theirs, market.allowed, 1),
+            _permitted_menus(found.loss, own, market.allowed, 0),
+        )
+    return AssignmentRound(found.column, row, *prices, market.pools(bids))

@@ -155,20 +155,20 @@ class AssignmentReplay:
     def best(self) -> float:
         """Return the largest possible sum of utilities."""
         weights = self.market.own + self.market.theirs
-        column = assign(weights).column
+        column = assign(weights, self.market.allowed).column
         return float(weights[np.arange(len(column)), column].sum()) / UNIT
 
     def equilibrium(self) -> dict[str, float]:
         """Compare the second half of the run with a competitive equilibrium with equal incomes.
 
-        The result is empty for a matching, which has no common prices.
+        The result is empty for a matching and with forbidden pairs, where prices are personal.
 
         Returns:
             delta, price_scale: the largest utility shortfall of an agent, and the price factor used.
             support: the gap between the lottery and the optimal assignment for the mean bids, in tokens per
                 agent. It is 0 if only optimal assignments occurred.
         """
-        if self.two_sided:
+        if self.two_sided or self.market.allowed is not None:
             return {}
         n, half = self.market.size, self.terms.rounds // 2
         bids = np.zeros(n)

@@ -41,7 +41,7 @@ def terms_of(rules: Mapping[str, Any], *, two_sided: bool) -> BiddingRules:
     unit, rules = token_unit(rules), rescale(rules)
     budget, cap = rules["budget"], rules["cap"]
     start = min(rules.get("start") or (0.5 if two_sided else 2.0) * budget, cap)
-    damped = is_revised(rules) and "eta" not in rules and rules["rule"] in ("pace", "rem", "mult")
+    damped = is_revised(rules) and "eta" not in rules and rules["rule"] in ("pace", "hold", "rem", "mult")
     return BiddingRules(
         rounds_of(rules), budget, cap, start, rules.get("eta"), HALF, POWER, rules["lag"], unit, damped
     )
@@ -54,7 +54,8 @@ def sides_of(own: Mapping[str, Any]) -> tuple[tuple[str, ...], ...] | None:
 
 def public(rules: Mapping[str, Any], own: Mapping[str, Any]) -> str:
     """Serialise the parameters that all agents must share. They seed the running hash."""
-    return json.dumps([rescale(rules), own.get("sides", own.get("capacities"))], sort_keys=True)
+    shared = [rescale(rules), own.get("sides", own.get("capacities")), *own.get("forbidden", {}).items()]
+    return json.dumps(shared, sort_keys=True)
 
 
 def _market_for(
@@ -64,7 +65,8 @@ def _market_for(
     read.
     """
     capacities = tuple(own["capacities"]) if "capacities" in own else None
-    return market_of(wishes, sides_of(own), capacities, is_revised(rules))
+    forbidden = tuple((i, k) for i, indices in own.get("forbidden", {}).items() for k in indices)
+    return market_of(wishes, sides_of(own), capacities, is_revised(rules), forbidden)
 
 
 def wish_of(agent: str, own: Mapping[str, Any]) -> Wish:

@@ -143,6 +143,9 @@ class ItemsEnvironment(ScoresSection):
         description="how many agents an item takes: a whole number >= 1 for all items, "
         "a list with one for each, or a table by name; by default 1",
     )
+    forbidden: dict[str, list[str]] | None = Field(
+        default=None, description="a table: agent = a list of the items that it must not get"
+    )
     common: float = Field(
         default=0.0,
         ge=0,
@@ -167,6 +170,9 @@ class PartnersEnvironment(Section):
     alone: dict[AgentId, Number] = Field(
         default_factory=dict,
         description="a table of each agent's score for staying unmatched; by default its lowest score",
+    )
+    forbidden: dict[str, list[str]] | None = Field(
+        default=None, description="a table: agent = a list of the partners that it must not get"
     )
     common: float = Field(
         default=0.0,

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from vicinal.runner import given
-from vicinal.runner.commands import _new, completion, cut, record, run, standard_streams
+from vicinal.runner.commands import _decide, _new, completion, cut, record, run, standard_streams
 from vicinal.runner.commands.check import command as check
 from vicinal.runner.commands.compose import command as compose
 from vicinal.runner.commands.deploy import command as deploy
@@ -88,6 +88,7 @@ def _parser() -> argparse.ArgumentParser:
     commands = parser.add_subparsers(title="commands", required=True, metavar="COMMAND")
 
     _add(commands, "run", "run a scenario and evaluate its outcome", run, run.main, scenario=True)
+    _add(commands, "decide", "vote, assign or match from a file of preferences", _decide, _decide.main)
     recording = "record and evaluate a run whose agents are started separately"
     _add(commands, "record", recording, record, record.main, scenario=True)
     _add(commands, "check", "verify a finished run from its stored data", check, _check)

@@ -90,7 +90,7 @@ def _of(entry: Any) -> _Place:
 
 
 def _bundled(kind: str) -> Iterator[tuple[str, _Place]]:
-    attribute = {"mechanisms": "FAMILIES", "environments": "ENVIRONMENTS"}.get(kind, "REPRODUCTIONS")
+    attribute = "FAMILIES" if kind == "mechanisms" else kind.upper()
     mechanisms = import_module(_BUNDLED)
     for folder in sorted(module.name for module in pkgutil.iter_modules(mechanisms.__path__) if module.ispkg):
         # Search by path, because a search by the full module name would import the package.
@@ -187,6 +187,11 @@ def reproduction(name: str) -> Reproduction:
     """Return the reproduction with this name. Raises the same errors as ``family``."""
     found: Reproduction = _made(_place("reproductions", name), object)
     return found
+
+
+def _decision(name: str) -> Any:
+    """Return the function that turns the arguments of ``vicinal decide NAME`` into a scenario."""
+    return _made(_place("decisions", name), object)
 
 
 def _place(kind: str, name: str) -> _Place:

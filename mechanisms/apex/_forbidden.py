@@ -1,0 +1,117 @@
+"""Validate ``environment.forbidden``: the pairs that an assignment or matching must not contain.
+
+The pairs are public. Each agent's input lists them as agent -> indices of items, or as agent of the first
+side -> indices of its partners.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.interface.errors import invalid, listed, shown
+from vicinal.interface.nearest import did_you_mean
+from vicinal.mechanisms.apex.assignment import assign
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping, Sequence
+
+    import networkx as nx
+
+    from vicinal.interface.game import FinishedRun, PrivateInput
+    from vicinal.topologies.model import Scenario
+
+_KEY = "environment.forbidden"
+
+
+def restrict_items(
+    spec: Scenario,
+    graph: nx.DiGraph,
+    rows: dict[str, list[float]],
+    items: Sequence[str],
+    capacities: Sequence[int],
+) -> dict[str, Any]:
+    """Return the public entry for the forbidden items, and lower their scores in ``rows``.
+
+    Raises:
+        Invalid: for unknown names, or if some agents have too few permitted places.
+    """
+    banned: dict[str, set[int]] = {i: set() for i in rows}
+    for agent, item in _pairs(spec, graph, {name: name for name in items}, "item"):
+        banned[agent].add(items.index(item))
+    if not any(banned.values()):
+        return {}
+    places = np.repeat(np.arange(len(items)), np.minimum(capacities, len(rows)))
+    permitted = np.zeros((len(places), len(places)), np.int64)
+    permitted[: len(rows)] = [~np.isin(places, list(banned[i])) for i in rows]
+    # An agent is short of a place if some largest matching leaves it out, so that removing it loses nothing.
+    losses, labels = assign(permitted).loss.min(axis=1), graph.graph.get("labels", {})
+    if short := [labels.get(i, i) for k, i in enumerate(rows) if losses[k] == 0]:
+        expected = "fewer forbidden pairs, larger capacities, or an item for getting nothing"
+        raise invalid(_KEY, f"leaves too few places for {listed(short)}", expected)
+    _lower_scores(rows, banned)
+    return {"forbidden": {i: sorted(banned[i]) for i in sorted(rows) if banned[i]}}
+
+
+def restrict_partners(
+    spec: Scenario, graph: nx.DiGraph, rows: dict[str, list[float]], sides: Sequence[Sequence[str]]
+) -> dict[str, Any]:
+    """Return the public entry for the forbidden partners, and lower their scores in ``rows``."""
+    banned: dict[str, set[int]] = {i: set() for i in rows}
+    for one, other in _pairs(spec, graph, _agents(graph), "agent"):
+        if (one in sides[0]) == (other in sides[0]):
+            raise invalid(_KEY, f"{one} and {other} are on the same side", "agents on different sides")
+        banned[one].add(sides[other in sides[1]].index(other))
+        banned[other].add(sides[one in sides[1]].index(one))
+    _lower_scores(rows, banned)
+    pairs = {i: sorted(banned[i]) for i in sides[0] if banned[i]}
+    return {"forbidden": pairs} if pairs else {}
+
+
+def resolve(own: PrivateInput) -> dict[str, Any]:
+    """Return the scenario key that reproduces the forbidden pairs in an agent's input."""
+    if "forbidden" not in own:
+        return {}
+    names = own["sides"][1] if "sides" in own else own["names"]
+    return {"forbidden": {i: [names[k] for k in indices] for i, indices in own["forbidden"].items()}}
+
+
+def measure(run: FinishedRun) -> dict[str, float]:
+    """Return the largest reported chance of a forbidden pair, or nothing if all pairs are permitted."""
+    own = next(iter(run.game.private.values()))
+    pairs = [(i, k) for i, indices in own.get("forbidden", {}).items() for k in indices]
+    if "sides" in own:
+        pairs += [(own["sides"][1][k], own["sides"][0].index(i)) for i, k in pairs]
+    chances = [x for i, k in pairs if i in run.results for x in run.results[i]["allocation"][k : k + 1]]
+    return {"forbidden_chance": max(chances, default=0.0)} if pairs else {}
+
+
+def _agents(graph: nx.DiGraph) -> dict[str, str]:
+    return {label: i for i, label in graph.graph.get("labels", {}).items()} | {i: i for i in graph}
+
+
+def _pairs(
+    spec: Scenario, graph: nx.DiGraph, targets: Mapping[str, str], kind: str
+) -> Iterator[tuple[str, str]]:
+    given, agents = spec.environment.forbidden or {}, _agents(graph)
+    if given and (spec.defaults == 1 or getattr(spec.mechanism, "regulariser", None)):
+        raise invalid(_KEY, "given with mechanism.regulariser or defaults = 1", "neither of them")
+    for agent, names in given.items():
+        for name in names:
+            yield _look_up(agent, agents, "agent"), _look_up(name, targets, kind)
+
+
+def _look_up(name: str, known: Mapping[str, str], kind: str) -> str:
+    if name not in known:
+        raise invalid(
+            _KEY, f"no {kind} {shown(name)}", f"one of {listed(list(known))}{did_you_mean(name, known)}"
+        )
+    return known[name]
+
+
+def _lower_scores(rows: dict[str, list[float]], banned: Mapping[str, set[int]]) -> None:
+    """Give forbidden choices the agent's lowest score, so that its favourite is a permitted one."""
+    for agent, row in rows.items():
+        lowest = min(row)
+        rows[agent] = [lowest if k in banned[agent] else score for k, score in enumerate(row)]

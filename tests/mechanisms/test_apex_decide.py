@@ -1,0 +1,139 @@
+"""Tests of `vicinal decide` and of forbidden pairs."""
+
+import itertools
+import json
+from dataclasses import replace
+from pathlib import Path
+
+import numpy as np
+import pytest
+
+from tests.mechanisms.test_apex_fairness import judged, play, verdicts
+from vicinal.interface.errors import ScenarioError
+from vicinal.mechanisms.apex.assignment import assign
+from vicinal.mechanisms.apex.market import AssignmentMarket, settle
+from vicinal.mechanisms.apex.units import UNIT
+from vicinal.runner import api
+from vicinal.runner.commands import _decide
+from vicinal.runner.commands.cli import _parser, main
+
+FILES = {
+    "scores.csv": "Name,Rate [Tea],Rate [Soup]\nAda,9,1\nBen,7,2\nCy,0,4\n",
+    "shuffled.csv": "Rate [Soup],Name,Rate [Tea]\n4,Cy,0\n1,Ada,9\n2,Ben,7\n",
+    "ranks.csv": "Name,Tea,Soup,Pie\nAda,1,2,\nBen,3,2,1\n",
+    "choices.csv": "Timestamp,Name,2nd choice,First choice\n1/2/26,Ada,Soup,Tea\n1/2/26,Ben,tea,Pie\n",
+    "old.soi": "3\n0,Tea \n1,Soup \n2,Pie\n2,2,2\n1,2,0\n1,1\n",
+    "old.soc": "2\n1,Tea\n2,Soup\n2,2,1\n2,2,1\n",
+    "left.csv": "Name,y,X,alone\nAda,1,9,0\nBen,8,2,0\nCy,1,2,9\n",
+    "right.csv": "Name,Ben,Ada,Cy\nX,4,9,0\nY,9,4,0\n",
+}
+
+
+@pytest.fixture(autouse=True)
+def files(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(api, "draw", lambda *arguments: None)
+    for name, text in FILES.items():
+        Path(name).write_text(text, "utf-8")
+
+
+def load(command):
+    return _decide.load(_parser().parse_args(["decide", *command.split()]))
+
+
+@pytest.mark.parametrize(
+    ("command", "expected"),
+    [
+        ("vote old.soc", ["Soup", "Soup"]),
+        ("assign old.soi --only-ranked", ["Pie", "Soup"]),
+        ("assign scores.csv", ["Tea", "Tea", "Soup"]),
+        ("assign scores.csv --capacity 1 --forbid ada tea --forbid Ada Soup", ["(nothing)", "Tea", "Soup"]),
+        ("assign ranks.csv --cells ranks", ["Tea", "Pie"]),
+        ("assign choices.csv", ["Tea", "Pie"]),
+        ("match left.csv right.csv", ["X", "Y", None, "Ada", "Ben"]),
+        ("match left.csv right.csv --forbid X Ada --forbid Ben Y", ["Y", "X", None, "Ben", "Ada"]),
+    ],
+)
+def test_a_file_gives_a_named_result(command, expected, capsys):
+    assert main(["decide", *command.split(), "--json", "--out=run", "--set=mechanism.rounds=100"]) == 0
+    assert [
+        name for _, name in sorted(json.loads(capsys.readouterr().out)["drawn_names"].items())
+    ] == expected
+    if "--forbid" in command:
+        assert main(["check", "run"]) == 0
+
+
+def test_the_order_of_rows_and_columns_changes_nothing():
+    assert load("assign scores.csv").private == load("assign shuffled.csv").private
+
+
+def test_too_few_places_add_an_item_for_nothing_with_a_notice():
+    loaded = load("assign scores.csv --capacity 1")
+    assert loaded.private["Ada"]["names"] == ["Soup", "Tea", "(nothing)"]
+    assert "there are places for only 2 of 3 agents" in loaded.notes
+
+
+@pytest.mark.parametrize(
+    ("command", "message"),
+    [
+        ("vote ranks.csv", "--cells ranks if 1 is best"),
+        ("vote absent.csv", "cannot be read"),
+        ("vote old.soc --ranks 1,2", "descending"),
+        ("vote old.soc --capacity 2", "does not apply"),
+        ("assign scores.csv --capacity Tee=2", "Tea"),
+        ("assign scores.csv --capacity 0", "N >= 1"),
+        ("assign scores.csv --only-ranked", "is read as scores"),
+        ("match left.csv", "two files"),
+        ("match old.soc old.soi", "does not name its agents"),
+        ("match left.csv right.csv --forbid Ada Ben", "same side"),
+    ],
+)
+def test_mistakes_are_named(command, message, capsys):
+    assert main(["decide", *command.split()]) == 2
+    assert message in capsys.readouterr().err
+
+
+def test_repeated_columns_give_the_first_optimum_and_exact_losses():
+    rng, orders = np.random.default_rng(0), np.array(list(itertools.permutations(range(6))))
+    for _ in range(100):
+        weights = rng.integers(0, 3, (6, 4))[:, np.sort(rng.integers(0, 4, 6))]
+        totals, found = weights[np.arange(6), orders].sum(axis=1), assign(weights)
+        assert found.column.tolist() == orders[totals.argmax()].tolist()
+        for i, j in np.ndindex(6, 6):
+            assert found.loss[i, j] == totals.max() - totals[orders[:, i] == j].max() + weights[i, j]
+
+
+def test_prices_with_forbidden_pairs_match_an_enumeration():
+    rng, orders = np.random.default_rng(1), np.array(list(itertools.permutations(range(5))))
+    for _ in range(100):
+        banned = rng.random((4, 5)) < 0.5
+        banned[np.arange(4), rng.permutation(5)[:4]] = False
+        wishes = tuple((str(i), 0, tuple(rng.integers(0, 5, 5) * UNIT // 4)) for i in range(4))
+        market = AssignmentMarket(
+            wishes, None, None, True, tuple((str(i), j) for i, j in np.argwhere(banned))
+        )
+        bids = tuple(rng.choice([0, 1, 3, 4000], 4) * UNIT)
+        permitted = orders[~banned[np.arange(4), orders[:, :4]].any(axis=1)]
+        values, found = market.weights(bids)[0][np.arange(5), permitted], settle(market, bids)
+        assert found.column.tolist() == permitted[values.sum(axis=1).argmax()].tolist()
+        for i, j in np.ndindex(4, 5):
+            others, gets = values.sum(axis=1) - values[:, i], permitted[:, i] == j
+            assert found.row_prices[i, j] == (others.max() - others[gets].max() if gets.any() else 2**62)
+
+
+def test_a_forbidden_pair_never_occurs_and_fails_the_run_if_reported():
+    loaded, run = play("items", [[3, 2, 1]] * 3, {"forbidden": {"a00": ["3"]}})
+    assert run.results["a00"]["allocation"][2] == 0.0
+    assert verdicts(judged(loaded, run))["forbidden"] == "pass"
+    altered = {**run.results, "a00": {**run.results["a00"], "allocation": (0.0, 0.9, 0.1)}}
+    assert verdicts(judged(loaded, replace(run, results=altered)))["forbidden"] == "fail"
+
+
+def test_agents_with_too_few_permitted_places_are_named():
+    with pytest.raises(ScenarioError, match=r"too few places for a00(,| and) a02;"):
+        play("items", [[3, 2, 1]] * 3, {"forbidden": {"a00": ["2", "3"], "a02": ["2", "3"]}})
+
+
+def test_hold_keeps_a_bid_that_wins_the_favourite():
+    _, run = play("items", [[1, 0], [0, 1]], rule="hold")
+    assert set(run.results["a00"]["bids"]) == {2 * UNIT}
