@@ -130,6 +130,7 @@ nav:
       - Fair sharing: fair-sharing.md
       - Consensus: consensus.md
       - Decisions without money: apex.md
+      - Deciding from a file: decide.md
       - Games over time: dynamic-games.md
       - Errata: errata.md
       - Reproducing published figures: reproduce.md
