@@ -66,7 +66,7 @@ def test_a_rule_of_ones_own_is_a_bidder_or_refused():
     assert type(bidder("vicinal.mechanisms.apex.bidding:Add")).__name__ == "Add"
     with pytest.raises(ValueError, match="expected a class derived from"):
         bidder("math:sqrt")
-    with pytest.raises(ValueError, match="expected add, mult, rem, dual, root, pace or module:Class"):
+    with pytest.raises(ValueError, match="expected add, mult, rem, dual, root, pace, hold or module:Class"):
         bidder("ad")
 
     class Mad(Bidder):
