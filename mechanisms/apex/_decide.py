@@ -8,11 +8,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from vicinal.topologies.files._tabular import fold, index_folded
-
 from vicinal.interface.errors import invalid, listed, shown
 from vicinal.interface.nearest import did_you_mean
 from vicinal.mechanisms.apex._preferences import read_preferences
+from vicinal.topologies.files._tabular import fold, index_folded
 from vicinal.topologies.files.naming import agent_ids, on_one_line
 
 if TYPE_CHECKING:

@@ -7,11 +7,10 @@ import re
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from vicinal.topologies.files._tabular import fold, load_text, split_table
-
 from vicinal.interface.errors import invalid, listed, shown
 from vicinal.mechanisms.apex import ballots
 from vicinal.mechanisms.apex._score_table import _VOTER
+from vicinal.topologies.files._tabular import fold, load_text, split_table
 from vicinal.topologies.files.sheet import Unreadable
 from vicinal.topologies.text import NotText
 
