@@ -129,6 +129,7 @@ nav:
       - Trading post, maxmin: trading.md
       - Fair sharing: fair-sharing.md
       - Consensus: consensus.md
+      - Gossip averaging: gossip.md
       - Decisions without money: apex.md
       - Deciding from a file: decide.md
       - Games over time: dynamic-games.md

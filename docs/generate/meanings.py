@@ -139,7 +139,11 @@ MEANINGS: dict[str, dict[str, str]] = {
         "ceilings": "upper bounds by agent, which override `ceiling`",
     },
     "PublicGoodsSection": {"features": "the dimension of the public good"},
-    "ConsensusEnvironment": {"values": "the agents' private inputs"},
+    "ConsensusEnvironment": {
+        "values": "the agents' private inputs",
+        "shape": "the shape of each agent's input",
+        "weights": "each agent's weight in the mean",
+    },
     "NetworkEnvironment": {
         "links": "explicit links, or the rows of linear constraints",
         "backbone": "a physical network whose edges become links",
@@ -210,6 +214,10 @@ MEANINGS: dict[str, dict[str, str]] = {
     },
     "ConsensusMechanism": {
         "primitive": "the consensus algorithm",
+        "accelerate": "whether agents accelerate with their own estimate of the second eigenvalue",
+        "graphs": "the graphs over which agents mix, one per round and repeated",
+        "edge_probability": "the probability that an edge mixes in a round",
+        "pairwise": "whether each agent picks one random neighbour per round",
         "rho": "a bound on the second largest absolute eigenvalue, used for acceleration",
         "f": "the number of Byzantine agents to tolerate",
         "diameter": "a known bound on the diameter, which replaces discovery",

@@ -8,13 +8,15 @@ from typing import TYPE_CHECKING, Any
 import networkx as nx
 
 from vicinal.mechanisms._result_fields import ExpectedField
+from vicinal.node.consensus._gossip.accuracy import BLOCK
+from vicinal.node.consensus._gossip.rounds import applies
 from vicinal.node.consensus.run import EXACT
 from vicinal.node.consensus.trimmed import trim
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from vicinal.interface.game import Game, Rules
+    from vicinal.interface.game import Game, PrivateInput, Rules
     from vicinal.runner.judge.recorded_run import RecordedRun
 
 
@@ -33,7 +35,7 @@ def recompute(evidence: RecordedRun) -> Iterator[ExpectedField]:
         expected |= tree.get(i, dict.fromkeys(("root", "parent", "height")))
         if not evidence.free:
             expected["rounds"] = evidence.accounts[i]["rounds"] - _setup_rounds(
-                game.rules, result["diameter"]
+                game.rules, game.private[i], result["diameter"]
             )
         for name, value in expected.items():
             yield ExpectedField(i, name, value)
@@ -41,11 +43,13 @@ def recompute(evidence: RecordedRun) -> Iterator[ExpectedField]:
             yield ExpectedField(i, "value", [trimmed[i]], size)
 
 
-def _setup_rounds(rules: Rules, diameter: int) -> int:
+def _setup_rounds(rules: Rules, private: PrivateInput, diameter: int) -> int:
     """Return the number of rounds before the primitive begins."""
     if rules["primitive"] == "diameter":
         return 0
     rounds = diameter + 1 if "diameter" in rules else 2 * diameter + 2
+    if applies(rules, private):
+        return rounds + diameter * math.ceil(len(private["value"]) / BLOCK)  # to flood each block's range
     if rules["primitive"] == "trimmed" or rules["stopping"].get("relative"):
         rounds += diameter  # to flood the least degree, or the range of the inputs
     return rounds + 1 if rules["primitive"] == "metropolis" else rounds

@@ -12,6 +12,8 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal.node.consensus import run, windows
+from vicinal.node.consensus._gossip.accuracy import BLOCK
+from vicinal.node.consensus._gossip.rounds import applies
 from vicinal.node.consensus._progress import Progress
 from vicinal.node.consensus._progress_arrays import MonitoredRule
 from vicinal.node.consensus._scale import Bounds, agree_on_bounds, centre, restore
@@ -37,13 +39,18 @@ IN_ARRAYS = ("ratio", "metropolis", "flow")
 
 def fits(part: AgentConfig) -> bool:
     """Return whether the agent can be vectorised. Isolated agents cannot, nor can the ``diameter`` primitive,
-    which records discovery itself.
+    which records discovery itself, nor averages with vectors, weights or other options of ``_gossip``.
     """
+    if applies(part.rules, part.private):
+        return False
     return bool(part.rules["primitive"] != "diameter" and part.in_neighbours)
 
 
 def longest(part: AgentConfig, agents: int) -> int:
     """Estimate the size of the agent's largest message; see ``vicinal.interface.registry.longest``."""
+    if applies(part.rules, part.private):
+        array = 8 * min(BLOCK, len(part.private["value"])) + 64
+        return 600 + agents * (len(part.agent) + 2) + array * (3 + 2 * len(part.out_neighbours))
     entry = len(part.agent) + 16 + 16 * len(part.private["value"])
     if part.rules["primitive"] in ("set", "diameter") or "diameter" in part.rules:
         return 600 + agents * entry

@@ -10,7 +10,12 @@ import numpy as np
 from vicinal.interface.environment import Environment
 from vicinal.interface.errors import Invalid, Problem, invalid, listed, not_everybody, shown
 from vicinal.mechanisms.consensus import environment
+from vicinal.mechanisms.consensus._mixing import check_sequence
 from vicinal.mechanisms.consensus.sections import ConsensusEnvironment
+from vicinal.node.consensus._asynchronous import MOST_NUMBERS
+from vicinal.node.consensus._gossip.rounds import MIXERS
+from vicinal.node.consensus._gossip.schedule import SCHEDULE_KEYS
+from vicinal.node.consensus.average import LARGEST_INPUT
 from vicinal.node.consensus.robustness import find_cut
 from vicinal.node.consensus.run import FREE
 from vicinal.topologies.families import QuadraticFamily
@@ -27,7 +32,7 @@ if TYPE_CHECKING:
 
 AVERAGES = ("ratio", "metropolis", "flow", "trimmed")
 # These primitives need edges in both directions and give wrong results on directed graphs.
-UNDIRECTED = ("ratio", "metropolis", "flow", "tree", "set")
+UNDIRECTED = ("metropolis", "flow", "tree", "set")
 # A given diameter is verified before the run for up to this many agents, which takes about a second. On
 # larger graphs only the agents verify it.
 MOST_MEASURED = 2000
@@ -80,14 +85,20 @@ def check_rules(spec: Scenario) -> None:
             "a whole number >= 1: trimmed averaging runs a fixed number of rounds, because "
             "Byzantine agents could block a stopping rule",
         )
-    if mechanism.primitive in AVERAGES and not isinstance(environment.values, Uniform):
-        wide = [a for a, v in environment.values.items() if isinstance(v, tuple) and len(v) != 1]
-        if wide:
-            raise invalid(
-                f"environment.values.{wide[0]}",
-                f"got {shown(environment.values[wide[0]])}",
-                f"one number; {mechanism.primitive} averages one number per agent",
-            )
+    if environment.weights is not None and mechanism.primitive not in MIXERS:
+        expected = f"no such key; only {', '.join(MIXERS)} take weights"
+        raise invalid("environment.weights", f"got weights for {mechanism.primitive}", expected)
+
+
+def _check_values(spec: Scenario, agent: str, values: Sequence[float]) -> None:
+    """Raise Invalid if the primitive cannot average an agent's values."""
+    key, count = f"environment.values.{agent}", f"got {len(values)} numbers"
+    if spec.mechanism.primitive == "trimmed" and len(values) > 1:
+        raise invalid(key, count, "one number; trimmed averages one number per agent")
+    if spec.synchrony.mode == "free" and len(values) > MOST_NUMBERS:
+        raise invalid(key, count, f'at most {MOST_NUMBERS}, or synchrony.mode = "rounds"')
+    if abs(largest := max(values, key=abs)) > LARGEST_INPUT:
+        raise invalid(key, f"got {largest}", "numbers up to 2^960, because sums of larger ones can overflow")
 
 
 def check_graph(spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
@@ -104,6 +115,8 @@ def check_graph(spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
             "has directed edges",
             f"an undirected graph; {mechanism.primitive} sends messages both ways on every edge",
         )
+    if mechanism.graphs:
+        check_sequence(mechanism.graphs, graph, directed)
     if mechanism.diameter is not None and len(graph) <= MOST_MEASURED:
         diameter = nx.diameter(graph)
         if mechanism.diameter < diameter:
@@ -134,34 +147,64 @@ def draw_values(
 ) -> dict[str, dict[str, Any]]:
     """Return each agent's private input, ``{"family": "value", "value": [numbers]}``.
 
-    Random values come from ``numpy.random.default_rng(seed)``, one per agent in order of id.
+    Random values come from ``numpy.random.default_rng(seed)``, in order of id. Arrays are flattened, and
+    have a ``shape`` if they have several axes. ``weight`` is present if the scenario has weights.
 
     Raises:
-        Invalid: for unknown agents, agents without a value, and values of different lengths.
+        Invalid: for unknown agents, agents without a value, and values of different shapes.
     """
     if isinstance(environment.values, Uniform):
         rng = np.random.default_rng(seed if environment.seed is None else environment.seed)
-        drawn = rng.uniform(*environment.values.uniform, len(agents)).tolist()
-        return {a: {"family": "value", "value": [v]} for a, v in zip(agents, drawn, strict=True)}
-    given = {a: list(v) if isinstance(v, tuple) else [v] for a, v in environment.values.items()}
+        drawn = rng.uniform(*environment.values.uniform, (len(agents), *(environment.shape or [1])))
+        given = dict(zip(agents, drawn, strict=True))
+    else:
+        given = {a: np.atleast_1d(v) for a, v in environment.values.items()}
+    weights = environment.weights
     problems = not_everybody("environment.values", given, agents, "a value")
-    if not problems:
-        width = len(given[agents[0]])
-        problems = [
-            Problem(f"environment.values.{a}", f"got {len(v)} numbers", f"{width}, as for agent {agents[0]}")
-            for a, v in given.items()
-            if len(v) != width
-        ]
+    for agent, array in given.items():
+        for index in np.argwhere(~np.isfinite(array))[:1].tolist():
+            got = f"got {array[tuple(index)]} at index {index}"
+            problems.append(Problem(f"environment.values.{agent}", got, "finite numbers"))
+    if weights is not None:
+        problems += not_everybody("environment.weights", weights, agents, "a weight")
+        if not problems and not any(weights.values()):
+            problems = [Problem("environment.weights", "all are 0", "at least one positive weight")]
     if problems:
         raise Invalid(*problems)
-    return {a: {"family": "value", "value": given[a]} for a in agents}
+    shape = tuple(environment.shape or given[agents[0]].shape)
+    source = "as in environment.shape" if environment.shape else f"as for agent {agents[0]}"
+    if problems := [
+        Problem(f"environment.values.{a}", f"got {_times(v.shape)} numbers", f"{_times(shape)}, {source}")
+        for a, v in given.items()
+        if v.shape != shape
+    ]:
+        raise Invalid(*problems)
+    return {
+        a: {
+            "family": "value",
+            "value": given[a].ravel().tolist(),
+            **({"shape": list(shape)} if len(shape) > 1 else {}),
+            **({"weight": weights[a]} if weights else {}),
+        }
+        for a in agents
+    }
+
+
+def _times(shape: Sequence[int]) -> str:
+    return " x ".join(map(str, shape))
 
 
 def contract(spec: Scenario) -> dict[str, Any]:
-    """Return the public rules. ``rho``, ``f``, ``diameter`` and ``max_rounds`` appear only if set."""
+    """Return the public rules. Optional keys appear only if set."""
     mechanism, stopping = spec.mechanism, spec.stopping
     optional = ("rho", "f", "diameter")
     extra = {key: value for key in optional if (value := getattr(mechanism, key)) is not None}
+    extra |= {key: value for key in ("accelerate", *SCHEDULE_KEYS) if (value := getattr(mechanism, key))}
+    if mechanism.pairwise or mechanism.edge_probability:
+        extra["seed"] = spec.seed
+    # A sequence of graphs may need the very edge that would be bypassed.
+    if _converges(spec) and spec.synchrony.mode == "free" and not mechanism.graphs:
+        extra["bypass"] = True
     limit = {"max_rounds": stopping.max_rounds} if stopping.max_rounds is not None else {}
     if _converges(spec):
         limit["detect_stall"] = True
@@ -196,11 +239,21 @@ class PrivateValues(Environment):
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
         """Return each agent's values, either sampled or as listed in the scenario."""
-        return environment.draw_values(spec.environment, tuple(graph), spec.seed)
+        inputs = environment.draw_values(spec.environment, tuple(graph), spec.seed)
+        if spec.mechanism.name == "consensus" and spec.mechanism.primitive in AVERAGES:
+            for agent, own in inputs.items():
+                _check_values(spec, agent, own["value"])
+            # An agent cannot tell from its own edges whether others have one-way edges.
+            if spec.mechanism.primitive == "ratio" and not all(graph.has_edge(j, i) for i, j in graph.edges):
+                return {agent: {**own, "directed": True} for agent, own in inputs.items()}
+        return inputs
 
     def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
         """Return scenario sections that list every agent's values explicitly."""
-        sections = {"environment": {"kind": self.kind, "values": {i: o["value"] for i, o in own.items()}}}
+        values = {i: np.reshape(o["value"], o.get("shape", -1)).tolist() for i, o in own.items()}
+        sections = {"environment": {"kind": self.kind, "values": values}}
+        if spec.environment.weights:
+            sections["environment"]["weights"] = spec.environment.weights
         # Omit the default tolerance: an explicit one would be read back as absolute.
         if environment._has_relative_tolerance(spec):
             sections["stopping"] = spec.stopping.model_dump(exclude_none=True, exclude={"tolerance"})
@@ -208,4 +261,4 @@ class PrivateValues(Environment):
 
     def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
         """Return a heading and the agent's value for display."""
-        return "[environment.values]  private", {"value": own["value"]}
+        return "[environment.values]  private", {key: own[key] for key in ("value", "weight") if key in own}

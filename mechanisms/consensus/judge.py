@@ -11,13 +11,15 @@ import numpy as np
 
 from vicinal.interface._comparison import relative
 from vicinal.interface.checks import EFFICIENCY, FEASIBILITY, Check, measured, shown
+from vicinal.mechanisms.consensus._mixing import second_eigenvalue
+from vicinal.node.consensus._gossip.accuracy import MOST_RECORDED
 from vicinal.node.consensus.expected import ConsensusProblem
 from vicinal.node.consensus.run import EXACT
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterable, Iterator, Mapping
 
-    from vicinal.interface.game import FinishedRun, Rules
+    from vicinal.interface.game import FinishedRun, PrivateInput, Rules
     from vicinal.runner.judge.result import Result
 
 # The most connected components that get their own line in the output.
@@ -45,6 +47,10 @@ def judge(run: FinishedRun) -> dict[str, Any]:
         identical: whether the values are bit-identical within each component.
         exact: whether the primitive guarantees identical values.
         tolerance: the guaranteed bound on ``error``; 0 for exact primitives.
+        scaled_error: for averages of vectors, the largest error relative to its own coordinate's tolerance.
+        shape: the shape of inputs with several axes; ``values`` are flattened in row-major order.
+        second_eigenvalue: of the mixing matrix, if the run has a fixed one.
+        bypassed: the silent edges that an asynchronous run did without, if any.
         diameters: the diameters that agents reported, if any of them is wrong.
         beyond: the largest distance of a recorded estimate from the range of the inputs, relative to the
             largest input. None without a record, or if estimates need not be convex combinations.
@@ -56,13 +62,19 @@ def judge(run: FinishedRun) -> dict[str, Any]:
     exact = primitive in EXACT
     errors: list[float] = []
     spreads: list[float] = []
+    limits: list[float] = []
+    scaled: list[float] = []
     identical, expected, inputs = True, {}, {}
     for part in parts:
-        truth = ConsensusProblem({i: run.game.private[i]["value"] for i in part.agents})
+        truth = _problem(run.game.private, part.agents)
         found = [list(results[i]["value"]) for i in part.reported]
         expected[part.agents] = list(truth.expected(primitive, part.diameter))
         inputs[part.agents] = [truth.minimum[0], truth.maximum[0]]
         errors.extend(truth.error(primitive, value, part.diameter) for value in found)
+        allowed = _tolerances(rules, truth)
+        limits.append(max(allowed))
+        if not exact and len(allowed) > 1 and all(found):
+            scaled.append(float((np.abs(np.subtract(found, truth.mean)) / allowed).max()))
         if all(found):
             spreads.extend(max(c) - min(c) for c in zip(*found, strict=True))
         identical = identical and len({tuple(map(float.hex, value)) for value in found}) == 1
@@ -76,7 +88,7 @@ def judge(run: FinishedRun) -> dict[str, Any]:
         "spread": max(spreads) if all(values.values()) else None,
         "identical": identical,
         "exact": exact,
-        "tolerance": max(_tolerance(rules, *bounds) for bounds in inputs.values()),
+        "tolerance": max(limits),
         "rounds_to_tolerance": None,
         "expected_in": [expected.get(part.agents, []) for part in run.components],
         "inputs_in": [inputs.get(part.agents, []) for part in run.components]
@@ -84,13 +96,41 @@ def judge(run: FinishedRun) -> dict[str, Any]:
         else [],
     }
     numbers["play_rounds"] = numbers["primitive_rounds"]
+    bypassed = sorted({tuple(edge) for r in results.values() for edge in r.get("bypassed", ())})
+    whole = len(parts[0].agents) == len(run.game.graph)
+    optional = {
+        "scaled_error": min(max(scaled), sys.float_info.max) if scaled else None,
+        "shape": next(iter(run.game.private.values())).get("shape"),
+        "second_eigenvalue": second_eigenvalue(rules, run.game.graph) if whole else None,
+        "bypassed": [list(edge) for edge in bypassed] or None,
+    }
+    numbers |= {key: value for key, value in optional.items() if value is not None}
     if run.thorough and "diameter" not in rules:
         told = {int(r["diameter"]) for r in results.values()}
-        numbers["diameters"] = sorted(told) if told != {nx.diameter(run.game.graph)} else []
+        numbers["diameters"] = sorted(told) if told != {_diameter(run.game.graph, bypassed)} else []
     if run.record is not None:
         numbers["rounds_to_tolerance"] = _converged(run, numbers)
         numbers["beyond"] = _beyond(run)
     return numbers
+
+
+def _problem(private: Mapping[str, PrivateInput], agents: Iterable[str]) -> ConsensusProblem:
+    """Return the reference values for these agents."""
+    values = {i: private[i]["value"] for i in agents}
+    return ConsensusProblem(values, {i: private[i]["weight"] for i in values if "weight" in private[i]})
+
+
+def _diameter(graph: nx.DiGraph, bypassed: Iterable[tuple[str, ...]]) -> int | None:
+    """Return the diameter without the bypassed edges, or None if that disconnects the graph."""
+    rest = nx.DiGraph(graph.edges) if bypassed else graph
+    for a, b in bypassed:
+        rest.remove_edges_from([(a, b), (b, a)])
+    return int(nx.diameter(rest)) if nx.is_strongly_connected(rest) else None
+
+
+def _tolerances(rules: Rules, truth: ConsensusProblem) -> list[float]:
+    """Return the guaranteed absolute error of each coordinate."""
+    return [_tolerance(rules, *bounds) for bounds in zip(truth.minimum, truth.maximum, strict=True)]
 
 
 def _tolerance(rules: Rules, low: float, high: float) -> float:
@@ -108,6 +148,8 @@ def _beyond(run: FinishedRun) -> float | None:
     rules = run.game.rules
     if run.record is None or rules["primitive"] not in CONVEX or rules.get("rho") is not None:
         return None
+    if "accelerate" in rules or any(len(own["value"]) > 1 for own in run.game.private.values()):
+        return None
     _, values, _ = run.record.series("estimate")
     estimates = values[~np.isnan(values)]
     inputs = [own["value"][0] for own in run.game.private.values()]
@@ -119,7 +161,12 @@ def _beyond(run: FinishedRun) -> float | None:
 
 def _converged(run: FinishedRun, found: dict[str, Any]) -> int | None:
     assert run.record is not None
-    if found["exact"] or found["primitive"] == "trimmed" or len(run.components) > 1:
+    if (
+        found["exact"]
+        or found["primitive"] == "trimmed"
+        or len(run.components) > 1
+        or len(found["expected"]) > 1
+    ):
         return None
     rounds, values, agents = run.record.series("estimate")
     if not rounds.size or len(agents) != len(run.results):
@@ -150,11 +197,17 @@ def laws(found: Result) -> Iterator[Check]:
         flaw = "the agents' values are not identical"
     elif found.numbers.get("diameters"):
         flaw = f"agents found the diameters {found.diameters}, which do not match the graph"
+    elif found.error <= found.tolerance and found.numbers.get("scaled_error", 0.0) > 1.0:
+        flaw = f"the error of a coordinate is {found.scaled_error:.3g} times the tolerance for its range"
     if found.error is not None and found.error > found.tolerance and not loose:
         due = targets(found)
         worst = max(found.values, key=lambda i: math.dist(found.values[i], due[i]))
-        text += f"; agent {worst} reports value = {found.values[worst]}"
+        own = found.values[worst]
+        text += f"; agent {worst} reports value = {own if len(own) <= MOST_RECORDED else _numbers(own)}"
     yield from _found(found, group)
+    if edges := found.numbers.get("bypassed"):
+        names = ", ".join(f"{a} - {b}" for a, b in edges)
+        yield shown("bypassed", len(edges), f"silent edges: {names}", value=str(len(edges)), group=group)
     if found.rounds_to_tolerance is not None:
         after = f"{found.rounds_to_tolerance} rounds"
         yield shown(
@@ -209,4 +262,6 @@ def targets(found: Result) -> dict[str, list[float]]:
 
 
 def _numbers(values: list[float]) -> str:
+    if len(values) > MOST_RECORDED:
+        return f"{_numbers(values[:2])}, ... ({len(values):,} numbers)"
     return ", ".join(f"{value:.6g}" for value in values)

@@ -12,6 +12,7 @@ from vicinal.interface.outcome import Column, OutcomeSpec
 from vicinal.mechanisms._result_fields import compare_fields
 from vicinal.mechanisms.consensus import environment
 from vicinal.mechanisms.consensus.sections import ConsensusMechanism
+from vicinal.node.consensus._gossip.accuracy import MOST_RECORDED, norm
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -110,16 +111,14 @@ class Consensus(Mechanism):
 
     def target(self, game: Game) -> Quantity | None:
         """Return the exact value, or None for the diameter (not yet computed) and trimmed averaging."""
-        from vicinal.node.consensus.expected import ConsensusProblem
+        from vicinal.mechanisms.consensus.judge import _problem
 
         primitive = game.rules["primitive"]
         if primitive in COUNTED:
             return _counts({i: [float(len(game.private))] for i in game.private}, "all agents")
         if primitive in ("diameter", "trimmed"):
             return None
-        expected = list(
-            ConsensusProblem({i: own["value"] for i, own in game.private.items()}).expected(primitive)
-        )
+        expected = list(_problem(game.private, game.private).expected(primitive))
         return _estimates(primitive, {}, dict.fromkeys(game.private, expected), False)
 
     workloads = later("vicinal.mechanisms.consensus.simulated:WORKLOADS")
@@ -140,6 +139,19 @@ def _counts(targets: Amounts, whom: str) -> Quantity:
 
 def _estimates(primitive: str, values: Amounts, targets: Amounts, several: bool) -> Quantity:
     what = primitive if primitive in EXTREMA else "mean"
+    if primitive not in EXTREMA and any(len(x) > MOST_RECORDED for x in targets.values()):
+        return Quantity(
+            "norm",
+            "estimates",
+            "Norms of the estimates",
+            "unit of the values",
+            {i: [norm(x)] for i, x in values.items() if x},
+            {i: [norm(x)] for i, x in targets.items()},
+            target="the norm of the mean",
+            each="number",
+            relative=False,
+            distance="largest error of a norm",
+        )
     loose = primitive == "trimmed"
     return Quantity(
         "estimate",

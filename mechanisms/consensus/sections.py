@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from typing import Annotated, Any, Literal
 
-from pydantic import Discriminator, Field, Tag, model_validator
+import numpy as np
+from pydantic import BeforeValidator, Discriminator, Field, PlainValidator, Tag, model_validator
 
 from vicinal.interface.section import Section
-from vicinal.topologies.values import AgentId, PerGood, Seed, Uniform, crossed
+from vicinal.node.consensus._gossip.schedule import SCHEDULE_KEYS
+from vicinal.topologies.values import AgentId, Seed, Uniform, _per_good, crossed
 
 
 def _values(value: Any) -> str:
@@ -18,16 +20,46 @@ def _values(value: Any) -> str:
     )
 
 
+def _array(value: Any) -> Any:
+    """Validate a number or a rectangular array, and return it as a float or nested tuples."""
+    if isinstance(value, list | tuple) and set(map(type, value)) == {float}:
+        return tuple(value)  # `draw_values` checks finiteness, and names the position
+    if not isinstance(value, list | tuple) or not value or not isinstance(value[0], list | tuple):
+        return _per_good(value)
+    rows = tuple(map(_array, value))
+    if len(set(map(np.shape, rows))) > 1:
+        raise ValueError("an array whose rows have equal lengths")
+    return rows
+
+
+def _edges(graph: Any) -> Any:
+    """Convert a networkx graph to its edges, and numbered nodes to agent ids."""
+    edges = list(graph.edges()) if hasattr(graph, "edges") else graph
+    if not isinstance(edges, list | tuple) or not all(isinstance(edge, list | tuple) for edge in edges):
+        return edges
+    return [[str(end) if type(end) is int else end for end in edge] for edge in edges]
+
+
+_Array = Annotated[Any, PlainValidator(_array)]
+_Edges = Annotated[list[Annotated[list[AgentId], Field(min_length=2, max_length=2)]], BeforeValidator(_edges)]
+
+
 class ConsensusEnvironment(Section):
     """The [environment] section: one or more private numbers per agent."""
 
     kind: Literal["consensus"] = Field(description="the name of an environment")
     values: Annotated[
-        Annotated[Uniform, Tag("drawn")] | Annotated[dict[AgentId, PerGood], Tag("given")],
+        Annotated[Uniform, Tag("drawn")] | Annotated[dict[AgentId, _Array], Tag("given")],
         Discriminator(_values),
     ] = Field(
         default=Uniform(uniform=(0.0, 1.0)),
-        description="{ uniform = [lo, hi] }, or one finite number or a list of them for every agent id",
+        description="{ uniform = [lo, hi] }, or a finite number or rectangular array for every agent id",
+    )
+    shape: list[Annotated[int, Field(ge=1)]] | None = Field(
+        default=None, min_length=1, description="a list of whole numbers >= 1, such as [100] or [3, 3]"
+    )
+    weights: dict[AgentId, Annotated[float, Field(ge=0, le=1e300)]] | None = Field(
+        default=None, description="a finite number >= 0 for every agent id"
     )
     seed: Seed = None
 
@@ -51,6 +83,12 @@ class ConsensusMechanism(Section):
     rho: float | None = Field(
         default=None, ge=0, lt=1, description='a number in [0, 1), with primitive = "metropolis"'
     )
+    accelerate: bool | None = Field(default=None, description='true or false, with primitive = "metropolis"')
+    graphs: list[_Edges] | None = Field(
+        default=None, min_length=1, description="a list of graphs, each a list of edges [id, id]"
+    )
+    edge_probability: float | None = Field(default=None, gt=0, le=1, description="a number in (0, 1]")
+    pairwise: bool | None = Field(default=None, description="true or false")
     f: int | None = Field(
         default=None, ge=0, description='a whole number >= 0 of Byzantine agents, with primitive = "trimmed"'
     )
@@ -68,6 +106,15 @@ class ConsensusMechanism(Section):
     def _belongs(self) -> ConsensusMechanism:
         if self.rho is not None and self.primitive != "metropolis":
             raise crossed("rho", self.rho, f'no such key, because mechanism.primitive = "{self.primitive}"')
+        chosen = [key for key in ("accelerate", *SCHEDULE_KEYS) if getattr(self, key)]
+        for key in chosen:
+            allowed = ("metropolis",) if key == "accelerate" else ("ratio", "metropolis")
+            if self.primitive not in allowed:
+                raise crossed(
+                    key, getattr(self, key), f"no such key; it needs the primitive {' or '.join(allowed)}"
+                )
+            if key != (first := "rho" if self.rho is not None else chosen[0]):
+                raise crossed(key, getattr(self, key), f"no such key together with mechanism.{first}")
         if self.f is not None and self.primitive != "trimmed":
             raise crossed("f", self.f, f'no such key, because mechanism.primitive = "{self.primitive}"')
         if self.diameter is not None and self.primitive == "diameter":

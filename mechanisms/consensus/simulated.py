@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import itertools
 import math
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.game import Workload
-from vicinal.mechanisms.consensus.judge import _tolerance
+from vicinal.mechanisms.consensus.judge import _problem, _tolerance, _tolerances
+from vicinal.node.consensus._gossip.rounds import applies
 from vicinal.node.consensus._scale import centre
 from vicinal.runner.judge.simulated_run import diameter
 
@@ -95,6 +97,10 @@ def free_consensus(
     """Yield the violations of an asynchronous run: wrong values, size, diameter or stop round."""
     yield from consensus(parts, results, records)
     first = next(iter(results.values()))
+    cut = {frozenset(edge) for edge in getattr(first, "bypassed", ())}
+    used = {i: tuple(j for j in part.hears if {i, j} not in cut) for i, part in parts.items()}
+    if cut:
+        parts = {i: replace(part, hears=used[i], heard_by=used[i]) for i, part in parts.items()}
     if (first.agents, first.diameter) != (len(parts), diameter(parts)):
         yield f"N = {first.agents} and D = {first.diameter}, expected {len(parts)} and {diameter(parts)}"
     if len({result.stopped for result in results.values()}) != 1:
@@ -114,6 +120,12 @@ def averages(parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any
     estimates = [value[0] for value in found.values() if value]
     if len(estimates) != len(parts):
         yield f"{primitive}: converged without an estimate"
+    elif applies(rules, next(iter(parts.values())).private):
+        truth = _problem({i: part.private for i, part in parts.items()}, parts)
+        limits = _tolerances(dict(rules), truth)
+        for i, value in found.items():
+            if any(abs(x - due) > most for x, due, most in zip(value, truth.mean, limits, strict=True)):
+                yield f"{primitive}: converged, but {i} is {truth.error(primitive, value):.3g} off the mean"
     elif primitive == "trimmed":
         if min(estimates) < min(values) or max(estimates) > max(values):
             yield f"trimmed: an estimate outside [{min(values)}, {max(values)}]"
@@ -148,6 +160,16 @@ def balance(part: AgentConfig, say: Say) -> str | None:
     return None
 
 
+def _unwrap(part: AgentConfig, say: Say) -> Say | None:
+    """Return the message of a scalar protocol on the whole graph, or None for any other."""
+    if applies(part.rules, part.private):
+        return None
+    if "bypass" not in part.rules:
+        return say
+    _, (view, _), _, _, body = say.body
+    return None if view or body is None else replace(say, body=body)
+
+
 WORKLOADS: Mapping[str, Workload] = {
     # No agent may leave during trimmed averaging, because a smaller graph may not be robust.
     "rounds": Workload(
@@ -160,5 +182,6 @@ WORKLOADS: Mapping[str, Workload] = {
         extra=0,
         windows=lambda rules: rules["primitive"] != "set" and rules["stopping"]["rule"] == "windows",
         invariant=balance,
+        unwrap=_unwrap,
     ),
 }

@@ -18,13 +18,16 @@ class ConsensusProblem:
 
     Args:
         values: each agent's numbers, equally many per agent.
+        weights: each agent's weight in the mean; equal by default.
     Attributes:
-        sum, mean, minimum, maximum: one per coordinate; sums and means are correctly rounded.
+        sum, mean, minimum, maximum: one per coordinate; sums and unweighted means are correctly rounded.
     Raises:
         ValueError: if there are no agents, or their values differ in length or are not finite.
     """
 
-    def __init__(self, values: Mapping[AgentId, Sequence[float]]) -> None:
+    def __init__(
+        self, values: Mapping[AgentId, Sequence[float]], weights: Mapping[AgentId, float] | None = None
+    ) -> None:
         self.values = {agent: tuple(map(float, values[agent])) for agent in sorted(values)}
         if len({len(v) for v in self.values.values()}) != 1:
             raise ValueError("expected at least one agent, and equally many values for each")
@@ -33,6 +36,15 @@ class ConsensusProblem:
         columns = list(zip(*self.values.values(), strict=True))
         self.sum: Numbers = tuple(math.fsum(column) for column in columns)
         self.mean: Numbers = tuple(total / len(self.values) for total in self.sum)
+        if weights:
+            total = math.fsum(weights[agent] for agent in self.values)
+            shares = [weights[agent] / total for agent in self.values]
+            # Average the offsets from one input, so that rounding scales with the range.
+            self.mean = tuple(
+                column[0]
+                + math.fsum(share * (x - column[0]) for share, x in zip(shares, column, strict=True))
+                for column in columns
+            )
         self.minimum: Numbers = tuple(map(min, columns))
         self.maximum: Numbers = tuple(map(max, columns))
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
+from vicinal.node.consensus._gossip.rounds import ArrayAverage, applies
 from vicinal.node.consensus._progress import ProgressMonitor
 from vicinal.node.consensus._scale import Bounds, agree_on_bounds, centre, restore
 from vicinal.node.consensus.average import AverageResult
@@ -97,6 +98,13 @@ def surveyed(part: AgentConfig, agents: int, diameter: int) -> Generator[Say, He
     """Run the primitive once the number of agents and the diameter are known."""
     primitive, values = primitive_of(part)
     facts = facts_of(agents, diameter)
+    if applies(part.rules, part.private):
+        arrays = ArrayAverage(part, agents, diameter, facts)
+        yield from arrays.run()
+        mean = tuple(arrays.values.tolist())
+        return ConsensusAgentResult(
+            primitive, mean, agents, diameter, arrays.rounds, False, arrays.converged, stalled=arrays.stalled
+        )
     match primitive:
         case "diameter":
             # Discovery has already computed the result.
@@ -221,7 +229,7 @@ def primitive_of(part: AgentConfig) -> tuple[str, tuple[float, ...]]:
     if part.utility["family"] != "value":
         raise ValueError(f"expected a utility of family 'value', got {part.utility['family']!r}")
     values = tuple(float(v) for v in part.utility["value"])
-    if primitive in AVERAGES and len(values) != 1:
+    if primitive == "trimmed" and len(values) != 1:
         raise ValueError(f"{primitive} averages one number per agent, got {len(values)}")
     return primitive, values
 

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from vicinal.node.consensus._asynchronous import AsynchronousAverage
+from vicinal.node.consensus._bypass import bypassing
+from vicinal.node.consensus._gossip.rounds import applies
 from vicinal.node.consensus._scale import agree_on_bounds
 from vicinal.node.consensus.counters import counters
 from vicinal.node.consensus.flooding import exact_sum, set_flooding
@@ -43,11 +46,21 @@ def consensus_freely(part: AgentConfig, resume: Any = None) -> Protocol:
     Raises:
         ValueError: if the primitive needs rounds, or if the rules are invalid.
     """
-    primitive, values = primitive_of(part)
+    primitive, _ = primitive_of(part)
     if primitive not in FREE:
         raise ValueError(
             f"{primitive} is correct in rounds mode only; asynchronous mode supports {', '.join(FREE)}"
         )
+    if "bypass" in part.rules and "directed" not in part.private:
+        return bypassing(_start, part, resume)
+    return _start(part, resume)
+
+
+def _start(part: AgentConfig, resume: Any) -> Protocol:
+    """Return the protocol that uses all edges of this configuration."""
+    primitive, values = primitive_of(part)
+    if applies(part.rules, part.private):
+        return free_run(AsynchronousAverage(part).plan(), part, resume)
 
     def surveyed() -> Protocol:
         routes = yield from survey(part.agent)

@@ -339,6 +339,9 @@ class Agent:
         if message.epoch != epoch and self.far(message.epoch):
             return self.reject("far-epoch")
         if message.incarnation != life:
+            if self.free and message.incarnation > life and src not in known.greeted:
+                # Its first status was lost. Suspecting the neighbour makes this agent request the status.
+                known.liveness.will(src, self.clock())
             return self.reject("stale-incarnation" if message.incarnation < life else "unannounced-life")
         known.liveness.heard(src, self.clock())
         if src in known.absent:
@@ -489,6 +492,9 @@ class Agent:
     def finish(self) -> None:
         """Enter the ``lingering`` state, in which neighbours can still request the last message."""
         self.state = LINGERING
+        if self.free and "bypass" in self._part.rules:  # no last message is needed on a bypassed edge
+            edges = getattr(self.conversation.result, "bypassed", ())
+            self.neighbours.done.update(j for j in self.peers if tuple(sorted((self.id, j))) in edges)
         # The new status acknowledges the neighbours' last messages.
         self.announcer.tell()
         self.keeper.finished(self.clock())

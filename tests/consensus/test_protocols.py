@@ -256,7 +256,11 @@ def test_drawn_values_come_from_the_seed_and_load_again(tmp_path):
         ("consensus-ratio-er-31", "environment.values={a00=nan}", "environment.values.a00: got nan"),
         ("consensus-ratio-er-31", "environment.valus=3", "did you mean values?"),
         ("consensus-ratio-er-31", "utilities.theta=-1", "utilities: got"),
-        ("consensus-ratio-er-31", 'topology={generator="directed-ring", agents=5}', "an undirected graph"),
+        (
+            "consensus-metropolis-er-31",
+            'topology={generator="directed-ring", agents=5}',
+            "an undirected graph",
+        ),
         ("consensus-ratio-er-31", "stopping.scale=2", "stopping.scale: got 2"),
     ],
 )

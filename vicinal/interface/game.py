@@ -136,6 +136,8 @@ class Workload:
         windows: asynchronous mode: maps the rules to whether a window of estimates replaces the stop
             counters.
         invariant: asynchronous mode: maps (config, message) to a description of a violation, or to None.
+        unwrap: asynchronous mode: maps (config, message) to the inner ``free_run`` message. After None,
+            only the results of that epoch are checked.
     """
 
     draw: Callable[[nx.DiGraph, random.Random], tuple[Rules, dict[AgentId, PrivateInput]]]
@@ -150,3 +152,4 @@ class Workload:
     extra: int = 1
     windows: Callable[[Rules], bool] = lambda rules: False
     invariant: Callable[[AgentConfig, Say], str | None] | None = None
+    unwrap: Callable[[AgentConfig, Say], Say | None] = lambda config, say: say

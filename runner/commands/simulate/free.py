@@ -45,7 +45,8 @@ class FreeWatch(Watch):
         workload = case.instance.workload
         self._hops = self._diameter if workload.hops is None else workload.hops(self._parts)
         self._extra, self._windows = workload.extra, workload.windows(dict(self._rules))
-        self._invariant = workload.invariant
+        self._invariant, self._unwrap = workload.invariant, workload.unwrap
+        self._opaque: set[int] = set()  # epochs whose stop decisions cannot be followed
         # (epoch, agent) -> list of (tick, round of the stopping rule, convergence report)
         self._reports: dict[tuple[int, AgentId], list[tuple[int, int, Any]]] = defaultdict(list)
 
@@ -56,6 +57,9 @@ class FreeWatch(Watch):
         if len(agent.conversation.kept) > 1:
             self.violate(f"{where}: keeps {len(agent.conversation.kept)} messages")
         if say is None:
+            return
+        if (say := self._unwrap(self._parts[agent.id], say)) is None:
+            self._opaque.add(agent.epoch)
             return
         noted = self._reports[agent.epoch, agent.id]
         # A restarted agent repeats the ticks it lost, possibly with different values. Discard the old ones.
@@ -73,7 +77,8 @@ class FreeWatch(Watch):
         if not result.satisfied or result.stopped is None:
             self.violate(f"{where}: ended without the stopping rule")
             return
-        self._early(agent.epoch, result.stopped, where)
+        if agent.epoch not in self._opaque:
+            self._early(agent.epoch, result.stopped, where)
 
     def _early(self, epoch: int, stopped: int, where: str) -> None:
         """Record a violation if the agents stopped before the stopping condition held."""

@@ -215,11 +215,12 @@ def _curves(run: Run) -> Iterator[DistanceCurve]:
 
 
 def _certified(axes: Any, run: Run) -> list[Label]:
-    """Draw the contraction bound as a line from the first non-zero error, and return its label.
+    """Draw the contraction bound or second eigenvalue as a line from the first error; return its label.
 
     The bound applies per round, so nothing is drawn in asynchronous mode.
     """
-    bound = run.result.numbers.get("contraction_bound")
+    key = "second_eigenvalue" if "second_eigenvalue" in run.result.numbers else "contraction_bound"
+    bound = run.result.numbers.get(key)
     errors = distance(run)
     if run.result.synchrony == "free" or not (bound and 0 < bound < 1 and (errors.values > 0).any()):
         return []
@@ -228,7 +229,7 @@ def _certified(axes: Any, run: Run) -> list[Label]:
     x1 = max(int(errors.rounds[-1]), x0 + 1)
     y1 = y0 * bound ** (x1 - x0)
     axes.plot([x0, x1], [y0, y1], color=GREY, linewidth=1.1, linestyle=DASHES[2])
-    return [Label(x1, y1, f"contraction bound\n× {bound:.6g} per round", GREY)]
+    return [Label(x1, y1, key.replace("_", " ") + f"\n× {bound:.6g} per round", GREY)]
 
 
 def _promise(axes: Any, run: Run, x: float) -> None:

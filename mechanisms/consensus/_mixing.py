@@ -1,0 +1,50 @@
+"""Properties of the graphs over which agents mix: connectivity of a sequence, and the convergence rate."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import networkx as nx
+import numpy as np
+
+from vicinal.interface.errors import invalid, listed
+from vicinal.node.consensus._gossip.schedule import SCHEDULE_KEYS
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from vicinal.interface.game import Rules
+
+MOST_AGENTS = 500  # the eigenvalues of larger graphs take too long to compute after every run
+
+
+def check_sequence(graphs: Sequence[Sequence[Sequence[str]]], topology: nx.DiGraph, directed: bool) -> None:
+    """Raise Invalid unless the graphs use only edges of the topology, and together connect all agents."""
+    union = nx.empty_graph(topology, create_using=nx.DiGraph)
+    for k, edges in enumerate(graphs):
+        for a, b in edges:
+            if not topology.has_edge(a, b):
+                expected = "an edge of the topology, which must contain the union of all graphs"
+                raise invalid(f"mechanism.graphs[{k}]", f"got the edge [{a}, {b}]", expected)
+            union.add_edges_from([(a, b)] if directed else [(a, b), (b, a)])
+    if not nx.is_strongly_connected(union):
+        apart = min(map(sorted, nx.attracting_components(union)), key=len)
+        raise invalid(
+            "mechanism.graphs",
+            f"the sequence never connects: nothing reaches {listed(apart)} from the other agents",
+            f"graphs whose union is {'strongly ' if directed else ''}connected",
+        )
+
+
+def second_eigenvalue(rules: Rules, graph: nx.DiGraph) -> float | None:
+    """Return the second largest absolute eigenvalue of the mixing matrix, if there is one fixed matrix."""
+    fixed = rules["primitive"] in ("ratio", "metropolis") and not any(key in rules for key in SCHEDULE_KEYS)
+    if not fixed or not 2 <= len(graph) <= MOST_AGENTS:
+        return None
+    adjacency = nx.to_numpy_array(graph, weight=None)
+    degrees = adjacency.sum(axis=0)
+    matrix = adjacency / (
+        1 + (degrees if rules["primitive"] == "ratio" else np.maximum.outer(degrees, degrees))
+    )
+    matrix += np.diag(1.0 - matrix.sum(axis=0))
+    return round(float(np.sort(np.abs(np.linalg.eigvals(matrix)))[-2]), 10)

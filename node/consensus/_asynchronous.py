@@ -1,0 +1,100 @@
+"""Weighted averages of arrays in asynchronous mode. A schedule advances with each agent's own ticks."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.node.consensus._gossip.accuracy import Scale, SpreadTest, enclose, flood_range, measure, merge
+from vicinal.node.consensus._gossip.mixers import FlowUpdating, RunningSums, array_of
+from vicinal.node.consensus._gossip.schedule import Schedule
+from vicinal.node.consensus.run import ConsensusAgentResult, facts_of
+from vicinal.node.consensus.survey import survey
+from vicinal.node.protocol import Say, shapes
+from vicinal.node.protocol.free_run import AsynchronousPlan
+from vicinal.node.protocol.in_rounds import newest
+
+if TYPE_CHECKING:
+    from vicinal.node.protocol import AgentConfig, Protocol
+
+Setup = tuple[int, int, Any]  # the number of agents, the diameter and the range of the inputs
+# A message holds the ranges of two rounds, a flow, an average and, at the end, the result.
+MOST_NUMBERS = 16_000
+
+
+class AsynchronousAverage:
+    """One agent's averaging protocol and its stopping rule."""
+
+    def __init__(self, config: AgentConfig) -> None:
+        self._config, self._primitive = config, config.rules["primitive"]
+        self._values = np.array(config.private["value"], dtype=np.float64)
+        self._stalled: str | None = None
+
+    def plan(self) -> AsynchronousPlan[Any]:
+        """Return the protocols for ``free_run``."""
+        return AsynchronousPlan(self._set_up, self._stop, newest, self._mix, self._result, tuple, tuple)
+
+    def _set_up(self) -> Protocol:
+        routes = yield from survey(self._config.agent)
+        bounds = yield from flood_range(self._config, self._values, routes.diameter)
+        return len(routes.agents), routes.diameter, bounds
+
+    def _mix(self, setup: Setup, resume: Any) -> Protocol:
+        config = self._config
+        scale, schedule = Scale(config, self._values, setup[2]), Schedule(config)
+        mixer = RunningSums(scale.mass) if self._primitive == "ratio" else FlowUpdating(scale.mass)
+        tick, values, mixer.mass, links = resume or (0, self._values, scale.mass, ())
+        mixer.links = dict(links)
+        while True:
+            snapshot = (tick, values, mixer.mass, tuple(mixer.links.items()))
+            if (estimate := scale.estimate(mixer.mass)) is not None:
+                values = scale.restore(estimate)
+            heard = yield Say(
+                to=mixer.send(schedule.targets(tick), tick),
+                kind=f"{self._primitive}-arrays",
+                accepts_told=mixer.accepts,
+                report=(estimate,),
+                record=measure(values) | ({} if tick else facts_of(*setup[:2])),
+                snapshot=snapshot,
+            )
+            tick += 1
+            if heard.decision is not None or tick == config.rules["stopping"].get("max_rounds"):
+                return tuple(values.tolist())
+            # Messages that arrived during the set-up have not been validated.
+            mixer.receive({j: body for j, body in heard.direct.items() if mixer.accepts(body)})
+
+    def _stop(self, setup: Setup, resume: Any) -> Protocol:
+        """Flood the range of all estimates sampled in the previous window, which covers mass in transit."""
+        length = max(4, setup[1])
+        step, bounds, samples, state = resume or (0, None, None, None)
+        test = SpreadTest(self._config, Scale(self._config, self._values, setup[2]), setup[0], state)
+        accepts = shapes.row(shapes.optional(array_of(2, len(self._values))))
+        while True:
+            self._stalled = test.state[4]
+            heard = yield Say(
+                (bounds,),
+                kind="ranges",
+                accepts=accepts,
+                report=test.ended or None,
+                snapshot=(step, bounds, samples, test.state),
+            )
+            bounds = merge(bounds, (body[0] for body in heard.messages.values()))
+            sample = enclose(heard.report[0]) if heard.report else None
+            step, samples = step + 1, merge(samples, [sample])
+            if step % length == 0:
+                test.decide(bounds)
+                bounds, samples = samples, sample
+
+    def _result(self, setup: Setup, value: Any, stopped: int | None, ticks: int) -> ConsensusAgentResult:
+        converged = stopped is not None and not self._stalled
+        return ConsensusAgentResult(
+            self._primitive,
+            value,
+            *setup[:2],
+            ticks,
+            False,
+            converged,
+            stopped=stopped,
+            stalled=self._stalled,
+        )

@@ -1,0 +1,1 @@
+"""Weighted averages of arrays on directed and time-varying graphs."""

@@ -1,0 +1,134 @@
+"""Linear iterations on an agent's mass vector. In rounds, each conserves the sum over all agents.
+
+Arrays are never modified in place, because lockstep runs deliver them by reference.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.node.consensus.average import PLAUSIBLE
+from vicinal.node.protocol import shapes
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.node.protocol import AgentId
+    from vicinal.node.protocol.numbers import Vector
+
+
+def array_of(*shape: int) -> shapes.Shape:
+    """Return a validator for arrays of this shape that can be added without overflow."""
+    return lambda value, src="": (
+        type(value) is np.ndarray and value.shape == shape and bool(np.abs(value).max() <= PLAUSIBLE)
+    )
+
+
+class Mixer(ABC):
+    """One agent's side of an iteration.
+
+    Attributes:
+        mass: the current mass vector.
+        links: neighbour -> the state of that link, as plain values.
+        accepts: the validator of a message.
+        broadcasts: whether all recipients of a round get the same message.
+    """
+
+    broadcasts = True
+
+    def __init__(self, mass: Vector) -> None:
+        self.mass = self._input = mass
+        self._zero = np.zeros_like(mass)
+        self.links: dict[AgentId, Any] = {}
+        self.accepts = self._validator(array_of(len(mass)))
+
+    def _validator(self, array: shapes.Shape) -> shapes.Shape:
+        return array
+
+    @abstractmethod
+    def send(self, targets: tuple[AgentId, ...], step: int) -> dict[AgentId, Any]:
+        """Begin a step, and return the message for each recipient."""
+
+    @abstractmethod
+    def receive(self, messages: Mapping[AgentId, Any]) -> None:
+        """Complete the step."""
+
+
+class PushSum(Mixer):
+    """Ratio consensus for reliable rounds: the mass is split equally between an agent and its recipients."""
+
+    def send(self, targets: tuple[AgentId, ...], step: int) -> dict[AgentId, Any]:
+        self.mass = self.mass / (1 + len(targets))
+        return dict.fromkeys(targets, self.mass)
+
+    def receive(self, messages: Mapping[AgentId, Any]) -> None:
+        self.mass = sum(messages.values(), self.mass)
+
+
+class RunningSums(Mixer):
+    """Ratio consensus for asynchronous mode. A link holds the totals sent (or None) and received."""
+
+    broadcasts = False
+
+    def send(self, targets: tuple[AgentId, ...], step: int) -> dict[AgentId, Any]:
+        # An agent that receives nothing would give away mass until rounding dominates its estimate.
+        if self.mass[-1] > 1e-3 * self._input[-1]:
+            self.mass = self.mass / (1 + len(targets))
+            for j in targets:
+                sent, received = self.links.get(j, (None, self._zero))
+                self.links[j] = (self.mass if sent is None else sent + self.mass, received)
+        return {j: sent for j, (sent, _) in self.links.items() if sent is not None}
+
+    def receive(self, messages: Mapping[AgentId, Any]) -> None:
+        for j, total in messages.items():
+            sent, received = self.links.get(j, (None, self._zero))
+            self.mass = self.mass + (total - received)
+            self.links[j] = (sent, total)
+
+
+class Metropolis(Mixer):
+    """Metropolis averaging over the edges that both ends chose, with the degrees of that round."""
+
+    def _validator(self, array: shapes.Shape) -> shapes.Shape:
+        return shapes.row(shapes.COUNT, array)
+
+    def send(self, targets: tuple[AgentId, ...], step: int) -> dict[AgentId, Any]:
+        self.links = dict.fromkeys(targets)
+        return dict.fromkeys(targets, (len(targets), self.mass))
+
+    def receive(self, messages: Mapping[AgentId, Any]) -> None:
+        own = self.mass
+        for j, (degree, theirs) in messages.items():
+            if j in self.links:
+                self.mass = self.mass + (theirs - own) / (1 + max(degree, len(self.links)))
+
+
+class FlowUpdating(Mixer):
+    """Flow updating. A link holds its flow, the neighbour's average and the step of that average.
+
+    The two ends of a link disagree on its flow while they converge. ``mass`` uses the mean of both views,
+    which makes its sum over all agents exact in every round.
+    """
+
+    broadcasts = False
+
+    def _validator(self, array: shapes.Shape) -> shapes.Shape:
+        return shapes.row(shapes.COUNT, array, array)
+
+    def send(self, targets: tuple[AgentId, ...], step: int) -> dict[AgentId, Any]:
+        links = self.links
+        average = sum((theirs - flow for flow, theirs, _ in links.values()), self._input) / (1 + len(links))
+        for j, (flow, theirs, seen) in links.items():
+            links[j] = (flow + average - theirs, average, seen)
+        return {j: (step, links[j][0] if j in links else self._zero, average) for j in targets}
+
+    def receive(self, messages: Mapping[AgentId, Any]) -> None:
+        self.mass = self._input
+        for j, (step, flow, average) in messages.items():
+            own, _, seen = self.links.get(j, (self._zero, None, -1))
+            self.mass = self.mass - 0.5 * (own - flow)
+            if step != seen:
+                self.links[j] = (-flow, average, step)
