@@ -161,6 +161,7 @@ nav:
       - Measure gains from deviating: deviate.md
       - Sweep parameters and seeds: sweep.md
       - Compare mechanisms: compare.md
+      - Read and export the outcome: outcome.md
       - Plot runs: plot.md
       - Watch a run in a browser: page.md
   - How it works:

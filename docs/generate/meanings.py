@@ -132,6 +132,7 @@ MEANINGS: dict[str, dict[str, str]] = {
     "FromLinks": {"links": "the graph that connects the users of each link"},
     "PrivateGoodsSection": {
         "capacities": "the available amount of each good",
+        "names": "the names of the goods in tables and figures",
         "at_most": "whether capacities are upper limits that need not be used up",
         "floor": "the lower bound on every agent's share",
         "ceiling": "the upper bound on every agent's share",

@@ -45,7 +45,11 @@ class ApexMechanism(Mechanism):
         stop_text: replaces "converged" in the table, since the number of rounds is fixed.
     """
 
-    outcome = OutcomeSpec(payment=None, extra=(Column("drawn"), Column("spent")))
+    outcome = OutcomeSpec(
+        payment=None,
+        extra=(Column("drawn"), Column("spent")),
+        _layout="vicinal.mechanisms.apex._outcome:list_columns",
+    )
     again: ClassVar[str]
     stop_text: ClassVar[str] = "completed all rounds"
     outcome_keys = Mechanism.outcome_keys | {

@@ -37,7 +37,11 @@ MOST_TRIED = 1_000_000
 class DynamicGame(Mechanism):
     """A signalling game: agents learn from the others' actions, and know that their own are observed too."""
 
-    outcome = OutcomeSpec(allocation=Column("allocation", "actions_of"), payment=None)
+    outcome = OutcomeSpec(
+        allocation=Column("allocation", "actions_of"),
+        payment=None,
+        _layout="vicinal.mechanisms.dynamic._outcome:list_columns",
+    )
     name = "dynamic-game"
     environments = ("contribution", "typed-game")
     section: ClassVar[type[Section]] = DynamicMechanism

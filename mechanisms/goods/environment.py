@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from vicinal.interface.environment import Environment
+from vicinal.interface.errors import invalid, listed
 from vicinal.interface.mechanism import later
 from vicinal.mechanisms.goods import _settings, bounds, sections
 from vicinal.topologies.valuations import draw_utilities, spelt
@@ -45,11 +46,21 @@ class PrivateGoodsEnvironment(Environment):
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
         """Return each agent's utility description, including its bounds."""
         environment = spec.environment.model_copy(update={"eta": _settings.eta_of(spec)})
+        names = getattr(environment, "names", None)
+        if names is not None and not len(names) == len(set(names) - {""}) == environment.goods:
+            expected = f"{environment.goods} different names, one for each of environment.capacities"
+            raise invalid("environment.names", f"got {listed(names)}", expected)
         own = draw_utilities(spec.utilities, environment, tuple(graph), spec.seed, folder)
         if getattr(environment, "bounded", False):
             own = bounds.bounded(environment, own)
         _settings.check_problem(spec, own)
         return own
+
+    def shared(self, capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, Any]:
+        """Return the capacities, and the names of the goods if the user gave any."""
+        names = [str(name) for name in capacities]
+        named = "names" in self.section.model_fields and names != [f"good-{k}" for k in range(len(names))]
+        return {**super().shared(capacities, agents), **({"names": names} if named else {})}
 
     def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
         """Return the utilities agent by agent, and the environment with the eta that applies."""

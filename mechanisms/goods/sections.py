@@ -22,6 +22,9 @@ class PrivateGoodsSection(Section):
     capacities: Annotated[tuple[Number, ...], Field(strict=False, min_length=1)] = Field(
         description="a list of finite numbers, one per good, at least one"
     )
+    names: Annotated[tuple[str, ...], Field(strict=False)] | None = Field(
+        default=None, description="a list of different names, one per good"
+    )
     eta: float | None = Field(default=None, gt=1, description=ETA)
     floor: PerGood | None = Field(default=None, description=f"{NUMBERS}; without it shares may be negative")
     ceiling: PerGood | None = Field(default=None, description=f"{NUMBERS}; by default there is no ceiling")

@@ -104,7 +104,7 @@ class Unicast(Mechanism):
             "prices",
             "Prices of links",
             "money per unit of capacity",
-            {},
+            {name: [price] for name, price in found.numbers.get("quoted_prices", {}).items()},
             {name: [price] for name, price in found.link_prices.items()},
             of="link",
             distance="error of link prices",

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from vicinal.runner import given
-from vicinal.runner.commands import _decide, _new, completion, cut, record, run, standard_streams
+from vicinal.runner.commands import _decide, _export, _new, completion, cut, record, run, standard_streams
 from vicinal.runner.commands.check import command as check
 from vicinal.runner.commands.compose import command as compose
 from vicinal.runner.commands.deploy import command as deploy
@@ -157,6 +157,7 @@ def _parser() -> argparse.ArgumentParser:
     reproduce.set_defaults(command=_reproduce)
 
     _add(commands, "plot", "plot finished runs or a sweep", figures, _plot)
+    _add(commands, "export", "write the results of a run or a sweep as CSV", _export, _export.main)
     deviating = _add(
         commands,
         "deviate",

@@ -87,7 +87,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="run in one process without a network (fastest for many agents)",
     )
     parser.add_argument(
-        "--agents", action="store_true", help="also print every agent's allocation, price, tax"
+        "--agents", action="store_true", help="print every agent's outcome in full, with the optimum"
+    )
+    parser.add_argument(
+        "--details", action="store_true", help="also print the mechanism's internal constants"
     )
     parser.add_argument("--quiet", action="store_true", help="do not show progress")
     parser.add_argument(
@@ -216,7 +219,10 @@ def print_judged(result: Any, arguments: argparse.Namespace, called: Path | None
 
             from vicinal.runner.show.table import print_result
 
-            print_result(result, Console(emoji=False), agents=arguments.agents, called=called)
+            details = getattr(arguments, "details", True)  # only ``run`` has the option
+            print_result(
+                result, Console(emoji=False), agents=arguments.agents, called=called, details=details
+            )
         standard_streams.flush()
     if result.verdict.startswith("infeasible: "):
         return say(f"the problem is {result.verdict}", EXIT_FAILED)

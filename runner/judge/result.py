@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from vicinal.interface import plugins
 from vicinal.interface.game import FinishedRun
-from vicinal.interface.outcome import OutcomeTable
 from vicinal.node.protocol.imports import resolve
 from vicinal.node.protocol.plain import plain
 from vicinal.runner.errors import UserError
 from vicinal.runner.judge._completion import complete_reports, require_outcome
+from vicinal.runner.judge._presentation import build_table, describe_columns, describe_outcome, index_by_node
 from vicinal.runner.judge._shared_capacity import judge_shared_capacity, measure_shared_capacity
 from vicinal.runner.judge.components import Component, common
 from vicinal.runner.judge.facts import RunReports, RunStatistics, gather
@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from vicinal.interface.checks import Check
     from vicinal.interface.legend import Quantity
     from vicinal.interface.mechanism import Mechanism
+    from vicinal.interface.outcome import OutcomeTable
     from vicinal.runner.record.parquet import Record
     from vicinal.runner.show.frame import Library
     from vicinal.topologies import LoadedScenario
@@ -34,6 +35,7 @@ _COUNTS = ("play_rounds", "rounds")
 _VIEWS = {
     "html": "vicinal.runner.show.notebook:html_of",
     "frame": "vicinal.runner.show.frame:framed",
+    "csv": "vicinal.runner.show._csv:export_result",
     "plot": "vicinal.runner.show.figures.python:plot",
 }
 
@@ -52,6 +54,7 @@ class Result(RunStatistics):
         nodes: each agent's node in the graph passed to ``vicinal.run``; empty if no graph was passed.
         stalled: the reason why the agents stopped for lack of progress, or None if they did not.
         notices: warnings about the input and the run, in the order in which they arose.
+        presentation: the names and layout from which ``outcome_table`` is built, as JSON data.
     """
 
     mechanism: str
@@ -62,6 +65,7 @@ class Result(RunStatistics):
     stalled: str | None = None
     notices: list[str] = field(default_factory=list, compare=False)
     _family: Mechanism | None = field(default=None, compare=False)  # see LoadedScenario._stand_in
+    presentation: dict[str, Any] = field(default_factory=dict, compare=False)
 
     def __repr__(self) -> str:
         """Return a one-line summary with the verdict."""
@@ -90,7 +94,8 @@ class Result(RunStatistics):
 
         The columns are the mechanism's quantities, such as ``allocation``, ``price`` and ``tax``, and their
         reference values, such as ``allocation_target``. Vectors become ``allocation.0``, ``allocation.1``,
-        ... Agents have the names of the graph's nodes.
+        ... The named columns of ``outcome_table`` follow, such as ``partner`` or ``allocation.water``. Agents
+        have the names of the graph's nodes.
 
         Args:
             library: the data frame library. By default, the first installed of pandas, polars and pyarrow.
@@ -99,6 +104,16 @@ class Result(RunStatistics):
             UserError: if the library is not installed.
         """
         return resolve(_VIEWS["frame"])(self, library, of)
+
+    def to_csv(self, path: str | Path | None = None, *, of: Literal["agent", "link"] = "agent") -> str:
+        """Return the outcome as CSV with one row per agent or link, and write it to ``path`` if given.
+
+        Text that a spreadsheet would evaluate, such as the name ``=1+1``, gets a leading apostrophe.
+
+        Raises:
+            UserError: if there are no such rows, or the file cannot be written.
+        """
+        return str(resolve(_VIEWS["csv"])(self, path, of))
 
     def plot(self, what: str | Sequence[str] | None = None, *, ax: Any = None, **more: Any) -> Any:
         """Plot the run from its record. See ``vicinal.plot``, which can also compare several runs.
@@ -166,13 +181,10 @@ class Result(RunStatistics):
     @property
     def outcome_table(self) -> OutcomeTable | None:
         """The outcome with one row per agent, or None if the mechanism declares no outcome."""
+        if self.presentation:
+            return build_table(self.presentation, self.numbers)
         outcome = self.family._declared_outcome
-        if outcome is None:
-            return None
-        columns = {column.name: self.numbers.get(column.key, {}) for column in outcome.columns}
-        agents = sorted({agent for values in columns.values() for agent in values})
-        rows = {agent: {name: values.get(agent) for name, values in columns.items()} for agent in agents}
-        return OutcomeTable(tuple(columns), rows, None if outcome.payment is None else outcome.payment.name)
+        return None if outcome is None else build_table(describe_columns(outcome), self.numbers)
 
     def __dir__(self) -> list[str]:
         return sorted({*object.__dir__(self), *self.numbers})
@@ -257,7 +269,8 @@ def judge(
         mechanism=family.name,
         play_rounds=played,
         stopped_unsatisfied=unsatisfied,
-        numbers=numbers,
+        numbers=index_by_node(numbers, loaded.nodes),
+        presentation=describe_outcome(loaded, numbers, parts),
         nodes=loaded.nodes,
         stalled=next(filter(None, reasons), None),
     )
@@ -297,6 +310,8 @@ def read(path: Path, data: dict[str, Any], loaded: LoadedScenario) -> Result:
         found["components"] = [_component(path, part) for part in found["components"]]
     for said in ("finished", "component_size", "kept_promise", "verdict", "laws"):  # not fields of Result
         found.pop(said, None)
+    if "presentation" not in found:  # written by an earlier version
+        found["presentation"] = describe_outcome(loaded, found, found.get("components", ()))
     return Result.made(**found)
 
 

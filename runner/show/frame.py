@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from vicinal.interface.nearest import did_you_mean
 from vicinal.runner.errors import UserError
+from vicinal.runner.show._outcome import get_table
 
 if TYPE_CHECKING:
     from vicinal.runner.judge.result import Result
@@ -32,7 +33,7 @@ def framed(result: Result, library: Library | None, of: Literal["agent", "link"]
 
 def columns_of(result: Result, of: Literal["agent", "link"] = "agent") -> dict[str, list[Any]]:
     """Return the table as column name -> values, in the graph's node order, with None for gaps."""
-    columns: dict[str, dict[str, float]] = {}
+    columns: dict[str, dict[str, Any]] = {}
     for quantity in result.quantities:
         if quantity.of != of:
             continue
@@ -44,6 +45,34 @@ def columns_of(result: Result, of: Literal["agent", "link"] = "agent") -> dict[s
             for row, numbers in amounts.items():
                 for k, number in enumerate(numbers):
                     columns.setdefault(f"{name}.{k}" if several else name, {})[row] = number
+    if of == "agent":
+        for name, cells in _flatten_outcome(result).items():
+            columns.setdefault(name, cells)
+    return _align(result, columns, of)
+
+
+def _outcome_columns(result: Result) -> dict[str, list[Any]]:
+    """Return only the named outcome, in the format of ``columns_of``."""
+    return _align(result, _flatten_outcome(result), "agent")
+
+
+def _flatten_outcome(result: Result) -> dict[str, dict[str, Any]]:
+    table = get_table(result)
+    columns: dict[str, dict[str, Any]] = (
+        {"name": {i: table.labels.get(i, i) for i in table.rows}} if table.labels and not result.nodes else {}
+    )
+    for column in table.named:
+        # Options named 1, 2, ... get brackets, because ``chance.1`` is the option at index 1.
+        clash = column.kind != "actions" and any(
+            entry.isdigit() and entry != str(k) for k, entry in enumerate(column.entries)
+        )
+        for entry, cells in column.entries.items():
+            suffix = f"[{entry}]" if clash else f".{entry}" if entry else ""
+            columns[column.name + suffix] = {i: cells.get(i) for i in table.rows}
+    return columns
+
+
+def _align(result: Result, columns: dict[str, dict[str, Any]], of: str) -> dict[str, list[Any]]:
     there = {row for column in columns.values() for row in column}
     nodes = result.nodes if of == "agent" else {}
     rows = [*(row for row in nodes if row in there), *sorted(there - nodes.keys())]

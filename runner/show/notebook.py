@@ -5,7 +5,7 @@ from __future__ import annotations
 from html import escape
 from typing import TYPE_CHECKING, Any
 
-from vicinal.runner.show.frame import columns_of
+from vicinal.runner.show._outcome import format_outcome
 from vicinal.runner.show.table import AGENT_LIMIT, groups
 
 if TYPE_CHECKING:
@@ -17,18 +17,21 @@ _SIGNS = {None: "", True: "✓", False: "✗"}
 
 
 def html_of(result: Result) -> str:
-    """Render the verdict, the checks and a table of at most ``AGENT_LIMIT`` agents as escaped HTML."""
+    """Render the verdict, the outcome of at most ``AGENT_LIMIT`` agents and the checks as escaped HTML."""
     verdict = "Passed." if result.passed else f"Checks failed: {result.verdict}"
     parts = [f"<p><strong>{escape(result.scenario or result.mechanism)}</strong>: {escape(verdict)}</p>"]
     parts += [f"<p>Notice: {escape(notice)}</p>" for notice in result.notices]
+    outcome = format_outcome(result, AGENT_LIMIT)
+    parts += [f"<p>{escape(line)}</p>" for line in outcome.common]
+    if outcome.rows:
+        parts.append(_table([outcome.header, *outcome.rows]))
+    if outcome.omitted:
+        parts.append(f"<p>and {outcome.omitted:,} more agents; <code>to_frame()</code> has all</p>")
     rows: list[Iterable[Any]] = []
     for title, facts in groups(result):
         rows.append((title,))
         rows += [(_SIGNS[fact.holds], fact.name, fact.value, fact.remark) for fact in facts]
     parts.append(_table(rows))
-    columns = columns_of(result)
-    if 0 < len(columns["agent"]) <= AGENT_LIMIT:
-        parts.append(_table([list(columns), *zip(*columns.values(), strict=True)]))
     if result.run_dir is not None:
         parts.append(f"<p>record: <code>{escape(result.run_dir)}</code></p>")
     return "\n".join(parts)

@@ -7,8 +7,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from rich import box
+from rich.cells import cell_len
 from rich.table import Table
 from rich.text import Text
+
+from vicinal.runner.show._outcome import OutcomeText, format_outcome
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -24,6 +27,8 @@ NARROWEST = 60  # columns
 SHORTEST = 40  # bytes; less than the header of any message
 _OF_ALL_LIVES = "agent restarts; counts may miss the last 0.2 s before each kill"
 PLOT = "convergence.png"
+_WHOLE, _FIRST = 20, 10  # an outcome of more than _WHOLE agents is abbreviated to _FIRST rows
+_RATES = ("contraction", "observed rate", "spectral radius")
 _PARTS = 8  # maximum number of connected components to list
 
 
@@ -57,20 +62,31 @@ def seconds_text(seconds: float) -> str:
 
 
 def print_result(
-    result: Result, console: Console, *, agents: bool = False, called: Path | None = None
+    result: Result,
+    console: Console,
+    *,
+    agents: bool = False,
+    called: Path | None = None,
+    details: bool = True,
 ) -> None:
-    """Print the result table and the paths of the record and the plot.
+    """Print the outcome, the checks, the cost of the run, and the paths of the record and the plot.
 
     Args:
         result: the run's result.
         console: output console, which determines colours, width and whether to use only ASCII.
-        agents: add one row per agent, if there are at most ``AGENT_LIMIT``.
+        agents: print the outcome of every agent in full, with the reference values.
         called: the path to print for the run directory, if the user sees it under a different path.
+        details: include the mechanism's internal constants.
     """
     plain = console.options.ascii_only
     # On a narrower console rich would silently truncate numbers. Let the terminal wrap lines instead.
     console.width = max(console.width, NARROWEST)
-    for title, rows in groups(result):
+    _print_outcome(result, console, None if agents else _WHOLE if result.agents <= _WHOLE else _FIRST)
+    hidden = () if details else _internal_constants(result)
+    for title, every in groups(result):
+        rows = [row for row in every if row.holds is not None or row.name not in hidden]
+        if not rows:
+            continue
         table = Table(box=None, show_header=False, pad_edge=False, padding=(0, 2, 0, 0))
         # Use the same column widths in all groups, so that they look like one table.
         for width in (2, 17, 14):
@@ -80,20 +96,48 @@ def print_result(
             table.add_row(_verdict(row.holds, plain), row.name, Text(row.value), Text(row.remark))
         console.print(f"\n{title}", style="bold", markup=False, highlight=False)
         console.print(table)
-    if agents:
-        rows_of_agents = agent_rows(result)
-        console.print()
-        if rows_of_agents is not None and rows_of_agents.row_count:
-            console.print(rows_of_agents)
-        else:
-            why = "too many for a table" if rows_of_agents is None else "no numeric results"
-            console.print(f"{result.agents} agents: {why}; see result.json in the run's directory")
     if result.run_dir is not None:
         there = called if called is not None else Path(result.run_dir)
         drawn = (Path(result.run_dir) / PLOT).exists()
         line = f"\nrecord: {there}" + (f"   plot: {there / PLOT}" if drawn else "")
         # Do not wrap paths, so that users can copy them.
         console.print(line, soft_wrap=True, highlight=False, markup=False)
+
+
+def _internal_constants(result: Result) -> tuple[str, ...]:
+    """Return the names of the rows that matter only if a run failed or has no guarantee."""
+    if result.passed and result.numbers.get("guaranteed"):
+        return (*result.numbers.get("parameters", ()), *_RATES)
+    return ()
+
+
+def _print_outcome(result: Result, console: Console, limit: int | None) -> None:
+    outcome = format_outcome(result, limit)
+    if not outcome.rows:
+        if limit is None:
+            console.print(
+                f"\n{result.agents} agents: no numeric results; see result.json in the run's directory"
+            )
+        return
+    failed = "" if result.passed else " (the run failed its checks)"
+    console.print(Text(f"\n{result.scenario}: outcome{failed}", style="bold"))
+    lines = [*outcome.common, *_align_cells(outcome)]
+    if outcome.omitted:
+        lines.append(f"and {outcome.omitted:,} more agents; --agents prints all")
+    text = "\n".join(f"    {line}" for line in lines)
+    # Let the terminal wrap long lines, so that no name or number is truncated.
+    console.print(Text(text.encode(console.encoding, "replace").decode(console.encoding)), soft_wrap=True)
+
+
+def _align_cells(outcome: OutcomeText) -> Iterator[str]:
+    rows = [outcome.header, *outcome.rows]
+    widths = [max(map(cell_len, column)) for column in zip(*rows, strict=True)]
+    for row in rows:
+        cells = []
+        for cell, width, numeric in zip(row, widths, outcome.numeric, strict=True):
+            padding = " " * (width - cell_len(cell))
+            cells.append(padding + cell if numeric else cell + padding)
+        yield "  ".join(cells).rstrip()
 
 
 def titled(title: str, console: Console) -> Table:
@@ -113,28 +157,21 @@ def agent_rows(result: Result) -> Table | None:
     if result.agents > AGENT_LIMIT:
         return None
     table = Table(box=box.SIMPLE_HEAD, pad_edge=False)
-    table.add_column("agent")
-    columns = []
-    for quantity in result.quantities:
-        if quantity.of != "agent" or not quantity.values:
-            continue
-        table.add_column(quantity.name, justify="right")
-        columns.append(quantity.values)
-        if quantity.targets and not columns[1:]:  # show targets only for the first quantity
-            table.add_column(quantity.target.removeprefix("the "), justify="right")
-            columns.append(quantity.targets)
-    for agent in sorted({agent for column in columns for agent in column}):
-        table.add_row(agent, *(_numbers(list(column.get(agent, ()))) for column in columns))
+    outcome = format_outcome(result, None)
+    for title, numeric in zip(outcome.header, outcome.numeric, strict=True):
+        table.add_column(Text(title), justify="right" if numeric else "left")
+    for row in outcome.rows:
+        table.add_row(*map(Text, row))
     return table
 
 
 def groups(result: Result) -> Iterator[tuple[str, list[Row]]]:
     """Yield the title and rows of each section of the result table."""
-    yield f"{result.scenario}: network", _network(result)
     parts: dict[str, list[Row]] = {}
     for law in result.checks:
         parts.setdefault(law.group, []).append(_row(law))
     yield from parts.items()
+    yield f"{result.scenario}: network", _network(result)
     if result.dropped or result.retransmissions or result.restarts:
         dropped = [Row(kind, f"{count:,}", "dropped") for kind, count in sorted(result.dropped.items())]
         yield (
@@ -230,7 +267,3 @@ def _verdict(holds: bool | None, plain: bool) -> Text:
     if holds:
         return Text("ok" if plain else "✓", style="green")
     return Text("NO" if plain else "✗", style="bold red")
-
-
-def _numbers(values: list[float]) -> str:
-    return ", ".join(f"{value:.6g}" for value in values)

@@ -172,7 +172,7 @@ def test_a_killed_agent_comes_back_and_the_result_is_the_same(play, tmp_path):
     assert found["restarts"] == 1
     # Standard output contains only the result, with the run directory's path outside the container.
     result = (played.out / "result").read_text()
-    assert result.startswith("\ntree-7: network")
+    assert result.startswith("\ntree-7: outcome")
     assert result.splitlines()[-1] == f"record: {run_dir}"
     assert played.left() == ["", "", ""]
 

@@ -187,11 +187,14 @@ def test_a_network_without_taxes_or_welfare_divides_by_nothing():
     assert "✗" not in text
 
 
-def test_agents_are_listed_up_to_a_limit():
+def test_the_outcome_comes_first_and_is_abbreviated_unless_all_agents_are_requested():
     assert "n03 4 4 4 1" in " ".join(printed(agents=True).split())
     assert agent_rows(result_of(40)) is not None
     assert agent_rows(result_of(41)) is None
-    assert "too many" in printed(n=41, agents=True)
+    assert "n40" in printed(n=41, agents=True)
+    short = printed(n=41)
+    assert "n10" not in short
+    assert short.index("n09") < short.index("and 31 more") < short.index("efficiency") < short.index("bytes")
 
 
 def consensus_result(**changes):

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, Literal
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
+
+_Kind = Literal["amounts", "payment", "lottery", "choice", "winner", "actions", "text", "private"]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -76,11 +78,62 @@ class OutcomeSpec:
     payment: Column | None
     allocation: Column | None = Column("allocation")
     extra: tuple[Column, ...] = ()
+    # ``module:function`` from (game, components) to ``_ColumnLayout``s, for outcomes other than amounts.
+    _layout: str = field(default="", repr=False)
 
     @property
     def columns(self) -> tuple[Column, ...]:
         """All columns in display order: the allocation first and the payment last."""
         return tuple(column for column in (self.allocation, *self.extra, self.payment) if column is not None)
+
+
+@dataclass(frozen=True)
+class _ColumnLayout:
+    """The instructions for turning the result's attribute ``key`` into a ``NamedColumn``.
+
+    Attributes:
+        names: the names of a vector's entries, or of the options that a choice or an action indexes.
+        own_names: replaces ``names`` for individual agents.
+        of_agents: whether the names are agent ids.
+    """
+
+    name: str
+    key: str
+    kind: _Kind = "amounts"
+    names: list[str] = field(default_factory=list)
+    own_names: dict[str, list[str]] = field(default_factory=dict)
+    of_agents: bool = False
+
+
+@dataclass(frozen=True)
+class NamedColumn:
+    """A column of the outcome with the user's names for goods, items, partners and actions.
+
+    Attributes:
+        name: the column's title.
+        kind: the meaning of the cells. ``private`` marks numbers computed from private utilities.
+        entries: good, option or stage -> agent -> cell. A scalar column has the single entry "".
+    """
+
+    name: str
+    kind: _Kind
+    entries: Mapping[str, Mapping[str, Any]]
+
+    def row(self, agent: str) -> dict[str, Any]:
+        """Return one agent's cells by entry."""
+        return {entry: cells[agent] for entry, cells in self.entries.items() if agent in cells}
+
+    @property
+    def numeric(self) -> bool:
+        """Whether all cells are numbers or None."""
+        return all(
+            isinstance(x, int | float | None) for cells in self.entries.values() for x in cells.values()
+        )
+
+    @property
+    def unanimous(self) -> bool:
+        """Whether all agents have the same cells."""
+        return all(len(set(map(repr, cells.values()))) == 1 for cells in self.entries.values())
 
 
 @dataclass(frozen=True)
@@ -91,8 +144,14 @@ class OutcomeTable:
         columns: the column names.
         rows: agent -> column name -> value. A value is None if the column does not apply to the agent.
         payment: the name of the payment column, or None for a mechanism without money.
+        named: the columns as the terminal, the page, frames, CSV files and figures display them.
+        labels: the user's name for each agent whose name differs from its id.
+        suppliers: the agents that supply their amounts instead of receiving them.
     """
 
     columns: tuple[str, ...]
     rows: Mapping[str, Mapping[str, object]]
     payment: str | None
+    named: tuple[NamedColumn, ...] = ()
+    labels: Mapping[str, str] = field(default_factory=dict)
+    suppliers: frozenset[str] = frozenset()

@@ -11,6 +11,8 @@ from vicinal.mechanisms.network.judging import checks
 from vicinal.mechanisms.network.judging._contracts import contracts_of
 
 if TYPE_CHECKING:
+    from collections.abc import Mapping
+
     from vicinal.interface.game import Game
     from vicinal.runner.judge.components import Component
     from vicinal.runner.record.parquet import Record
@@ -68,6 +70,18 @@ def link_prices(record: Record, game: Game, part: Component | None) -> Lines:
     for k, (rounds, own) in enumerate(quoted.values()):
         values[np.searchsorted(every, rounds), k] = own
     return every, values, tuple(quoted)
+
+
+def _settled_prices(game: Game, results: Mapping[str, Mapping[str, Any]]) -> dict[str, float]:
+    """Return each link's mean quoted price in the settlement, averaged as in ``link_prices``."""
+    prices = {}
+    for name, (members, groups) in _members(game).items():
+        quotes = {
+            i: results[i]["quotes"][name][1] for i in members if i in results and name in results[i]["quotes"]
+        }
+        if quotes:
+            prices[name] = math.fsum(quotes.values()) / len({groups.get(i, i) for i in quotes})
+    return prices
 
 
 def _members(game: Game) -> dict[str, tuple[list[str], dict[str, str]]]:

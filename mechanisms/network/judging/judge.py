@@ -12,6 +12,7 @@ from vicinal.mechanisms.network.contracts.linear import LinearContract
 from vicinal.mechanisms.network.judging import checks
 from vicinal.mechanisms.network.judging._assumptions import ZERO, find_monopolists, find_waivers
 from vicinal.mechanisms.network.judging._contracts import contracts_of
+from vicinal.mechanisms.network.judging.drawn import _settled_prices
 from vicinal.mechanisms.network.judging.incentives import AgentIncentives, standings
 from vicinal.mechanisms.network.judging.optimum import program, solve
 from vicinal.mechanisms.network.judging.record import with_record
@@ -37,6 +38,7 @@ def judge(run: FinishedRun) -> dict[str, Any]:
         allocation, optimal_allocation, prices: agent -> [number]. Prices are net prices per unit.
         taxes: each agent's tax.
         link_prices: each link's multiplier at the optimum.
+        quoted_prices: the mean price that each link's users quoted in the settlement.
         used: the fraction of each link's capacity in use at the end.
         lonely: the links on which fewer than two agents (groups) have a positive final demand.
         waivers: the guarantees that do not apply to this problem, with reasons.
@@ -77,6 +79,7 @@ def judge(run: FinishedRun) -> dict[str, Any]:
         "prices": {i: [float(r["price"])] for i, r in results.items()},
         "taxes": taxes,
         "link_prices": {name: price for h in held for name, price in h.link_prices.items()},
+        "quoted_prices": _settled_prices(run.game, results),
         "used": {name: part for h in held for name, part in h.used.items()},
         "lonely": sorted({name for h in held for name in h.lonely}),
         "waivers": {name: reason for h in held for name, reason in h.waivers.items()},

@@ -36,8 +36,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--what",
         action="append",
         metavar="WHAT,...",
-        help="panels to draw: convergence, messages, graph, or a quantity of the run, such as prices, "
-        "allocations, taxes, residuals, loads or estimates (default: an overview)",
+        help="panels to draw: outcome, convergence, messages, graph, or a quantity of the run, such as "
+        "prices, allocations, taxes, residuals, loads or estimates (default: an overview)",
     )
     parser.add_argument(
         "--out",

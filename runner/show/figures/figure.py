@@ -11,7 +11,7 @@ import numpy as np
 
 from vicinal.interface.nearest import did_you_mean
 from vicinal.runner.errors import UserError
-from vicinal.runner.show.figures import convergence, graph, lines
+from vicinal.runner.show.figures import _outcome, convergence, graph, lines
 from vicinal.runner.show.figures._periods import draw_chart, list_charts
 from vicinal.runner.show.figures.canvas import (
     GREY,
@@ -77,18 +77,31 @@ def overview(run: Run) -> tuple[str, ...]:
         return (*keys, "graph") if not keys or graph.final_values(run, graph.USUAL)[1] else keys
     first = run.quantities[0]
     several = max((len(x) for x in (*first.targets.values(), *first.values.values())), default=1) > MOST_GOODS
-    links = [quantity.key for quantity in run.quantities if quantity.of == "link" and quantity.values]
+    # The convergence panel already shows the link quantities that have targets.
+    links = [q.key for q in run.quantities if q.of == "link" and q.values and not q.targets]
     return ("convergence", *(() if several else (first.key,)), *links[:1])
 
 
 def _default_panels(runs: Sequence[Run]) -> list[str]:
     """Return the names of the panels to draw when the user names none."""
+    outcome = ["outcome"] if any(map(_needs_outcome, runs)) and _outcome.list_drawings(runs, ()) else []
     if len(runs) == 1:
-        return list(overview(runs[0]))
+        return [*outcome, *overview(runs[0])]
+    if outcome:
+        measures = {run.quantities[0].distance if _shows_convergence(run) else None for run in runs}
+        return [*outcome, "convergence"] if len(measures) == 1 and None not in measures else outcome
     if any(_shows_convergence(run) for run in runs):
         return ["convergence"]
     first, *others = map(_recorded_keys, runs)
     return [key for key in first if all(key in keys for keys in others)] or ["graph"]
+
+
+def _needs_outcome(run: Run) -> bool:
+    """Return whether the run allocates something and its curves over rounds do not show who gets what."""
+    table = run.result.outcome_table if run.ended else None
+    if table is None or "allocation" not in table.columns:
+        return False
+    return bool(table.suppliers) or not _shows_convergence(run) or run.quantities[0].name != "allocation"
 
 
 def _shows_convergence(run: Run) -> bool:
@@ -199,7 +212,7 @@ def _fill(
     for axes, panel, inches in zip(every, panels, heights, strict=True):
         panel.draw(axes, inches)
         if panel.title and titles:
-            axes.set_title(panel.title)
+            axes.set_title(panel.title, parse_math=False)
     _rounds([axes for axes, panel in zip(every, panels, strict=True) if panel.rounds], runs)
 
 
@@ -226,7 +239,7 @@ def draw_overview(run: Run, path: str | os.PathLike[str]) -> None:
         OSError: if the file cannot be written.
     """
     try:
-        draw([run], overview(run), path)
+        draw([run], _default_panels([run]), path)
     except UserError as error:
         raise PlotUnavailable(f"no plot: {error}") from None
 
@@ -237,7 +250,9 @@ def known(name: str, runs: Sequence[Run] = ()) -> None:
     Raises:
         UserError: if it is not, suggesting the closest name.
     """
-    every = dict.fromkeys([*ALWAYS, *(quantity.key for run in runs for quantity in run.quantities)])
+    every = dict.fromkeys(
+        [*ALWAYS, *(quantity.key for run in runs for quantity in run.quantities), "outcome"]
+    )
     every |= dict.fromkeys(chart.key for run in runs for chart in list_charts(run))
     if name not in every:
         raise UserError(f"--what {name}: expected one of {', '.join(every)}{did_you_mean(name, every)}")
@@ -246,6 +261,8 @@ def known(name: str, runs: Sequence[Run] = ()) -> None:
 def _panels(runs: Sequence[Run], name: str, agents: Sequence[str], nodes: str, width: float) -> list[Panel]:
     one = runs[0] if len(runs) == 1 else None
     known(name, runs)
+    if bars := _outcome_panels(runs, name, agents):
+        return bars
     if name in ("convergence", "messages"):
         convergence.comparable(runs)
         if name == "messages":
@@ -276,6 +293,8 @@ def _panels(runs: Sequence[Run], name: str, agents: Sequence[str], nodes: str, w
         side = min(_SIDE, width * _BESIDE_BAR / across)
         arrows = any(run.loaded.directed for run in runs)
         title = "Communication graph" + ("  (i → j: i listens to j)" if arrows else "")
+        if any(run.result.presentation.get("suppliers") for run in runs):
+            title += "  (squares: suppliers)"
         return [
             Panel(
                 title, side * high, False, lambda axes, inches: graph.draw_graphs(axes, placed, side), False
@@ -297,6 +316,17 @@ def _panels(runs: Sequence[Run], name: str, agents: Sequence[str], nodes: str, w
     if len({len(series) for series in found}) > 1:
         raise UserError(f"{name}: the runs differ in the number of goods; expected the same in all")
     return [_panel(runs, list(each)) for each in zip(*found, strict=True)]
+
+
+def _outcome_panels(runs: Sequence[Run], name: str, agents: Sequence[str]) -> list[Panel]:
+    """Return the panels of the outcome, or of a quantity that was recorded in a single round."""
+    column = next((q.name for q in runs[0].quantities if q.key == name and q.of == "agent"), None)
+    if column is None:
+        wanted = name == "outcome"
+    else:
+        wanted = any(len(run.record) and all(s.rounds.size < 2 for s in called(run, name)) for run in runs)
+    drawings = _outcome.list_drawings(runs, agents, column) if wanted else []
+    return [Panel(title, inches, False, draw) for title, inches, draw in drawings]
 
 
 def _panel(runs: Sequence[Run], each: list[Series]) -> Panel:

@@ -141,15 +141,18 @@ def _draw(axes: Any, run: Run, spots: Any, shade: dict[str, Any], inches: float)
     )
     if directed:
         _arrows(axes, graph, at, size)
-    axes.scatter(
-        spots[:, 0],
-        spots[:, 1],
-        s=size**2,
-        c=[shade.get(i, "white") for i in graph],
-        edgecolors="#333333" if size > 6 else "none",
-        linewidths=0.6,
-        zorder=2,
-    )
+    suppliers = set(run.result.presentation.get("suppliers", ()))
+    for marker, scale, supplying in (("o", 1.0, False), ("s", 0.9, True)):
+        if agents := [i for i in graph if (i in suppliers) == supplying]:
+            axes.scatter(
+                *np.array([at[i] for i in agents]).T,
+                s=(scale * size) ** 2,
+                c=[shade.get(i, "white") for i in agents],
+                marker=marker,
+                edgecolors="#333333" if size > 6 else "none",
+                linewidths=0.6,
+                zorder=2,
+            )
 
 
 def _norm(values: Sequence[dict[str, float]]) -> Any:

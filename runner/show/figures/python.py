@@ -40,8 +40,8 @@ def plot(
 
     Args:
         runs: a result or a run directory, a sequence of them, or a mapping from legend labels to them.
-        what: the panels: ``convergence``, ``graph``, ``messages`` or a quantity such as ``allocations``. The
-            default is an overview.
+        what: the panels: ``outcome``, ``convergence``, ``graph``, ``messages`` or a quantity such as
+            ``allocations``. The default is an overview.
         ax: matplotlib axes on which to draw a single panel. By default a new figure is created.
         agents: plot only these agents.
         nodes: the quantity shown on the nodes of a graph.
@@ -66,7 +66,8 @@ def plot(
                 raise UserError(f"plot(ax=..., {given[0]}=...): the axes already have a figure; omit one")
             if len(asked) > 1:
                 raise UserError(f"plot(ax=...): got {', '.join(asked)}; expected a single panel")
-            shown = (asked or figure._default_panels(opened))[0]
+            # The outcome may need several panels, so it is the last choice for a single Axes.
+            shown = min(asked or figure._default_panels(opened), key=lambda name: name == "outcome")
             figure.draw_on(ax, opened, shown, agents=agents, nodes=nodes)
             return ax
         look = look_of(width, font, font_size, headline=headline)

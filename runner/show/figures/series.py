@@ -83,10 +83,13 @@ def measured(run: Run, quantity: Quantity) -> list[Series]:
     # A protocol may record a different number of entries than its result has. The target then does not apply.
     matching = {name: target for name, target in quantity.targets.items() if len(target) == count}
     targets = np.array([matching.get(name, nothing) for name in names], float).reshape(-1, count)
+    entries = run.result.presentation.get("names", {}).get(quantity.each, ())
+    if len(entries) != count:
+        entries = [f"{quantity.each} {k} of {count}" for k in range(count)]
     return [
         _known(
             Series(
-                f"{quantity.title}, {quantity.each} {k} of {count}" if count > 1 else quantity.title,
+                f"{quantity.title}, {entries[k]}" if count > 1 else quantity.title,
                 f"{quantity.name.replace('_', ' ')} ({quantity.unit})",
                 rounds,
                 values[:, :, k],

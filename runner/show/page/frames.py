@@ -31,7 +31,7 @@ LARGEST = (ERROR, RESIDUAL, "gap_part")
 _FIRST = ("error", "allocation", "estimate", "known", "price", "tax", "residual")
 # Hidden measurements: constants that are recorded once, and series with one column per link.
 _UNSHOWN = re.compile(
-    r"(N|diameter|depth|step|threshold|xi|delta|L|contraction_bound|guaranteed|quote)(\..*)?\Z"
+    r"(N|diameter|depth|step|threshold|xi|delta|L|contraction_bound|guaranteed|quote|link_price)(\..*)?\Z"
 )
 
 

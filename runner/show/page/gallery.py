@@ -20,7 +20,17 @@ if TYPE_CHECKING:
 # Maximum number of open runs. The least recently used one is closed first.
 MOST_OPEN = 12
 # The result fields included in each row of the list.
-_FACTS = ("agents", "rounds", "messages", "seconds", "mode", "mechanism", "allocation_error", "error")
+_FACTS = (
+    "agents",
+    "rounds",
+    "messages",
+    "seconds",
+    "mode",
+    "mechanism",
+    "welfare",
+    "allocation_error",
+    "error",
+)
 
 
 def runs_in(folder: Path) -> list[Path]:

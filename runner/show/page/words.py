@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import math
+from dataclasses import asdict, replace
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal.runner.show._outcome import format_outcome, get_table
 from vicinal.runner.show.table import groups
 
 if TYPE_CHECKING:
@@ -21,6 +23,7 @@ MOST_GOODS = 3  # maximum number of goods that get a summary line
 MOST_NUMBERS_EACH = 6  # longer vectors are omitted from the summary
 # Maximum number of link values sent to a browser. Longer series are subsampled.
 MOST_NUMBERS = 200_000
+_MOST_ROWS = 500  # agents in the outcome table
 
 
 def verdict(result: Result, legend: Legend) -> dict[str, Any]:
@@ -28,12 +31,18 @@ def verdict(result: Result, legend: Legend) -> dict[str, Any]:
 
     Returns:
         A dict with ``kept`` (whether the run passed), ``text`` (the failed checks), ``summary`` (lines
-            describing the outcome) and ``groups`` (the terminal's result table).
+            describing the outcome), ``table`` (an ``OutcomeText``) and ``groups``
+            (the terminal's result table).
     """
+    table = format_outcome(result, _MOST_ROWS, private=False)
+    legend = replace(legend, names={**result.presentation.get("names", {}), **legend.names})
+    discrete = any(column.kind in ("lottery", "actions") for column in get_table(result).named)
     return {
         "kept": result.passed,
         "text": result.verdict,
-        "summary": list(summary(result.quantities, legend)),
+        "summary": table.common if discrete else list(summary(result.quantities, legend)),
+        "names": {each: list(names) for each, names in legend.names.items()},
+        "table": asdict(table),
         "groups": [
             {
                 "title": title,

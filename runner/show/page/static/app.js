@@ -165,8 +165,18 @@ class Page {
     this.table.rebuild();
     // Open the chart on a series with a history, rather than on one that has only a final value.
     const hasHistory = (name) => data.series.get(name).subarray(0, data.last * data.agents).some(Number.isFinite);
+    // A one-shot mechanism has no curves; its result is in the outcome table.
+    const flat = !this.sketch.live && this.sketch.verdict?.table?.rows.length > 0 && !names.some((name) => this.hasCurve(name));
+    document.querySelector("main").classList.toggle("flat", flat);
     const first = [...sizes, ...names].find(hasHistory) ?? sizes[0] ?? names[0];
     if (first !== undefined) this.chooseSeries(names.includes(this.below.name) ? this.below.name : first);
+  }
+
+  // Return whether some agent has values of the series in two frames before the result's frame.
+  hasCurve(name) {
+    const { agents, last, series } = this.data;
+    const counts = new Uint8Array(agents);
+    return series.get(name).subarray(0, last * agents).some((value, k) => Number.isFinite(value) && ++counts[k % agents] > 1);
   }
 
   // Return the title of the distance chart.
@@ -200,7 +210,7 @@ class Page {
     else if (run.recorded < run.agents) parts.push(`${count(run.recorded)} of them recorded`);
     if (run.started) parts.push(new Date(run.started.replace(/(\d\d)(\d\d)$/, "$1:$2")).toLocaleString());
     $("facts").textContent = parts.join(" · ");
-    setWords(sketch.series, run.names);
+    setWords(sketch.series, sketch.verdict?.names ?? run.names);
     const described = Object.keys(sketch.series).join();
     if (described !== this.described) this.drawn = undefined; // labels changed: rebuild tabs and columns
     this.described = described;

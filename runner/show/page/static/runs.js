@@ -14,7 +14,7 @@ const STATES = {
 const COLUMNS = [
   ["run", (run) => run.name], ["outcome", (run) => run.state], ["scenario", (run) => run.scenario ?? ""],
   ["mechanism", (run) => run.mechanism ?? ""], ["agents", (run) => run.agents], ["rounds", (run) => run.rounds],
-  ["messages", (run) => run.messages], ["distance", (run) => run.allocation_error ?? run.error],
+  ["messages", (run) => run.messages], ["welfare", (run) => run.welfare], ["distance", (run) => run.allocation_error ?? run.error],
   ["time", (run) => run.seconds], ["seed", (run) => run.seed], ["started", (run) => run.started ?? ""],
 ];
 
@@ -71,7 +71,7 @@ class Runs {
     const counts = [run.agents, run.rounds, run.messages].map((count) => element("td", count === undefined ? "–" : count.toLocaleString("en")));
     row.append(
       first, name, state, ...[run.scenario, run.mechanism].map((text) => Object.assign(element("td", text ?? ""), { className: "text" })),
-      ...counts, element("td", number(run.allocation_error ?? run.error, 2)), element("td", time), element("td", String(run.seed ?? "–")), element("td", began),
+      ...counts, element("td", number(run.welfare, 6)), element("td", number(run.allocation_error ?? run.error, 2)), element("td", time), element("td", String(run.seed ?? "–")), element("td", began),
     );
     return row;
   }

@@ -31,11 +31,25 @@ export function showVerdict(box, sketch) {
   const { summary = [], groups = [] } = sketch.verdict ?? {};
   box.querySelector(".summary").replaceChildren(...summary.map((line) => element("li", line)));
   showPeriodCharts(box, sketch.verdict?.charts ?? []);
+  showOutcome(box.querySelector(".outcome"), sketch.verdict?.table);
   const judged = groups.flatMap(({ rows }) => rows).filter(({ holds }) => holds !== null);
   box.querySelector(".laws").replaceChildren(...judged.map(law));
   const all = box.querySelector("details");
   all.hidden = groups.length === 0;
   all.querySelector("div").replaceChildren(...groups.map(group));
+}
+
+function showOutcome(box, outcome) {
+  box.hidden = !outcome?.rows.length;
+  if (box.hidden) return;
+  const table = element("table");
+  const fill = (row, tag, cells) => row.append(...cells.map((text, k) =>
+    Object.assign(element(tag, text), { className: outcome.numeric[k] ? "amount" : "" })));
+  fill(table.createTHead().insertRow(), "th", outcome.header);
+  const body = table.createTBody();
+  for (const cells of outcome.rows) fill(body.insertRow(), "td", cells);
+  box.replaceChildren(table);
+  if (outcome.omitted) box.append(element("p", `and ${outcome.omitted} more agents; vicinal export writes all`));
 }
 
 function law({ name, value, remark, holds }) {

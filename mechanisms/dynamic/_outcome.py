@@ -1,0 +1,23 @@
+"""The outcome table of dynamic games."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from vicinal.interface.outcome import _ColumnLayout
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from vicinal.interface.game import Game
+
+
+def list_columns(game: Game, components: Sequence[Sequence[str]]) -> list[_ColumnLayout]:
+    """Return each player's named action in every stage, and its discounted payoff."""
+    rules = game.rules["game"]
+    if rules["kind"] == "contribution":
+        actions = _ColumnLayout("action", "actions_of", "actions", ["abstain", "contribute"])
+    else:
+        names = {i: list(player["actions"]) for i, player in rules["agents"].items()}
+        actions = _ColumnLayout("action", "actions_of", "actions", own_names=names)
+    return [actions, _ColumnLayout("payoff", "payoffs", "private")]

@@ -1,0 +1,176 @@
+"""The names and column layout of a run's outcome, and the table built from them.
+
+``describe_outcome`` needs the scenario and returns JSON data, which is stored with the result.
+``build_table`` needs only that data and the result's numbers, so it runs no code of the mechanism.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.interface.outcome import NamedColumn, OutcomeTable, _ColumnLayout
+from vicinal.node.protocol.imports import resolve
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
+    from vicinal.interface.legend import Quantity
+    from vicinal.interface.outcome import OutcomeSpec
+    from vicinal.runner.judge.components import Component
+    from vicinal.topologies import LoadedScenario
+
+UNMATCHED = "(unmatched)"
+
+
+class NodeKeyedDict(dict[str, Any]):
+    """Values by agent id that can also be indexed with the nodes of the user's graph."""
+
+    def __init__(self, values: Any = (), ids: Mapping[Any, str] | None = None) -> None:
+        super().__init__(values)
+        self._ids = ids or {}
+
+    def __missing__(self, node: Any) -> Any:
+        if self._ids.get(node) not in self:
+            raise KeyError(node)
+        return self[self._ids[node]]
+
+
+def index_by_node(numbers: dict[str, Any], nodes: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the numbers with every per-agent dict also accepting the graph's nodes as keys."""
+    ids = {node: agent for agent, node in nodes.items() if node != agent}
+    return {
+        key: NodeKeyedDict(x, ids) if ids and isinstance(x, dict) and x and x.keys() <= nodes.keys() else x
+        for key, x in numbers.items()
+    }
+
+
+def describe_columns(outcome: OutcomeSpec, goods: Sequence[str] = ()) -> dict[str, Any]:
+    """Return the layout that follows from the declared columns and the names of the goods."""
+    layout = [
+        _ColumnLayout(column.name, column.key, "payment")
+        if column is outcome.payment
+        else _ColumnLayout(
+            column.name,
+            column.key,
+            names=list(goods) if column is outcome.allocation or column.name == "price" else [],
+        )
+        for column in outcome.columns
+    ]
+    return {
+        "declared": [[column.name, column.key] for column in outcome.columns],
+        "payment": None if outcome.payment is None else outcome.payment.name,
+        "layout": [asdict(column) for column in layout],
+    }
+
+
+def describe_outcome(
+    loaded: LoadedScenario, numbers: Mapping[str, Any], parts: Sequence[Component]
+) -> dict[str, Any]:
+    """Return the layout, the user's names and the agents' utilities; empty if no outcome is declared."""
+    outcome = loaded.family._declared_outcome
+    if outcome is None:
+        return {}
+    game = loaded.game()
+    legend = loaded.environment.legend(game)
+    names = {each: list(entries) for each, entries in legend.names.items()}
+    if loaded.environment.kind == "private-goods" and loaded.spec.environment.names:
+        names["good"] = list(loaded.spec.environment.names)  # not part of the rules that agents receive
+    found = describe_columns(outcome, next(iter(names.values()), ()))
+    if outcome._layout:
+        layout = resolve(outcome._layout)(game, [part.agents for part in parts])
+        found["layout"] = [asdict(column) for column in layout]
+    return found | {
+        "labels": loaded.labels,
+        "roles": dict(legend.roles),
+        "suppliers": sorted(legend.givers),
+        "names": names,
+        "utility": _compute_utilities(loaded, outcome, numbers),
+    }
+
+
+def _compute_utilities(
+    loaded: LoadedScenario, outcome: OutcomeSpec, numbers: Mapping[str, Any]
+) -> dict[str, float]:
+    """Return each agent's utility in money, where the mechanism has payments and the utility is defined."""
+    if outcome.allocation is None or outcome.payment is None:
+        return {}
+    amounts = numbers.get(outcome.allocation.key, {})
+    try:
+        with np.errstate(all="ignore"):
+            values = loaded.environment.worth(loaded.game(), {i: x for i, x in amounts.items() if x})
+    except (NotImplementedError, ValueError, ArithmeticError):
+        return {}  # the environment has no utilities, or a failed run ended outside their domain
+    return {agent: float(value) for agent, value in values.items() if math.isfinite(value)}
+
+
+def build_table(stored: Mapping[str, Any], numbers: Mapping[str, Any]) -> OutcomeTable:
+    """Combine the data from ``describe_outcome`` with a result's numbers."""
+    declared = {name: numbers.get(key) or {} for name, key in stored["declared"]}
+    agents = sorted({agent for values in declared.values() for agent in values})
+    labels, roles = stored.get("labels", {}), stored.get("roles", {})
+    named = [NamedColumn("role", "text", {"": roles})] if any(i in roles for i in agents) else []
+    for layout in (_ColumnLayout(**column) for column in stored["layout"]):
+        entries: dict[str, dict[str, Any]] = {}
+        for agent, value in sorted((numbers.get(layout.key) or {}).items()):
+            for entry, cell in _name_entries(layout, agent, value, labels):
+                entries.setdefault(entry, {})[agent] = cell
+        if layout.of_agents:
+            entries = dict(sorted(entries.items(), key=lambda item: (item[0] == UNMATCHED, item[0])))
+        if entries:
+            named.append(NamedColumn(layout.name, layout.kind, entries))
+    if utility := stored.get("utility"):
+        paid = declared[stored["payment"]]
+        payoff = {i: x - paid[i] for i, x in utility.items() if isinstance(paid.get(i), int | float)}
+        derived = {"utility": utility, "payoff": payoff}
+        named += [
+            NamedColumn(name, "private", {"": x}) for name, x in derived.items() if name not in declared
+        ]
+    rows = {agent: {name: values.get(agent) for name, values in declared.items()} for agent in agents}
+    suppliers = frozenset(stored.get("suppliers", ()))
+    return OutcomeTable(tuple(declared), rows, stored["payment"], tuple(named), labels, suppliers)
+
+
+def tabulate_quantities(quantities: Iterable[Quantity]) -> OutcomeTable:
+    """Return a table of the agents' final values, for a mechanism that declares no outcome."""
+    values = {q.name: q.values for q in quantities if q.of == "agent" and q.values}
+    layout = [{"name": name, "key": name} for name in values]
+    return build_table({"declared": [[n, n] for n in values], "payment": None, "layout": layout}, values)
+
+
+def _name_entries(
+    layout: _ColumnLayout, agent: str, value: Any, labels: Mapping[str, str]
+) -> Iterator[tuple[str, Any]]:
+    """Split one agent's value into (entry name, cell) pairs. A scalar has the entry name ""."""
+    names = layout.own_names.get(agent, layout.names)
+    if layout.of_agents:
+        names = [labels.get(name, name) for name in names]
+    names = _make_unique(names)
+    if value is None:
+        return
+    if layout.kind in ("choice", "winner"):
+        yield "", dict(enumerate(names)).get(value, UNMATCHED)
+    elif layout.kind == "actions":
+        yield from ((str(stage), names[int(action)]) for stage, action in enumerate(value, 1))
+    elif layout.kind == "lottery":
+        yield from zip(names, value, strict=False)
+        if len(value) > len(names):
+            yield UNMATCHED, math.fsum(value[len(names) :])
+    elif isinstance(value, Mapping):
+        yield from ((str(key), cell) for key, cell in value.items())
+    elif not isinstance(value, list | tuple):
+        yield "", value
+    elif len(names) == len(value):
+        yield from zip(names, value, strict=True)
+    else:
+        yield from ((str(k) if len(value) > 1 else "", cell) for k, cell in enumerate(value))
+
+
+def _make_unique(names: list[str]) -> list[str]:
+    if len(set(names)) == len(names):
+        return names
+    return [f"{name} ({k})" if names.count(name) > 1 else name for k, name in enumerate(names, 1)]
