@@ -169,7 +169,7 @@ def groups(result: Result) -> Iterator[tuple[str, list[Row]]]:
     """Yield the title and rows of each section of the result table."""
     parts: dict[str, list[Row]] = {}
     for law in result.checks:
-        parts.setdefault(law.group, []).append(_row(law))
+        parts.setdefault("checks" if law.group == "outcome" else law.group, []).append(_row(law))
     yield from parts.items()
     yield f"{result.scenario}: network", _network(result)
     if result.dropped or result.retransmissions or result.restarts:

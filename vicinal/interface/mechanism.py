@@ -89,7 +89,7 @@ class Mechanism:
     diagnostics: ClassVar[frozenset[str]] = frozenset()
     outcome_keys: ClassVar[frozenset[str]] = frozenset(
         {"allocation", "values", "drawn", "actions_of", "believed", "utilities", "payoffs", "welfare"}
-        | {"price", "prices", "bids", "taxes", "spent", "used"}
+        | {"price", "prices", "quoted_prices", "bids", "taxes", "spent", "used"}
     )
     takes_learning: ClassVar[bool] = False
     leaving: ClassVar[frozenset[str]] = frozenset({"leave", "silence"})

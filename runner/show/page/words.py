@@ -40,7 +40,7 @@ def verdict(result: Result, legend: Legend) -> dict[str, Any]:
     return {
         "kept": result.passed,
         "text": result.verdict,
-        "summary": table.common if discrete else list(summary(result.quantities, legend)),
+        "summary": table.common if discrete else [*summary(result.quantities, legend), *_welfare_gap(result)],
         "names": {each: list(names) for each, names in legend.names.items()},
         "table": asdict(table),
         "groups": [
@@ -54,6 +54,15 @@ def verdict(result: Result, legend: Legend) -> dict[str, Any]:
             for title, rows in groups(result)
         ],
     }
+
+
+def _welfare_gap(result: Result) -> Iterator[str]:
+    """Yield the welfare line if a run passed although its welfare visibly differs from the optimum."""
+    welfare, optimum = (result.numbers.get(key) for key in ("welfare", "optimal_welfare"))
+    if result.passed and welfare and optimum and not math.isclose(welfare, optimum, rel_tol=1e-3):
+        yield from (
+            f"welfare {check.text}: {check.reason}" for check in result.checks if check.name == "welfare"
+        )
 
 
 def summary(quantities: Iterable[Quantity], legend: Legend) -> Iterator[str]:

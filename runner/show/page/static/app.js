@@ -163,12 +163,11 @@ class Page {
     this.sizes();
     options($("colour"), ["state", ...names.filter((name) => name !== "error")]);
     this.table.rebuild();
-    // Open the chart on a series with a history, rather than on one that has only a final value.
-    const hasHistory = (name) => data.series.get(name).subarray(0, data.last * data.agents).some(Number.isFinite);
     // A one-shot mechanism has no curves; its result is in the outcome table.
     const flat = !this.sketch.live && this.sketch.verdict?.table?.rows.length > 0 && !names.some((name) => this.hasCurve(name));
     document.querySelector("main").classList.toggle("flat", flat);
-    const first = [...sizes, ...names].find(hasHistory) ?? sizes[0] ?? names[0];
+    // Open the chart on a series with a history, rather than on one that has only a final value.
+    const first = [...sizes, ...names].find((name) => this.hasCurve(name)) ?? sizes[0] ?? names[0];
     if (first !== undefined) this.chooseSeries(names.includes(this.below.name) ? this.below.name : first);
   }
 

@@ -164,7 +164,7 @@ export const aboutOf = (name) => words.series[name.split(".")[0]] ?? {};
 
 export function titleOf(name) {
   const [head, good] = name.split(".");
-  const title = head === "error" ? "distance" : head.replaceAll("_", " ");
+  const title = head === "error" ? "distance" : aboutOf(name).each === "stage" ? "action" : head.replaceAll("_", " ");
   if (good === undefined) return title;
   if (!/^\d+$/.test(good)) return `${title} ${good}`; // the suffix names a link
   const each = aboutOf(name).each ?? "good";
