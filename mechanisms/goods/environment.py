@@ -62,6 +62,10 @@ class PrivateGoodsEnvironment(Environment):
         named = "names" in self.section.model_fields and names != [f"good-{k}" for k in range(len(names))]
         return {**super().shared(capacities, agents), **({"names": names} if named else {})}
 
+    def _name_entries(self, spec: Scenario) -> dict[str, list[str]]:
+        names = getattr(spec.environment, "names", None)
+        return {"good": list(names)} if names else {}
+
     def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
         """Return the utilities agent by agent, and the environment with the eta that applies."""
         environment = spec.environment.model_copy(update={"eta": _settings.eta_of(spec)})

@@ -76,7 +76,7 @@ def _words() -> dict[str, Sequence[str]]:
     return {
         "scenario": [name for name, _, _ in bundled()],
         "key": dotted_keys(),
-        "metric": ("convergence", "messages", "graph", "outcome", *QUANTITIES),
+        "metric": ("convergence", "messages", "graph", *QUANTITIES, "outcome"),
         "value": QUANTITIES,
         "format": FORMATS,
         "published": list(plugins.reproductions()),

@@ -78,8 +78,7 @@ def describe_outcome(
     game = loaded.game()
     legend = loaded.environment.legend(game)
     names = {each: list(entries) for each, entries in legend.names.items()}
-    if loaded.environment.kind == "private-goods" and loaded.spec.environment.names:
-        names["good"] = list(loaded.spec.environment.names)  # not part of the rules that agents receive
+    names |= loaded.environment._name_entries(loaded.spec)
     found = describe_columns(outcome, next(iter(names.values()), ()))
     if outcome._layout:
         layout = resolve(outcome._layout)(game, [part.agents for part in parts])

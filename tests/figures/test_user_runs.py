@@ -58,4 +58,4 @@ def test_text_results_give_neither_an_empty_graph_nor_an_empty_table(tmp_path):
     result, text = run(tmp_path / "run", "x", "y", "z"), io.StringIO()
     assert titles(result.plot()) == ["Level"]
     print_result(result, Console(file=text), agents=True)
-    assert "no numeric results; see result.json" in text.getvalue()
+    assert "agent value a x b y c z" in " ".join(text.getvalue().split())

@@ -126,6 +126,10 @@ class Environment:
         """Return a heading and one agent's private input for display by ``vicinal show``."""
         return "[environment]  private", own
 
+    def _name_entries(self, spec: Scenario) -> dict[str, list[str]]:
+        """Return additions to ``Legend.names`` that the scenario has but the agents' rules do not."""
+        return {}
+
     def legend(self, game: Game) -> Legend:
         """Return the names of goods, links and roles for figures and the page. By default there are none."""
         return Legend()
