@@ -99,7 +99,7 @@ def _default_panels(runs: Sequence[Run]) -> list[str]:
 def _needs_outcome(run: Run) -> bool:
     """Return whether the run allocates something and its curves over rounds do not show who gets what."""
     table = run.result.outcome_table if run.ended else None
-    if table is None or "allocation" not in table.columns:
+    if table is None or "allocation" not in table.columns or list_charts(run):
         return False
     return bool(table.suppliers) or not _shows_convergence(run) or run.quantities[0].name != "allocation"
 
