@@ -307,8 +307,8 @@ def _final_values(result: Result) -> dict[str, dict[str, float]]:
     columns: dict[str, dict[str, float]] = {}
     for quantity in result.quantities:
         for agent, own in quantity.values.items() if quantity.of == "agent" else ():
-            if quantity.each == "stage":  # the record has one stage per frame
-                columns.setdefault(agent, {}).update({quantity.name: x for x in own[-1:]})
+            if quantity.each == "stage" and own:  # the record has one stage per frame
+                columns.setdefault(agent, {})[quantity.name] = own[-1]
                 continue
             several = [f"{quantity.name}.{k}" for k in range(len(own))]
             names = [quantity.name] if len(own) == 1 else several
