@@ -121,7 +121,7 @@ def averages(parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any
     if len(estimates) != len(parts):
         yield f"{primitive}: converged without an estimate"
     elif applies(rules, next(iter(parts.values())).private):
-        truth = _problem({i: part.private for i, part in parts.items()}, parts)
+        truth = _problem({i: dict(part.private) for i, part in parts.items()}, parts)
         limits = _tolerances(dict(rules), truth)
         for i, value in found.items():
             if any(abs(x - due) > most for x, due, most in zip(value, truth.mean, limits, strict=True)):
