@@ -125,7 +125,7 @@ def test_what_every_agent_wants_has_its_place_in_the_model():
         if not environment.takes_utilities
         and holds_tables(environment.section, environment.agent_table.split(".")[1:])
     }
-    assert tables == {"network", "typed-game", "two-sided-market", "two-sided-network"}
+    assert tables == {"convex", "network", "typed-game", "two-sided-market", "two-sided-network"}
 
 
 def test_a_mechanism_brings_its_usual_environment_and_capacities_are_links_of_all():
