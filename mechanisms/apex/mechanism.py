@@ -116,7 +116,11 @@ class ApexMechanism(Mechanism):
 
     def forecast(self, game: Game, *, thorough: bool = False) -> Precheck | None:
         """Report agents that have no influence because all their scores are equal."""
-        inert = [i for i, own in game.private.items() if not any(normalised(own["scores"]))]
+        inert = [
+            i
+            for i, own in game.private.items()
+            if not any(normalised([*own["scores"], own.get("alone", min(own["scores"]))]))
+        ]
         if not inert:
             return None
         return Precheck(

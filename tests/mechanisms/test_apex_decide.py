@@ -67,6 +67,11 @@ def test_the_order_of_rows_and_columns_changes_nothing():
     assert load("assign scores.csv").private == load("assign shuffled.csv").private
 
 
+def test_an_agent_with_one_permitted_partner_is_not_called_indifferent():
+    loaded = load("match left.csv right.csv --forbid Ben Y")
+    assert loaded.family.forecast(loaded.game()) is None
+
+
 def test_too_few_places_add_an_item_for_nothing_with_a_notice():
     loaded = load("assign scores.csv --capacity 1")
     assert loaded.private["Ada"]["names"] == ["Soup", "Tea", "(nothing)"]
