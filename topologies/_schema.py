@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from pydantic.json_schema import models_json_schema
 
@@ -11,6 +11,9 @@ from vicinal.topologies._table_file import TableFile
 from vicinal.topologies.model import Scenario
 from vicinal.topologies.reporting import PICKED
 
+if TYPE_CHECKING:
+    from pydantic import BaseModel
+
 
 def build_schema() -> dict[str, Any]:
     """Return a schema that checks keys, types and ranges. Rules that involve several keys are left out."""
@@ -18,7 +21,12 @@ def build_schema() -> dict[str, Any]:
         "environment": {kind: plugins.environment(kind).section for kind in plugins.kinds()},
         "mechanism": {name: plugins.family(name).section for name in plugins.names()},
     }
-    models = [Scenario, TableFile, *plugins.sections("environment"), *plugins.sections("mechanism")]
+    models: list[type[BaseModel]] = [
+        Scenario,
+        TableFile,
+        *plugins.sections("environment"),
+        *plugins.sections("mechanism"),
+    ]
     references, schema = models_json_schema([(model, "validation") for model in models])
     root = schema["$defs"].pop("Scenario")
     root["required"].remove("mechanism")
