@@ -17,6 +17,9 @@ if TYPE_CHECKING:
 # An action with at most this probability counts as off the equilibrium path.
 IMPOSSIBLE = 1e-14
 KEEP, INTUITIVE = "keep", "intuitive2"
+_SOLVED = "solved"
+# Probabilities up to this one only define beliefs; see ``_trembles``.
+_TREMBLE = 1e-100
 
 
 def likely(pi: Array, gamma: Array) -> tuple[Array, Array]:
@@ -38,11 +41,12 @@ def posterior(pi: Array, joint: Array, action: Array, unexpected: str) -> Array:
         joint, action: the results of ``likely``.
         unexpected: the update after an action of probability 0. ``keep`` keeps the prior. ``intuitive2``, for
             two types and actions, attributes action k to type k unless the type is already known.
+            ``solved`` applies Bayes' rule to the trembles, and keeps the prior if there are none.
     """
     types, actions, _ = joint.shape
     rows = []
     for a in range(actions):
-        never = action[a] <= IMPOSSIBLE
+        never = action[a] <= (0.0 if unexpected == _SOLVED else IMPOSSIBLE)
         told = joint[:, a] / np.where(never, 1.0, action[a])
         if unexpected == INTUITIVE:
             known = (pi[0] <= 0.0) | (pi[0] >= 1.0)

@@ -6,13 +6,15 @@ The search is vectorised over beliefs and support patterns. Its results are only
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, fields
 from typing import TYPE_CHECKING
 
 import numpy as np
 
 from vicinal.mechanisms.dynamic import patterns as supports
+from vicinal.mechanisms.dynamic._trembles import TremblingStage, add_trembles, list_weights
 from vicinal.mechanisms.dynamic.arrays import Array, solve
+from vicinal.mechanisms.dynamic.beliefs import _SOLVED
 from vicinal.mechanisms.dynamic.outlook import regret
 
 if TYPE_CHECKING:
@@ -37,6 +39,8 @@ SHIFT = 1e-7
 EFFORT = 12_000
 # The limit on candidates times probabilities in one batch, which bounds the memory.
 AT_ONCE = 400_000
+# The most combinations of trembles to try, and the number of unsolved beliefs that are retried together.
+_COMBINATIONS, _RETRIED = 200, 12
 
 
 @dataclass(slots=True, eq=False)
@@ -103,7 +107,44 @@ def equilibrium(
         last: the previous sweep's result. Its pattern is tried first among those with equally many free
             probabilities.
     """
-    many, tolerance = pi[0].shape[1], tolerance * slots.outlook.unit
+    tolerance *= slots.outlook.unit
+    found = _search(slots, pi, tolerance, last)
+    if slots.outlook.unexpected == _SOLVED:
+        unsolved = np.flatnonzero(found.residual > tolerance)
+        for begin in range(0, unsolved.size, _RETRIED):
+            if not _search_trembles(found, slots, pi, unsolved[begin : begin + _RETRIED], tolerance):
+                break  # one unsolved belief already invalidates the table
+    return found
+
+
+def _search_trembles(
+    found: StageEquilibria, slots: Slots, pi: Sequence[Array], left: Index, tolerance: float
+) -> bool:
+    """Retry the beliefs ``left`` with other updates after unexpected actions; return whether all succeed."""
+    stage = TremblingStage(*(getattr(slots.outlook, field.name) for field in fields(slots.outlook)))
+    for options in list_weights([stage.game.types[i] for i in slots.first]):
+        count = options[0].shape[1]
+        if count > _COMBINATIONS or not left.size:
+            continue
+        weights = [np.tile(options[group], left.size) for group in slots.groups]
+        beliefs = [np.repeat(p[:, left], count, axis=1) for p in pi]
+        tried = _search(Slots(stage, slots.groups), [*beliefs, *weights], tolerance, None)
+        gamma = slots.split(tried.flat)
+        flat = np.concatenate([np.concatenate(add_trembles(gamma[i], weights[i])) for i in slots.first])
+        valid = (tried.residual <= tolerance).reshape(-1, count)
+        solved = valid.any(axis=1)
+        at, picked = left[solved], (np.arange(left.size) * count + valid.argmax(axis=1))[solved]
+        found.flat[:, at], found.residual[at] = flat[:, picked], tried.residual[picked]
+        found.free[at], found.which[at] = tried.free[picked], tried.which[picked]
+        left = left[~solved]
+    return not left.size
+
+
+def _search(
+    slots: Slots, pi: Sequence[Array], tolerance: float, last: StageEquilibria | None
+) -> StageEquilibria:
+    """Search the support patterns under a fixed belief update, to an absolute tolerance."""
+    many = pi[0].shape[1]
     classes = supports.patterns(slots.tried)
     found = StageEquilibria(
         np.zeros((slots.starts[-1], many)),

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal.mechanisms.dynamic.arrays import Array, product, total
-from vicinal.mechanisms.dynamic.beliefs import likely, moved, posterior
+from vicinal.mechanisms.dynamic.beliefs import _TREMBLE, likely, moved, posterior
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -117,5 +117,5 @@ def regret(worth: Array, gamma: Array) -> Array:
     frequent ones.
     """
     behind = worth.max(axis=1, keepdims=True) - worth
-    found: Array = np.where(gamma > 0.0, behind, 0.0).max(axis=1)
+    found: Array = np.where(gamma > _TREMBLE, behind, 0.0).max(axis=1)
     return found

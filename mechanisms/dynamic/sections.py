@@ -121,10 +121,10 @@ class DynamicMechanism(Section):
     grid: int = Field(
         default=11, ge=2, le=201, description="a whole number from 2 to 201: grid points for each probability"
     )
-    unexpected: Literal["keep", "intuitive2"] | None = Field(
+    unexpected: Literal["keep", "intuitive2", "solved"] | None = Field(
         default=None,
-        description='"keep" or "intuitive2": the belief update after an action of probability 0; by default '
-        '"intuitive2" for contributions with two costs, else "keep"',
+        description='"keep", "intuitive2" or "solved": the belief update after an action of probability 0; '
+        'by default "intuitive2" for contributions with two costs, else "solved"',
     )
     tolerance: float = Field(
         default=1e-6,
@@ -157,4 +157,6 @@ def _unexpected(spec: Scenario) -> str:
     if spec.mechanism.unexpected is not None:
         return str(spec.mechanism.unexpected)
     ordered = isinstance(spec.environment, ContributionEnvironment) and len(spec.environment.costs) == 2
-    return "intuitive2" if ordered and spec.defaults > 1 else "keep"
+    if spec.defaults == 1:
+        return "keep"
+    return "intuitive2" if ordered else "solved"

@@ -1,0 +1,24 @@
+"""Solving for the beliefs after unexpected actions finds equilibria that keeping the prior rules out."""
+
+from dataclasses import replace
+
+from tests.mechanisms.dynamic_games import drawn_game, terms
+from vicinal.mechanisms.dynamic import reach
+from vicinal.mechanisms.dynamic.solver import Solver
+
+
+def test_game_refused_under_keep_is_solved_at_every_grid_point():
+    game = drawn_game(8)
+    kept, solved = (
+        Solver(game, terms(unexpected=rule, grid=11, stages=2)).book() for rule in ("keep", "solved")
+    )
+    assert kept.verify().residual > 0.01
+    assert solved.verify().residual < 1e-9
+    # At the belief that had no equilibrium, recompute the action values from the updates used in play.
+    book = replace(solved, game=replace(game, prior=kept.verify().at))
+    tree = reach.reach(book)
+    (root,), following = tree.stages
+    values = reach._read(book, 1, [node.pi for node in following])
+    for i, gamma in enumerate(root.gamma):
+        worth = tree._actions(root, i, values[:, 2 * i : 2 * i + 2])
+        assert (worth.max(axis=1) - (worth * gamma).sum(axis=1)).max() < 1e-9
