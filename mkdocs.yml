@@ -132,6 +132,7 @@ nav:
       - Gossip averaging: gossip.md
       - Decisions without money: apex.md
       - Deciding from a file: decide.md
+      - APEX with your own optimiser: apex-optimiser.md
       - Games over time: dynamic-games.md
       - Errata: errata.md
       - Reproducing published figures: reproduce.md

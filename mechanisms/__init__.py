@@ -33,6 +33,9 @@ if TYPE_CHECKING:
     from vicinal.interface.outcome import AgentResult, Allocation, Column, OutcomeSpec, OutcomeTable
     from vicinal.interface.section import Section
     from vicinal.interface.strategies import STRATEGIES, Lie, Strategy, StrategyContext
+    from vicinal.mechanisms.apex.generic.mechanism import ApexMechanism
+    from vicinal.mechanisms.apex.generic.problem import ApexObjective
+    from vicinal.mechanisms.fair.general.mechanism import FairSharing
     from vicinal.mechanisms.testing import check_scenario
     from vicinal.node.consensus.survey import survey
     from vicinal.node.protocol import AgentConfig, AgentId, Heard, Protocol, Routes, Say, shapes, together
@@ -55,12 +58,15 @@ __all__ = [
     "AgentResult",
     "Allocation",
     "Amounts",
+    "ApexMechanism",
+    "ApexObjective",
     "Check",
     "Column",
     "Component",
     "DeviationModel",
     "DirectMechanism",
     "Environment",
+    "FairSharing",
     "FinishedRun",
     "Game",
     "Heard",
@@ -123,6 +129,9 @@ _EXPORTS = {
     "interface.outcome": ("AgentResult", "Allocation", "Column", "OutcomeSpec", "OutcomeTable"),
     "interface.section": ("Section",),
     "interface.strategies": ("STRATEGIES", "Lie", "Strategy", "StrategyContext"),
+    "mechanisms.apex.generic.mechanism": ("ApexMechanism",),
+    "mechanisms.apex.generic.problem": ("ApexObjective",),
+    "mechanisms.fair.general.mechanism": ("FairSharing",),
     "mechanisms.testing": ("check_scenario",),
     "node.consensus.survey": ("survey",),
     "node.protocol": ("AgentConfig", "AgentId", "Heard", "Protocol", "Routes", "Say", "shapes", "together"),

@@ -45,16 +45,21 @@ class PrivateInputs(Environment):
         values = spec.environment.values
         if problems := not_everybody(_KEY, values, list(graph), "an input"):
             raise Invalid(*problems)
+        mechanism = plugins.family(spec.mechanism.name)
         try:
-            adapter = TypeAdapter(_find_input_type(type(plugins.family(spec.mechanism.name))))
+            adapter = TypeAdapter(_find_input_type(type(mechanism)))
         except PydanticUserError as error:
             raise invalid(
                 "mechanism.name", error.message, "an input type that pydantic can validate"
             ) from None
-        return {agent: {"value": _validate(adapter, agent, values[agent])} for agent in graph}
+        inputs: dict[AgentId, PrivateInput] = {i: {"value": _validate(adapter, i, values[i])} for i in graph}
+        return mechanism._prepare_inputs(spec, inputs) if isinstance(mechanism, DirectMechanism) else inputs
 
     def resolve(self, spec: Scenario, own: Mapping[AgentId, PrivateInput]) -> dict[str, Any]:
         return {"environment": {"kind": self.kind, "values": {i: x["value"] for i, x in own.items()}}}
+
+    def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
+        return super().described({"value": own["value"]})
 
     def optimum(self, game: Game) -> Amounts | None:
         if "class" not in game.rules:
@@ -72,7 +77,8 @@ def _find_input_type(mechanism: type) -> Any:
     """Return the ``T`` of a subclass of ``DirectMechanism[T]``, or ``Any`` if it has none."""
     for owner in mechanism.__mro__:
         for base in vars(owner).get("__orig_bases__", ()):
-            if get_origin(base) is DirectMechanism and not isinstance(get_args(base)[0], TypeVar):
+            direct = DirectMechanism in getattr(get_origin(base), "__mro__", ())
+            if direct and not isinstance(get_args(base)[0], TypeVar):
                 return get_args(base)[0]
     return Any
 

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Generator, Mapping, Sequence
 
     from vicinal.interface.deviations import Payoff
-    from vicinal.interface.game import Amounts, Game, Results, Rules
+    from vicinal.interface.game import Amounts, Game, PrivateInput, Results, Rules
     from vicinal.node.protocol import AgentConfig, AgentId, Heard, Protocol, Routes, Say
     from vicinal.topologies.model import Scenario
 
@@ -69,6 +69,7 @@ class DirectMechanism(Mechanism, Generic[T]):
     outcome: ClassVar[OutcomeSpec | None] = OutcomeSpec(payment=Column("payment"))
     deviations: ClassVar[DeviationModel | None] = _Misreports()
     stop_text = "finished"
+    _agent_config: AgentConfig  # set only at an agent
 
     def protocol(self, agent: AgentId, private: T, routes: Routes) -> Generator[Say, Heard, AgentResult]:
         """Run one agent and return its result, usually an ``Allocation``.
@@ -94,6 +95,10 @@ class DirectMechanism(Mechanism, Generic[T]):
         """Return the input of an agent that overstates by ``factor``. By default, scale every float in it."""
         return cast("T", _scale(private, factor))
 
+    def _prepare_inputs(self, spec: Scenario, inputs: dict[str, PrivateInput]) -> dict[str, PrivateInput]:
+        """Return the agents' inputs after any further validation and additions."""
+        return inputs
+
     def rules(self, spec: Scenario) -> Rules:
         """Return the public rules, including the class that the agents instantiate and its parameters."""
         return {
@@ -113,6 +118,7 @@ def _instantiate(rules: Mapping[str, Any]) -> DirectMechanism[Any]:
 def _run_agent(config: AgentConfig, resume: None = None, strategy: Strategy | None = None) -> Protocol:
     """Discover the graph and run the mechanism's protocol. A restarted agent replays both from its log."""
     mechanism, private = _instantiate(config.rules), copy.deepcopy(config.private["value"])
+    mechanism._agent_config = config
     if strategy is not None and type(strategy) is not Strategy:  # the base class is the honest strategy
         if type(strategy) not in _Misreports().strategies.values():
             raise ValueError(f"{config.rules['mechanism']} supports only the strategies scale and exaggerate")

@@ -52,7 +52,7 @@ def _derive_section(plugin: type, key: str) -> type[Section]:
     """Return the default section of a plugin: its name under ``key``, and its annotated attributes."""
     fields: dict[str, Any] = {key: (str, Field(description="a name, or module:Class"))}
     for owner in reversed(plugin.__mro__):
-        if owner.__module__.startswith("vicinal."):
+        if owner.__module__.startswith("vicinal.") and "_declares_keys" not in vars(owner):
             continue
         for name, kind in inspect.get_annotations(owner, eval_str=True).items():
             if not name.startswith("_") and ClassVar not in (kind, get_origin(kind)):

@@ -1,0 +1,66 @@
+"""The base of mechanisms in which agents reveal committed reports and then all run the user's code."""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from vicinal.interface.direct import DirectMechanism, _instantiate
+from vicinal.interface.errors import invalid
+from vicinal.node.consensus.sealed import drawn_secret, sealed
+from vicinal.node.protocol.errors import AgentError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Generator, Mapping
+
+    from vicinal.interface.game import PrivateInput
+    from vicinal.node.protocol import Heard, Routes, Say
+    from vicinal.topologies.model import Scenario
+
+T = TypeVar("T")
+
+
+class SealedMechanism(DirectMechanism[T]):
+    """A direct mechanism whose agents have secrets for commit and reveal."""
+
+    @property
+    def _bundled(self) -> bool:
+        """False, so that ``vicinal check`` replays the protocol."""
+        return False
+
+    def _validate(self, values: Mapping[str, T]) -> None:
+        """Raise ``Invalid`` if the parameters or the agents' inputs cannot be used."""
+        raise NotImplementedError
+
+    def _require(self, key: str, holds: bool, expected: str) -> None:
+        if not holds:
+            raise invalid(f"mechanism.{key}", f"got {getattr(self, key)!r}", expected)
+
+    def _prepare_inputs(self, spec: Scenario, inputs: dict[str, PrivateInput]) -> dict[str, PrivateInput]:
+        configured = _instantiate(self.rules(spec))
+        assert isinstance(configured, SealedMechanism)
+        configured._validate({i: inputs[i]["value"] for i in sorted(inputs)})
+        return {i: {**own, "secret": drawn_secret(spec.seed, i)} for i, own in inputs.items()}
+
+    def _exchange(
+        self, name: str, value: object, routes: Routes, accepts: Callable[[Any], bool]
+    ) -> Generator[Say, Heard, Mapping[str, Any]]:
+        """Commit to a value, reveal it, and return all agents' values by ascending id."""
+        config = self._agent_config
+        secret, context = config.private["secret"], config.context(name)
+        opened = yield from sealed(
+            config.agent, value, routes.agents, routes.diameter, secret, context, accepts
+        )
+        if opened.broken:
+            raise AgentError(f"{name}: " + "; ".join(f"agent {i} {why}" for i, why in opened.broken.items()))
+        return opened.values
+
+
+def require_agreement(digests: Mapping[str, object], what: str) -> None:
+    """Raise an error that names the agents whose digest differs from the most common one."""
+    usual = Counter(digests.values()).most_common(1)[0][0]
+    if odd := [i for i, digest in digests.items() if digest != usual]:
+        raise AgentError(
+            f"{what} differs between agent {', '.join(odd)} and the others; "
+            "expected the same deterministic code at every agent"
+        )

@@ -1,0 +1,1 @@
+"""APEX around the user's own optimiser. See docs/apex-optimiser.md."""

@@ -1,0 +1,66 @@
+"""Payoffs from misreports while the other agents repeat their bids."""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.interface.direct import _instantiate, _Misreports, _run_agent
+from vicinal.interface.strategies import Strategy
+from vicinal.mechanisms.apex.bidding import LOWEST
+from vicinal.mechanisms.apex.generic._menu import OptimiserMenu
+
+if TYPE_CHECKING:
+    from vicinal.interface.game import Game
+    from vicinal.node.protocol import AgentConfig, Protocol
+
+_BISECTIONS = 24
+
+
+def _replay_bids(game: Game) -> list[list[float]]:
+    """Return each agent's bids in the honest run, by ascending id."""
+    from vicinal.interface._defaults import replay
+
+    bids: dict[str, list[float]] = {agent: [] for agent in sorted(game.private)}
+
+    def collect(config: AgentConfig) -> Protocol:
+        protocol, own = _run_agent(config), bids[config.agent]
+        say = next(protocol)
+        while True:
+            if say.record and "bid" in say.record:
+                own.append(say.record["bid"])
+            if len(own) == game.rules["rounds"]:
+                return None
+            say = protocol.send((yield say))
+
+    replay(game, collect)
+    return list(bids.values())
+
+
+class FixedBidMisreports(_Misreports):
+    """Misreports, each backed by the mixture of constant bids that just spends the budget."""
+
+    @staticmethod
+    def _compute_payoff(game: Game, agent: str, strategy: Strategy, round_: int) -> float:
+        problem: Any = _instantiate(game.rules)
+        inputs = {i: game.private[i]["value"] for i in sorted(game.private)}
+        true = inputs[agent]
+        if type(strategy) is not Strategy:
+            inputs[agent] = problem.misreport(true, strategy.size)
+        menu = OptimiserMenu(problem, inputs, agent, problem.optimiser_error)
+        for bids in zip(*_replay_bids(game), strict=True):
+            menu.decide(bids)
+
+        def evaluate(bid: float) -> list[float]:
+            outcomes = enumerate(menu.buy(t, bid) for t in range(problem.rounds))
+            rows = [(problem.utility(true, menu.share(x)), menu.price(t, x, bid)) for t, x in outcomes]
+            return [float(mean) for mean in np.mean(rows, axis=0)]
+
+        low, high = LOWEST, problem.cap
+        for _ in range(_BISECTIONS):
+            bid = math.sqrt(low * high)
+            low, high = (bid, high) if evaluate(bid)[1] <= 1.0 else (low, bid)
+        utilities, prices = zip(evaluate(low), evaluate(high), strict=True)
+        return float(np.interp(1.0, prices, utilities))

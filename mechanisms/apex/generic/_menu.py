@@ -1,0 +1,136 @@
+"""One agent's outcomes, charges and regret, computed by calling the user's optimiser."""
+
+from __future__ import annotations
+
+import math
+from contextlib import contextmanager
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.mechanisms.apex.generic.problem import ApexObjective, ApexProblem
+from vicinal.node.protocol.errors import AgentError
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping, Sequence
+
+    from vicinal.node.protocol.numbers import Vector
+
+ROUNDING = 1e-9
+
+
+@contextmanager
+def locate_errors(agent: str, step: str) -> Iterator[None]:
+    """Add the agent and the step to any error from the user's code."""
+    try:
+        yield
+    except Exception as error:
+        raise AgentError(f"agent {agent}, {step}: {type(error).__name__}: {error}") from error
+
+
+def read_range(problem: ApexProblem[Any], private: Any) -> tuple[float, float]:
+    """Return the offset and the factor that scale a utility to [0, 1]. A constant utility has factor 0."""
+    low, high = map(float, problem.utility_range(private))
+    if not 0.0 <= high - low < math.inf:
+        raise ValueError(f"utility_range() returned {(low, high)}, which is not a finite interval")
+    return low, 1.0 / (high - low) if high > low else 0.0
+
+
+class OptimiserMenu:
+    """The outcomes that an agent can buy in each round, and their prices.
+
+    Args:
+        error: the most by which the optimiser may miss the maximum.
+    """
+
+    def __init__(
+        self, problem: ApexProblem[Any], inputs: Mapping[str, Any], agent: str, error: float
+    ) -> None:
+        self._problem, self._inputs, self._own, self._error = problem, inputs, inputs[agent], error
+        self.index = list(inputs).index(agent)
+        self._low, self._factor = read_range(problem, self._own)
+        self._factors = np.array([read_range(problem, own)[1] for own in inputs.values()])
+        self._others: list[tuple[ApexObjective[Any], float]] = []  # the objective without us, and its maximum
+        self._objectives: list[ApexObjective[Any]] = []
+        self.outcomes: list[Vector] = []
+
+    def decide(self, bids: Sequence[float]) -> Vector:
+        """Add a round with these bids, and return its outcome."""
+        start = self.outcomes[-1] if self.outcomes else None
+        self._objectives.append(ApexObjective(self._problem, self._inputs, self._factors * bids, start))
+        self.outcomes.append(self._optimise(self._objectives[-1]))
+        return self.outcomes[-1]
+
+    def share(self, outcome: Vector) -> Vector:
+        """Return the agent's part of an outcome as a vector."""
+        return self._problem.share(outcome, self.index).ravel()
+
+    def utility(self, outcome: Vector) -> float:
+        """Return the agent's utility from 0 to 1."""
+        raw = float(self._problem.utility(self._own, self.share(outcome)))
+        scaled = (raw - self._low) * self._factor
+        if not -ROUNDING <= scaled <= 1.0 + ROUNDING:
+            raise ValueError(f"utility() returned {raw}, outside {self._problem.utility_range(self._own)}")
+        return scaled
+
+    def price(self, round_: int, outcome: Vector, bid: float) -> float:
+        """Return the loss to the others and the principal from the outcome that a bid buys (Algorithm 1)."""
+        while len(self._others) <= round_:
+            without = self._with_bid(len(self._others), 0.0)
+            self._others.append((without, without(self._optimise(without))))
+        without, best = self._others[round_]
+        loss = float(best - without(outcome))
+        if not math.isfinite(loss):
+            raise ValueError("principal() or utility() returned a number that is not finite")
+        if (missed := max(-loss, loss - bid)) > self._error + ROUNDING * max(abs(best), 1.0):
+            raise ValueError(
+                f"optimise() missed the maximum by at least {missed:.3g}; "
+                f"correct it or raise mechanism.optimiser_error = {self._error:g}"
+            )
+        return min(max(loss, 0.0), bid)
+
+    def quadratic_price(self, bid: float) -> float:
+        """Return the second-order charge for the latest round (Algorithm 2), at most the bid."""
+        problem, x = self._problem, self.outcomes[-1]
+        gradient = np.asarray(problem.gradient(self._own, x, self.index), float).reshape(x.size)
+        hessian = np.asarray(problem.hessian(self._objectives[-1], x), float).reshape(x.size, x.size)
+        normals = np.asarray(problem.constraints(x), float).reshape(-1, x.size)
+        if not all(np.isfinite(array).all() for array in (gradient, hessian, normals)):
+            raise ValueError("gradient(), hessian() or constraints() returned a number that is not finite")
+        # Scale the diagonal to 1, because barriers have enormous curvature near the boundary.
+        scale = 1.0 / np.sqrt(np.where(hessian.diagonal() < 0.0, -hessian.diagonal(), 1.0))
+        tangent = np.diag(scale)
+        if normals.size:
+            tangent = np.linalg.svd(normals * scale)[2][np.linalg.matrix_rank(normals) :] * scale
+        curvatures, axes = np.linalg.eigh(-tangent @ hessian @ tangent.T)
+        if (curvatures <= 0.0).any():
+            raise ValueError('hessian() is not negative definite on the constraints; use charges = "exact"')
+        slopes = bid * self._factor * (tangent @ gradient) @ axes
+        return min(0.5 * float((slopes**2 / curvatures).sum()), bid)
+
+    def buy(self, round_: int, bid: float) -> Vector:
+        """Return the outcome of another bid in a past round."""
+        return self._optimise(self._with_bid(round_, bid))
+
+    def try_bid(self, round_: int, bid: float) -> tuple[float, float]:
+        """Return the utility and the price of another bid in a past round."""
+        outcome = self.buy(round_, bid)
+        return self.utility(outcome), self.price(round_, outcome, bid)
+
+    def _with_bid(self, round_: int, bid: float) -> ApexObjective[Any]:
+        weights = self._objectives[round_].weights.copy()
+        weights[self.index] = bid * self._factor
+        return replace(self._objectives[round_], weights=weights)
+
+    def _optimise(self, objective: ApexObjective[Any]) -> Vector:
+        objective.weights.flags.writeable = False
+        outcome = np.array(self._problem.optimise(objective), float, ndmin=1)
+        outcome.flags.writeable = False
+        if not np.isfinite(outcome).all():
+            raise ValueError(f"optimise() returned {outcome}, which is not finite")
+        if self.outcomes and outcome.shape != self.outcomes[0].shape:
+            raise ValueError(f"optimise() returned the shape {outcome.shape} after {self.outcomes[0].shape}")
+        if not self._problem.feasible(outcome, self._inputs):
+            raise ValueError(f"optimise() returned {outcome.tolist()}, which feasible() rejects")
+        return outcome

@@ -1,0 +1,180 @@
+"""The protocol and the checks of APEX for any outcome set."""
+
+from __future__ import annotations
+
+import json
+import math
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, Literal, TypeVar
+
+import numpy as np
+
+from vicinal.interface._comparison import relative
+from vicinal.interface.checks import measured, shown
+from vicinal.interface.errors import invalid
+from vicinal.interface.outcome import AgentResult, Column, OutcomeSpec
+from vicinal.mechanisms._sealed_mechanism import SealedMechanism, require_agreement
+from vicinal.mechanisms.apex.bidding import LOWEST, RULES, BiddingRules, TokenBudget, bidder
+from vicinal.mechanisms.apex.generic._deviations import FixedBidMisreports
+from vicinal.mechanisms.apex.generic._menu import ROUNDING, OptimiserMenu, locate_errors, read_range
+from vicinal.mechanisms.apex.generic.problem import ApexProblem
+from vicinal.mechanisms.apex.units import UNIT, chance, following
+from vicinal.node.consensus.sealed import drawn_secret
+from vicinal.node.protocol import Say, shapes
+
+if TYPE_CHECKING:
+    from collections.abc import Generator, Iterator, Mapping
+
+    from vicinal.interface.checks import Check
+    from vicinal.interface.game import FinishedRun, Rules
+    from vicinal.node.protocol import Heard, Routes
+    from vicinal.runner.judge.result import Result
+    from vicinal.topologies.model import Scenario
+
+T = TypeVar("T")
+_BISECTIONS = 12
+_SOLVES_PER_MESSAGE = 50  # an agent that computes for longer would seem silent
+_EMPTY = shapes.exactly(type(None))
+
+
+@dataclass(frozen=True)
+class _OptimiserResult(AgentResult):
+    allocation: tuple[float, ...]
+    sample: tuple[float, ...]
+    utility: float
+    mean_bid: float
+    spent: float
+    regret: float
+    bound: float
+
+
+class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
+    """APEX for your own problem. Implement ``optimise``, ``feasible``, ``utility`` and ``utility_range``.
+
+    Attributes:
+        rounds: the number of decisions. Every agent has one token for each.
+        rule, start, cap: the bidding rule, the first bid and the highest bid.
+        charges: ``exact`` for Algorithm 1 of the paper, ``quadratic`` for Algorithm 2.
+        optimiser_error: the most by which ``optimise`` may miss the maximum, in tokens.
+        max_gain: the largest certificate that passes; by default 2.5 / sqrt(rounds), at most 0.25.
+    """
+
+    _declares_keys = True
+    rounds: int = 200
+    rule: str = "pace"
+    start: float = 2.0
+    cap: float = 200.0
+    charges: Literal["exact", "quadratic"] = "exact"
+    optimiser_error: float = 0.0
+    max_gain: float | None = None
+
+    outcome = OutcomeSpec(
+        payment=None, extra=tuple(map(Column, ("sample", "utility", "mean_bid", "spent", "regret", "bound")))
+    )
+    deviations = FixedBidMisreports()
+    says = "committed or revealed bids, with a hash of the outcomes so far"
+
+    def rules(self, spec: Scenario) -> Rules:
+        """Return the public rules, with a number that makes the sample depend on the seed."""
+        return {**super().rules(spec), "draw": int(drawn_secret(spec.seed, "")[:12], 16)}
+
+    def _validate(self, values: Mapping[str, T]) -> None:
+        self._require("rounds", self.rounds >= 1, "a whole number >= 1")
+        self._require("rule", self.rule in RULES, f"one of {', '.join(RULES)}")
+        self._require("cap", LOWEST <= self.cap <= 1e9, f"a number from {LOWEST} to 1e9")
+        self._require("start", 0.0 < self.start <= self.cap, "a number > 0 and at most mechanism.cap")
+        self._require("optimiser_error", 0.0 <= self.optimiser_error < math.inf, "a finite number >= 0")
+        self._require("max_gain", self.max_gain is None or self.max_gain > 0.0, "a number > 0")
+        for agent, own in values.items():
+            try:
+                read_range(self, own)
+            except Exception as error:  # the user's code may raise anything
+                got = f"{type(error).__name__}: {error}"
+                raise invalid(f"environment.values.{agent}", got, "an input with a utility range") from error
+
+    def protocol(self, agent: str, private: T, routes: Routes) -> Generator[Say, Heard, AgentResult]:
+        """Reveal the inputs, bid in every round, and compute the certificate."""
+        texts = yield from self._exchange("inputs", json.dumps(private), routes, shapes.exactly(str))
+        with locate_errors(agent, "reading the inputs"):
+            menu = OptimiserMenu(
+                self, {i: json.loads(x) for i, x in texts.items()}, agent, self.optimiser_error
+            )
+        terms = BiddingRules(
+            self.rounds, 1.0, self.cap, self.start, None, 30.0, 0.7, damped=self.rule != "root"
+        )
+        account = TokenBudget(terms, bidder(self.rule), ceiling=float, highest=float)  # charge <= bid
+        accepts, digest = shapes.row(shapes.integer(0, int(self.cap * UNIT)), shapes.exactly(bytes)), b""
+        mean: Any = 0.0
+        for t in range(self.rounds + 1):  # the last exchange only compares the digests
+            units = account.bid() if t < self.rounds else 0
+            revealed = yield from self._exchange(f"bids {t}", (units, digest), routes, accepts)
+            require_agreement(
+                {i: x[1] for i, x in revealed.items()}, f"decision {t}: the result of optimise()"
+            )
+            if t == self.rounds:
+                break
+            bid = units / UNIT
+            with locate_errors(agent, f"decision {t + 1}"):
+                outcome = menu.decide([x[0] / UNIT for x in revealed.values()])
+                charge = menu.price(t, outcome, bid) if self.charges == "exact" else menu.quadratic_price(bid)
+                account.charged(charge, menu.utility(outcome))
+            digest = following(digest, t, (outcome.shape, *(outcome + 0.0).ravel().tolist()))
+            mean = mean + (menu.share(outcome) - mean) / (t + 1)
+            record = {f"allocation.{k}": x for k, x in enumerate(mean.tolist())}
+            yield Say(None, kind="charged", accepts=_EMPTY, record={**record, "bid": bid, "charge": charge})
+        attainable, bound = yield from self._certify(agent, menu)
+        utility = math.fsum(account.utilities) / self.rounds
+        drawn = menu.outcomes[int(chance(digest, self._agent_config.rules["draw"]) * self.rounds)]
+        return _OptimiserResult(
+            allocation=tuple(mean.tolist()),
+            sample=tuple(menu.share(drawn).tolist()),
+            utility=utility,
+            mean_bid=sum(account.bids) / UNIT / self.rounds,
+            spent=account.spent,
+            regret=attainable - utility,
+            bound=bound - utility,
+        )
+
+    def _certify(self, agent: str, menu: OptimiserMenu) -> Generator[Say, Heard, tuple[float, float]]:
+        """Return the utility of the best affordable constant bid found, and a bound for all strategies.
+
+        Every bid gives a bound by weak duality. Bisection seeks the tightest, where the budget is just spent.
+        """
+        low, high, attainable, bound = LOWEST, self.cap, 0.0, 1.0
+        for _ in range(_BISECTIONS):
+            bid, total = math.sqrt(low * high), np.zeros(2)
+            for t in range(self.rounds):
+                if t % _SOLVES_PER_MESSAGE == 0:
+                    yield Say(None, kind="certifying", accepts=_EMPTY)
+                with locate_errors(agent, f"certificate of decision {t + 1}"):
+                    total += menu.try_bid(t, bid)
+            utility, price = (total / self.rounds).tolist()
+            # The optimiser's error enters twice: in the best response, and where a charge is clipped.
+            bound = min(bound, utility + (1.0 - price + 2.0 * self.optimiser_error) / bid)
+            if price <= 1.0:
+                low, attainable = bid, max(attainable, utility)
+            else:
+                high = bid
+        return attainable, bound
+
+    def judge(self, run: FinishedRun) -> dict[str, Any]:
+        """Return the token budget and the limit on certificates."""
+        rules = run.game.rules
+        limit = rules.get("max_gain", min(0.25, 2.5 / math.sqrt(rules["rounds"])))
+        return {
+            "token_budget": rules["rounds"],
+            "max_gain": limit,
+            "exact_charges": rules["charges"] == "exact",
+        }
+
+    def checks(self, found: Result) -> Iterator[Check]:
+        """Check the budgets and the certificates."""
+        overdraft = max(0.0, max(found.numbers["spent"].values()) - found.token_budget)
+        yield measured(
+            "budget", relative(overdraft, found.token_budget), ROUNDING, "largest relative overdraft"
+        )
+        bound, meaning = max(found.numbers["bound"].values()), "largest gain per round from any deviation"
+        if found.exact_charges:
+            yield measured("certificate", bound, found.max_gain, f"{meaning}, with the other bids fixed")
+        else:
+            yield shown("certificate", bound, f"{meaning} at exact prices; the charges only approximate them")

@@ -1,0 +1,80 @@
+"""The optimisation problem that a user supplies to APEX."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from numpy.typing import ArrayLike
+
+    from vicinal.node.protocol.numbers import Vector
+
+T = TypeVar("T")
+
+
+class ApexProblem(Generic[T]):
+    """The methods that define outcomes and utilities. An outcome is an array of a fixed shape."""
+
+    def optimise(self, objective: ApexObjective[T]) -> ArrayLike:
+        """Return a feasible outcome that maximises ``objective``, the same one for the same argument."""
+        raise NotImplementedError("implement optimise()")
+
+    def utility(self, private: T, allocation: Any) -> float:
+        """Return the utility of an agent's ``share`` of an outcome, in any unit."""
+        raise NotImplementedError("implement utility()")
+
+    def utility_range(self, private: T) -> tuple[float, float]:
+        """Return a lower and an upper bound on an agent's utility. They count as 0 and 1."""
+        raise NotImplementedError("implement utility_range()")
+
+    def share(self, outcome: Vector, index: int) -> Vector:
+        """Return the part of an outcome that concerns the agent at ``index``; by default all of it."""
+        return outcome
+
+    def principal(self, outcome: Vector) -> float:
+        """Return the principal's utility f0 plus any regulariser, in units of one round's budget."""
+        return 0.0
+
+    def feasible(self, outcome: Vector, inputs: Mapping[str, T]) -> bool:
+        """Return whether an outcome is in the outcome set. Every result of ``optimise`` is tested."""
+        raise NotImplementedError("implement feasible()")
+
+    def gradient(self, private: T, outcome: Vector, index: int) -> ArrayLike:
+        """Return the gradient of an agent's utility with respect to the whole outcome."""
+        raise NotImplementedError("quadratic charges need gradient()")
+
+    def hessian(self, objective: ApexObjective[T], outcome: Vector) -> ArrayLike:
+        """Return the Hessian of the objective with respect to the flattened outcome."""
+        raise NotImplementedError("quadratic charges need hessian()")
+
+    def constraints(self, outcome: Vector) -> ArrayLike:
+        """Return the normals of the linear constraints that are active at an outcome, one per row."""
+        raise NotImplementedError("quadratic charges need constraints(); return [] if there are none")
+
+
+@dataclass(frozen=True, eq=False)
+class ApexObjective(Generic[T]):
+    """One round's objective: the principal's utility plus the weighted utilities of all agents.
+
+    Attributes:
+        inputs: each agent's reported input, by ascending id.
+        weights: in the same order, each agent's bid divided by the width of its utility range.
+        start: the previous round's outcome, or None in the first round.
+    """
+
+    _problem: ApexProblem[T]
+    inputs: Mapping[str, T]
+    weights: Vector
+    start: Vector | None
+
+    def __call__(self, outcome: Vector) -> float:
+        """Evaluate the objective."""
+        problem = self._problem
+        return problem.principal(outcome) + math.fsum(
+            self.weights[k] * problem.utility(own, problem.share(outcome, k).ravel())
+            for k, own in enumerate(self.inputs.values())
+        )

@@ -1,0 +1,1 @@
+"""Fair sharing among agents that differ in their type sets, priors, minimums and valuations."""

@@ -1,0 +1,70 @@
+"""Truthful taxes over all type profiles.
+
+Arrays have one axis per agent, indexed by its report. ``worth[i]`` has a further first axis for agent i's
+true type, and ``beliefs[i]`` is its prior over the profiles.
+"""
+
+from __future__ import annotations
+
+import itertools
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.mechanisms.fair.program import TaxProgram
+from vicinal.mechanisms.fair.tables import ENOUGH
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from vicinal.node.protocol.numbers import Vector
+
+
+def solve_dominant(worth: Sequence[Vector]) -> Vector:
+    """Return the highest individually rational, truthful taxes if any exist, by Bellman-Ford."""
+    taxes = []
+    for i, own in enumerate(worth):
+        values = np.moveaxis(own, i + 1, 1)
+        tax = truthful = np.einsum("kk...->k...", values)
+        for _ in values:
+            tax = (tax + (truthful[:, None] - values)).min(axis=1)
+        taxes.append(np.moveaxis(tax, 0, i))
+    return np.array(taxes)
+
+
+def solve_bayesian(worth: Sequence[Vector], beliefs: Sequence[Vector], scale: float) -> Vector:
+    """Return the smallest balanced taxes that maximise the expected loss from a misreport, up to a cap."""
+    index = np.arange(len(worth) * beliefs[0].size).reshape(len(worth), *beliefs[0].shape)
+    program = TaxProgram(index.size, None, ENOUGH * scale)
+    for i, own in enumerate(worth):
+        for true, said in itertools.permutations(range(len(own)), 2):
+            chances = _condition(beliefs[i], i, true)
+            row = dict(zip(np.ravel(index[i].take(true, i)), chances, strict=True))
+            row.update(zip(np.ravel(index[i].take(said, i)), -chances, strict=True))
+            program.rows.append(
+                (row, float(chances @ np.ravel(own[true].take(true, i) - own[true].take(said, i))))
+            )
+    if not program.rows or not scale:
+        return np.zeros(index.shape)
+    program.sums = [dict.fromkeys(column, 1.0) for column in index.reshape(len(worth), -1).T]
+    taxes = np.reshape(program.smallest(scale), index.shape)
+    return np.asarray(taxes - taxes.mean(axis=0))
+
+
+def find_best_lie(
+    worth: Sequence[Vector], taxes: Vector, beliefs: Sequence[Vector]
+) -> tuple[float, int, int, int]:
+    """Return (gain, agent, true type, report) of the best report: in expectation if there are beliefs."""
+    lies = []
+    for i, own in enumerate(worth):
+        for true, said in itertools.product(range(len(own)), repeat=2):
+            payoff = own[true] - taxes[i]
+            gains = np.ravel(payoff.take(said, i) - payoff.take(true, i))
+            gain = _condition(beliefs[i], i, true) @ gains if beliefs else gains.max()
+            lies.append((float(gain), i, true, said))
+    return max(lies)
+
+
+def _condition(belief: Vector, agent: int, kind: int) -> Vector:
+    chances = np.ravel(belief.take(kind, agent))
+    return np.asarray(chances / chances.sum())

@@ -1,0 +1,110 @@
+"""APEX around a user's optimiser agrees with the special cases and names faulty optimisers."""
+
+import networkx as nx
+import numpy as np
+import pytest
+
+import vicinal
+from tests.docs.blocks import DOCS
+from tests.mechanisms.apex_problems import Faulty, Items, Voting
+from vicinal.mechanisms import STRATEGIES
+from vicinal.mechanisms.apex.generic._menu import OptimiserMenu
+from vicinal.runner.commands.cli import main
+from vicinal.topologies import load_scenario
+
+SCORES = {0: [8.0, 3.1, 0.0], 1: [700.0, 530.0, -100.0], 2: [0.37, 1.0, 0.0]}
+
+
+def run(out, mechanism, **keys):
+    inputs = {"utilities" if isinstance(mechanism, str) else "private": SCORES}
+    if mechanism == "apex-voting":
+        inputs["environment"] = {"alternatives": 3}
+    overrides = {f"mechanism.{key}": value for key, value in {"rounds": 40, **keys}.items()}
+    return vicinal.run(
+        nx.complete_graph(3),
+        mechanism=mechanism,
+        overrides=overrides,
+        lockstep=True,
+        plot=False,
+        out=out,
+        **inputs,
+    )
+
+
+@pytest.mark.parametrize(
+    ("problem", "name", "keys"),
+    [
+        (Voting, "apex-voting", {"rule": "root", "beta": 1.0, "cap": 3.0}),
+        (Items, "apex-allocation", {"cap": 40.0}),
+    ],
+)
+def test_runs_agree_with_the_special_cases(problem, name, keys, tmp_path):
+    generic, special = (run(tmp_path / str(k), m, start=2.0, **keys) for k, m in enumerate((problem, name)))
+    for agent in special.allocation:
+        # The special cases round utilities to 2^-20.
+        assert generic.allocation[agent] == pytest.approx(special.allocation[agent], abs=1e-5)
+        assert generic.spent[agent] == pytest.approx(special.spent[agent], abs=1e-3)
+        assert generic.bound[agent] >= max(special.bounds[agent] - 1e-5, generic.regret[agent])
+
+
+def test_charges_equal_their_closed_forms():
+    menu = OptimiserMenu(Voting(), SCORES, 0, 0.0)
+    without, lottery = menu.decide([0.0, 1.0, 2.0]), menu.decide([0.5, 1.0, 2.0])
+    assert menu.price(1, lottery, 0.5) == pytest.approx(lottery @ np.log(lottery / without), rel=1e-10)
+    variance = np.cov(np.array(SCORES[0]) / 8, aweights=lottery, ddof=0)
+    assert menu.quadratic_price(0.5) == pytest.approx(0.5**2 / 2 * variance, rel=1e-10)
+
+
+def test_quadratic_charges_approximate_exact_ones(tmp_path):
+    exact, quadratic = (
+        run(tmp_path / c, Voting, charges=c, beta=100.0, cap=2.0, rounds=5) for c in ("exact", "quadratic")
+    )
+    assert quadratic.spent != exact.spent
+    assert quadratic.spent == pytest.approx(exact.spent, rel=0.01)
+
+
+def test_low_bids_and_overdrafts_fail(tmp_path):
+    result = run(tmp_path / "run", Voting, start=0.01, rounds=3)
+    assert not result.passed
+    result.numbers["spent"]["0"] = 3.01
+    assert [check.verdict for check in Voting().checks(result)] == ["fail", "fail"]
+
+
+@pytest.mark.parametrize(
+    ("fault", "message"),
+    [
+        ("raises", "agent 1, decision 2: KeyError"),
+        ("differs", "decision 2: .* differs between agent 1 and"),
+        ("nan", "agent 1, .*not finite"),
+        ("shape", "agent 1, .*shape"),
+        ("infeasible", "agent 1, .*rejects"),
+        ("inexact", "agent 1, .*missed the maximum"),
+    ],
+)
+def test_faulty_optimiser_is_named(fault, message, tmp_path):
+    with pytest.raises(vicinal.RunFailed, match=message):
+        run(tmp_path / "run", Faulty, fault=fault)
+    assert list((tmp_path / "run").rglob("*.parquet"))
+
+
+def test_reviewer_example_respects_loads_and_conflicts(tmp_path):
+    pytest.importorskip("scipy")
+    overrides = {"mechanism.rounds": 3, "mechanism.max_gain": 1.0}
+    result = vicinal.run(
+        DOCS / "examples/apex/reviewing.toml",
+        overrides=overrides,
+        virtual=True,
+        plot=False,
+        out=tmp_path / "run",
+    )
+    sample = np.array(list(result.sample.values()))
+    assert (sample.sum(axis=0).tolist(), sample.sum(axis=1).tolist()) == ([2] * 6, [3] * 4)
+    assert not sample[[0, 2, 2], [0, 2, 5]].any()
+    assert main(["check", str(result.run_dir)]) == 0
+
+
+def test_misreport_loses_against_fixed_bids():
+    game = load_scenario(DOCS / "examples/apex/budgeting.toml", ["mechanism.rounds=10"]).game()
+    payoff = Voting.deviations.unilateral_payoffs(game, {}, ["a01"])["a01"]
+    honest, flattened = (payoff(STRATEGIES["scale"](size), 0) for size in (1.0, 0.1))
+    assert flattened < honest
