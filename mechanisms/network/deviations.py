@@ -1,4 +1,6 @@
-"""Payoffs of unilateral deviations in network mechanisms, against the final quotes of an honest run."""
+"""Compute an agent's payoff in a network mechanism if it deviates while all other agents keep their final
+messages from an honest run.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +30,8 @@ ACCURACY = 1e-9
 
 
 class NetworkDeviations(DeviationModel):
-    """The deviation model of the network mechanisms, in which a price taker alters its quotes.
+    """Describes how an agent can cheat in a network mechanism: by altering the demand and prices that an
+    honest agent would send.
 
     A misreported utility changes the demand at the equilibrium price. The deviator quotes the best prices for
     that demand, unless its strategy also alters them.
@@ -65,7 +68,9 @@ class NetworkDeviations(DeviationModel):
         return {agent: held(agent) for agent in agents}
 
     def naive(self, game: Game, liars: Mapping[str, Any]) -> Mapping[str, float]:
-        """Return the payoffs under the naive dual price iteration, or {} if that baseline does not apply."""
+        """Return the agents' payoffs if ``liars`` deviate under plain dual price iteration, a baseline for
+        comparison. Return {} if the baseline does not support this game or these strategies.
+        """
         from vicinal.mechanisms.network.judging import naive_prices
 
         modelled = tuple(STRATEGIES[name] for name in naive_prices.STRATEGIES)

@@ -1,4 +1,6 @@
-"""Network-wide agreement for Newton price updates: flood minima and the summaries of all links."""
+"""Flood the data that every agent needs to update prices with Newton's method: the minima of the agents'
+values, and a summary of each link.
+"""
 
 from __future__ import annotations
 

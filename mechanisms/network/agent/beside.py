@@ -1,4 +1,6 @@
-"""Multiplex two exchanges, the flood within groups and the sums over rows, onto the same messages."""
+"""Run two message exchanges in the same rounds by combining their messages. The linear mechanism uses this to
+flood quotes within groups of agents while it computes sums for each constraint.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""Convergecast: add up a link's values along a tree of its agents, then send the totals back down.
+"""Sum the values of the agents that share a link up a spanning tree (a convergecast), then send the totals
+back down the tree.
 
 This is the alternative to flooding all quotes. Messages do not grow with the number of agents on a link, and
 agents see subtree sums instead of individual quotes. The number of rounds is twice the height of the tree.
@@ -27,7 +28,7 @@ _MOST = 48
 
 @dataclass(frozen=True, slots=True)
 class Branch:
-    """An agent's position in the spanning tree of a channel.
+    """An agent's position in the spanning tree of a channel (the agents that share one link).
 
     Attributes:
         hops: the distance to the root, which is the channel's first member.
@@ -46,7 +47,8 @@ def plant(
     channels: Mapping[str, Channel],
     towards: Mapping[str, tuple[int, AgentId]],
 ) -> Generator[Say, Heard, dict[str, Branch]]:
-    """Build the spanning trees in one round, in which each agent notifies its parents.
+    """Build one spanning tree for each shared link. This takes one round, in which every agent tells its
+    parent in each tree that it is a child.
 
     Args:
         me: this agent's id.
@@ -73,7 +75,8 @@ def plant(
 def sums_on_trees(
     branches: Mapping[str, Branch], own: Mapping[str, Sequence[float]], width: int, height: int, kind: str
 ) -> Generator[Say, Heard, dict[str, Partials]]:
-    """Compute the exact sums of all members' terms in each of this agent's channels.
+    """For each link that this agent uses or relays, sum the numbers that the link's users contribute. The
+    sums travel along a spanning tree and have no rounding error.
 
     An agent at distance ``hops`` from the root sends its subtree's sums in round height - hops + 1, after its
     children have sent theirs. The root's totals then travel down the tree. All agents of a channel get the

@@ -1,4 +1,6 @@
-"""Measure the distances between the members of each link, and exchange quotes among them."""
+"""Exchange quotes (demands and proposed prices) among the agents that share a link, and measure beforehand
+how many rounds such an exchange needs.
+"""
 
 from __future__ import annotations
 
@@ -20,12 +22,13 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, Heard, Routes, Say
 
 
-# Flooded status for "a member is absent from the network". It outranks 1, "a quote has not arrived yet".
+# This status code means that an agent of some link is absent from the network. Agents agree on the largest
+# code, so it overrides code 1, which means that a quote has not arrived yet.
 ABSENT = 2.0
 
 
 class Unreachable(Exception):
-    """The members of a link cannot reach one another, even through its relays.
+    """The agents that share a link cannot reach one another, even through the link's relay agents.
 
     Attributes:
         link: the name of the link if this agent is a member; otherwise empty.
@@ -37,11 +40,11 @@ class Unreachable(Exception):
 
 
 class Absent(Exception):
-    """A member or relay of some link is missing from this connected component."""
+    """An agent that uses or relays some link is missing from this component of the communication graph."""
 
 
 class Withheld(Exception):
-    """A neighbour failed to send data along a path that worked when the links were measured."""
+    """A neighbour failed to send required data, although the same path delivered data during setup."""
 
 
 class Contradiction(Exception):
@@ -74,7 +77,7 @@ class ExchangePlan:
 
     @classmethod
     def unpack(cls, values: tuple[Any, ...]) -> ExchangePlan:
-        """Inverse of ``pack``."""
+        """Rebuild an exchange plan from the plain values that ``pack`` returned."""
         reach, trees, height = values
         return cls(reach, {name: Branch(*rest) for name, *rest in trees}, height)
 
@@ -145,7 +148,8 @@ def exchange(
     kind: str,
     widths: Mapping[str, int],
 ) -> Generator[Say, Heard, Any]:
-    """Exchange quotes on this agent's links, and return the tables or sums that ``me`` needs.
+    """Exchange quotes (demands and proposed prices) with the other users of this agent's links. For each
+    link, return either all quotes or their sums, whichever the agent's price rule ``me`` needs.
 
     All members of a link get bit-identical values.
 
@@ -188,7 +192,7 @@ def exchange(
 
 
 def _whole(flooded: FloodResult) -> Tables:
-    """Return the tables of a completed flood, or raise ``Withheld`` if a quote is missing."""
+    """Return the quotes that a flood collected for each link, or raise ``Withheld`` if one is missing."""
     for name, silent in flooded.missing.items():
         raise Withheld(
             f"link {name}: no quote arrived from {', '.join(silent)}; the sender or a forwarding "
@@ -198,7 +202,9 @@ def _whole(flooded: FloodResult) -> Tables:
 
 
 def _tables(own: LocalProblem) -> tuple[str, ...]:
-    """Return the agent's channels that need a full table of quotes even with convergecast."""
+    """Return the names of the links and groups for which this agent needs every individual quote. Their
+    quotes are flooded even if the run otherwise exchanges only sums.
+    """
     contract = own.contract
     if isinstance(contract, MulticastContract):
         return contract.channels

@@ -1,4 +1,5 @@
-"""Build an agent's contract and channels from its configuration.
+"""Build an agent's allocation and tax rule (its contract) from its configuration, and work out which agents
+it exchanges messages with for each link (its channels).
 
 An agent knows only its own links. Its private input contains its valuation, the public parameters of those
 links, and the channels that it relays for other agents.
@@ -31,7 +32,8 @@ MECHANISMS = ("unicast", "multicast", "linear")
 
 @dataclass(frozen=True, slots=True)
 class LocalProblem:
-    """One agent's contract and communication channels.
+    """One agent's part of the problem: its allocation and tax rule, and whom it communicates with about each
+    link.
 
     Attributes:
         contract: the agent's allocation and tax rule.
@@ -52,7 +54,7 @@ class LocalProblem:
 def contract_of(
     agent: str, rules: Mapping[str, Any], own: Mapping[str, Any]
 ) -> UnicastContract | MulticastContract | LinearContract:
-    """Build one agent's contract from the public rules and its private input.
+    """Build one agent's allocation and tax rule from the run's public rules and the agent's private input.
 
     Args:
         agent: the agent's id.

@@ -55,7 +55,8 @@ def wired(
         pass
     else:
         return own, wires
-    # Unless on_down is "wait", silent agents also count as absent, so absence does not prove a departure.
+    # Trust the list of absent neighbours only if on_down is "wait". With other settings the list also
+    # includes agents that are merely silent and may not have left.
     known = part.absent if part.on_down == "wait" else ()
     told = yield from set_flooding(part.agent, known, part.in_neighbours, routes.diameter, accepts=IDS)
     left = {j for absent in told.values() for j in absent}

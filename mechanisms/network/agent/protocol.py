@@ -1,4 +1,5 @@
-"""An agent's protocol in a network mechanism: discover the graph, measure the links, iterate and stop.
+"""The protocol that each agent runs in a network mechanism. The agent discovers the communication graph and
+its distance to the other users of its links, then updates prices until all agents agree to stop.
 
 A step follows the algorithm of the papers, without a coordinator. Each agent exchanges quotes with the
 members of its links and computes the factor by which demands must be scaled to fit those links. The network
@@ -40,24 +41,26 @@ if TYPE_CHECKING:
 Snapshot = tuple[Any, ...]
 Use = Callable[[int, float], None]  # called with a sequence number and the amount now in use
 
-# Agents give up after STALLED price moves in which the duality gap has not shrunk by the factor FALLEN. This
-# happens if the tolerance is below rounding error, or if (A4) fails and the optimum is unreachable. All
-# agents know the same gap, so they stop together. Moves of the fast rule do not count, because it has no
-# convergence proof.
+# Agents give up after STALLED price updates in which the duality gap has not shrunk by the factor FALLEN.
+# This happens if the tolerance is below rounding error, or if the optimum is unreachable because it gives a
+# link to a single agent, against assumption (A4). All agents know the same gap, so they stop together.
+# Updates by the price rule "fast" do not count, because that rule has no convergence proof.
 STALLED, FALLEN = 600, 0.999
-# The default rule's fallback must shrink the gap by this factor, or a run could take millions of moves.
+# This stricter factor replaces FALLEN when the default price rule has switched to its slower fallback rule.
+# Without it, a slowly shrinking duality gap could keep a run going for millions of price updates.
 _FALLEN_IN_FALLBACK = 0.9
-# Moves before the fallback takes over. Near a corner the gap can stay level for hundreds of useful moves.
+# The number of price updates without progress before agents switch to the fallback price rule. It is large
+# because, near an optimum at a bound, the duality gap can stay level for hundreds of useful updates.
 _CORNER_PATIENCE = 1000
 # The stopping rule "observed" needs QUIET_MOVES consecutive price moves with residuals below QUIET times the
 # tolerance. One is not enough, because the error can rise again after a small residual.
 QUIET, QUIET_MOVES = 0.1, 5
-# A duality gap cannot prove more once it is below BARE * N times the rounding error and has not fallen for
-# SETTLED counted moves. The agent then votes UNPROVABLE instead of 1 (proved), so that all agents stop and
-# know that the proof is incomplete.
+# Rounding prevents a proof of accuracy once the duality gap is below BARE * N times the rounding error (for N
+# agents) and has not fallen for SETTLED counted price updates. The agent then votes UNPROVABLE instead of 1
+# (proved), so that all agents stop and know that the proof is incomplete.
 BARE, SETTLED, UNPROVABLE = 16.0, 60, 0.5
-# Agents stop only if at most this fraction of their payments is not redistributed. It is far below the
-# guaranteed balance of 1e-9 of all taxes, because refunds make net taxes smaller than payments.
+# Agents stop only when refunds return all but this fraction of their payments. Taxes must sum to zero within
+# 1e-9 of their total size; this limit is far tighter because net taxes are smaller than payments.
 UNSETTLED = 1e-11
 
 
@@ -196,8 +199,8 @@ def network(
         say.record = measured(last, in_use, residual, step, depth, agents, diameter)
         heard = yield say
         tables = yield from onwards(exchanging, heard)
-        # All members of this agent's links have sent a quote since the last allocation. They have thus
-        # applied their decreases, and it is safe to apply an increase.
+        # Every other user of this agent's links has sent a message since the last allocation was computed,
+        # and so has already reduced its usage if it had to. This agent can now safely increase its own usage.
         in_use = last.share.allocation if last is not None else 0.0
         use(2 * step, in_use)
 
@@ -219,11 +222,13 @@ def network(
         gap, rounded = FREE, False
         if last is not None:
             gap, largest, tolerance = -part_of_gap * agents, -size, stopping["tolerance"]
-            # The largest optimal share is at least ``largest`` less the error, hence the 1 + tolerance.
+            # The allowed error is relative to the largest optimal allocation. That allocation may be smaller
+            # than ``largest`` by the error itself, so divide by 1 + tolerance.
             error = tolerance * (stopping.get("scale") or largest / (1.0 + tolerance))
             accurate = float(last.claim.holds(gap, error) if by_proof else settled)
             if corners:
-                # Rounding at the richest agent can hide the error of a poorer one, so residuals decide then.
+                # Rounding error at the agent with the largest utility can dominate the duality gap and hide
+                # another agent's error. In that case, use the price residuals to decide when to stop.
                 rounded = gap <= BARE * agents * -numbers[4]
                 exhausted = rounded and quiet >= SETTLED
             else:
@@ -240,12 +245,13 @@ def network(
         unsettled = own.contract.unsettled(tables, factor)
         ended = CompletedStep(share, me.demand, quotes, factor, *me.claim(tables, least), unsettled)
         if all_satisfied or step == limit or since >= STALLED:
-            # ``ended`` is needed only if max_rounds = 1.
+            # The result comes from an earlier step. With max_rounds = 1 there is none, so use ``ended``.
             final = (before if all_satisfied else last) or ended
             use(2 * step, min(in_use, final.share.allocation))
             x, last_factor = final.share.allocation, own.contract.closing(final.factor)
             said = settlement(me, final)
-            # The final allocation may be an increase. It is safe once all members have sent this quote.
+            # The final allocation may exceed the amount in use. Apply it only after this exchange, which
+            # shows that the other users of the links have reduced their usage.
             tables = yield from exchange(part, own, me, wires, said, "settlement", own.quoted)
             use(2 * step + 1, x)
             price, stalled = final.claim.price, None
@@ -279,8 +285,8 @@ def network(
         # Record convergence now, for this step's allocation; the extra moves below change ``quiet``.
         settled = quiet >= QUIET_MOVES
         guess = factor
-        # Make extra price moves without the common factor. Prices do not depend on it, and flooding it can
-        # take much longer than exchanging quotes.
+        # Update prices several more times without agreeing on the factor that scales all demands. Prices do
+        # not depend on that factor, and flooding it can take much longer than an update.
         for _ in range(moves - 1):
             more = yield from exchange(part, own, me, wires, me.announce(guess), "prices", own.widths)
             residual = me.update(more)
@@ -302,7 +308,7 @@ def _describe_stall(gap: float, moves: int, rounded: bool) -> str:
 
 
 def moves_for(depth: int, diameter: int) -> int:
-    """Return the default number of price moves per step.
+    """Return the default number of price updates between two network-wide agreements on the allocation.
 
     The moves fill twice the rounds needed to flood the common factor, so that flood adds about 50 %.
     """
@@ -310,7 +316,8 @@ def moves_for(depth: int, diameter: int) -> int:
 
 
 def settlement(me: Taker, final: CompletedStep) -> dict[str, Quote]:
-    """Return the agent's quote on each channel for the settlement of a step.
+    """Return the agent's quote (demand and prices) for each of its links in the settlement, the last exchange
+    of a run, which determines the taxes.
 
     A deviating agent may change its prices and its guess, but not its demand, which determines allocations.
     """

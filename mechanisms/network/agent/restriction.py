@@ -48,8 +48,8 @@ def among(agent: str, rules: Mapping[str, Any], own: Mapping[str, Any], present:
     }
     forwards = {name: _forward(facts, there) for name, facts in own["forwards"].items()}
     if "rows" in own:
-        # The agent drops out of rows that it was in only through a departed member of its group, but it may
-        # still have to relay them.
+        # An agent can belong to a constraint only because another agent of its group uses it. If that user
+        # has left, this agent no longer belongs to it, but may still have to relay its messages.
         for name, row in restricted.items():
             if name not in rows and agent in own["relays"][name]:
                 forwards[name] = {
@@ -94,7 +94,7 @@ def _row(facts: Mapping[str, Any], there: Collection[str]) -> Facts:
 
 
 def _forward(facts: Mapping[str, Any], there: Collection[str]) -> Facts:
-    """Restrict a channel that the agent only relays.
+    """Remove absent agents from the description of a link whose messages this agent only forwards.
 
     The relay must derive the same member list as the members do, because the first member is the tree's root.
     """
@@ -109,7 +109,9 @@ def _forward(facts: Mapping[str, Any], there: Collection[str]) -> Facts:
 def _carriers(
     users: Collection[str], groups: Mapping[str, Collection[str]], there: Collection[str]
 ) -> tuple[dict[str, list[str]], set[str]]:
-    """Return a row's remaining groups, and its carriers: its users and the other members of their groups."""
+    """Return the groups that still affect a constraint when only the agents in ``there`` remain. Also return
+    the agents that affect it: its users and the other members of those groups.
+    """
     left = {name: _those(members, there) for name, members in groups.items()}
     kept = {
         name: members
@@ -126,7 +128,8 @@ def _without_idle(
     ceiling: float | None,
     before: Mapping[str, Facts],
 ) -> dict[str, Facts]:
-    """Drop the links on which the agent is the last remaining user and which cannot bind.
+    """Drop each link on which this agent is the last remaining user, if the agent's other limits already keep
+    it within that link's capacity.
 
     No link is dropped with Newton prices, where other agents know this agent's route, or in multicast, which
     counts groups. A link that already had a single user in ``before`` is also kept.

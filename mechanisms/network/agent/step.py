@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class CompletedStep:
-    """A finished step and the status of its accuracy proof.
+    """One agent's outcome of a finished iteration, and whether that outcome has been proved accurate.
 
     Attributes:
         share, demand, quotes, factor: the step's outcome, the agent's messages, and the common factor.
@@ -51,7 +51,9 @@ def measured(
     agents: int,
     diameter: int,
 ) -> dict[str, float]:
-    """Return a step's telemetry: network sizes in the first step, the previous step's values afterwards."""
+    """Return the telemetry values to record at the start of an iteration. The first iteration records the
+    size of the network; later ones record the allocation, tax and prices of the previous iteration.
+    """
     if last is None:
         return {"N": float(agents), "diameter": float(diameter), "depth": float(depth), "in_use": in_use}
     rows = {

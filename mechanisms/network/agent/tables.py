@@ -1,4 +1,6 @@
-"""Flood quotes within each channel, so that every member holds a table of all members' quotes."""
+"""Flood quotes (demands and proposed prices) among the agents that share a link, so that each of them ends up
+with a table of everyone's quotes.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +16,8 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.contracts.contract import Quote, Quotes, Tables
 
 
-# The length of a quote in each mechanism. A table entry appends two numbers, s and 1/|v''|.
+# The number of values in a quote (an agent's message about one link) in each mechanism. While prices are
+# being updated, agents append two more values, s and 1/|v''|, which determine the step size.
 QUOTED = {"unicast": 3, "multicast": 4, "linear": 2}
 GROUP_QUOTED = 5
 WIDTHS = {mechanism: width + 2 for mechanism, width in QUOTED.items()}
@@ -24,7 +27,7 @@ _TABLES = many(row(TEXT, many(row(TEXT, many(AMOUNT)))))  # (channel, ((agent, q
 
 @dataclass(frozen=True, slots=True)
 class Channel:
-    """The agents that exchange quotes about one link, row or group.
+    """The set of agents that exchange messages about one shared link, linear constraint or public good.
 
     Attributes:
         name: the name of the link, row or group.
@@ -73,7 +76,8 @@ def flood(
     rounds: int,
     kind: str,
 ) -> Generator[Say, Heard, FloodResult]:
-    """Collect the quotes of all members of each of this agent's channels.
+    """Collect the quotes (demands and proposed prices) of all agents that share a link or group with this
+    agent, by flooding.
 
     An agent sends its own entry in the first round. Afterwards it forwards each new entry to its neighbours
     in the channel, except those that sent it. Agents outside a channel never receive its entries.
@@ -160,5 +164,7 @@ def _accepts(channels: Mapping[str, Channel], widths: Mapping[str, int]) -> Acce
 
 
 def width_of(mechanism: str, rule: str) -> int:
-    """Return the length of a table entry. Newton prices add one number, the agent's surplus."""
+    """Return how many numbers an agent sends per link in a price update. The price rule "newton" needs one
+    more than the other rules: the agent's surplus.
+    """
     return WIDTHS[mechanism] + (rule == "newton")

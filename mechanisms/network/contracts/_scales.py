@@ -1,4 +1,5 @@
-"""Scales of money that the agents agree on, so that the default tax weights carry no unit.
+"""Scale the default weights of the tax penalties by amounts of money that the agents agree on, so that the
+defaults work in any unit.
 
 The published taxes add squared prices to money. With relative weights a price p on a link of capacity c
 counts as p c / M and slack as a fraction of c, and each penalty is multiplied by M to make it money again.
@@ -18,7 +19,7 @@ if TYPE_CHECKING:
 
 
 class ScaledContract:
-    """Base class that converts a contract's tax weights to the units of the problem.
+    """Base class for tax rules that converts the weights of their penalty terms to the problem's units.
 
     Attributes:
         corners: whether optima outside the published assumptions are supported, such as a link with one user.
@@ -36,23 +37,29 @@ class ScaledContract:
     _relative: Collection[str] = ()
 
     def propose_scales(self) -> tuple[float, float]:
-        """Return this agent's M and 1/B. The network uses the maximum of each."""
+        """Return this agent's proposals for the money scale M and the inverse concavity 1/B, which scale the
+        tax penalties. The agents then adopt the largest proposal for each.
+        """
         x = self.equal_share
         bend = self.valuation.curvature(x) * x
         money = (abs(self.valuation.slope(x)) + bend) * self.reach
         return money, 1.0 / (bend * x) if bend * x > 1.0 / FREE else 0.0
 
     def adopt_scales(self, agreed: Sequence[float], relative: Collection[str]) -> None:
-        """Apply the agreed maxima to the weights named in ``relative``."""
-        if all(agreed):  # otherwise no agent values anything, and all prices stay 0
+        """Store the money and concavity scales that all agents agreed on. They apply only to the tax weights
+        named in ``relative``.
+        """
+        if all(agreed):  # A scale of 0 means that no agent values anything, so all prices stay 0.
             self.money, self.concavity, self._relative = agreed[0], 1.0 / agreed[1], relative
 
     def price_weight(self, capacity: float) -> float:
-        """Return the weight of a squared difference of prices."""
+        """Return the weight of the tax penalty on the squared difference between proposed prices."""
         return capacity * capacity / self.money if "eta" in self._relative else 1.0
 
     def slack_unit(self, size: float) -> float:
-        """Return the factor of eta and xi, given the largest value of the slack (or its square) in the term.
+        """Return the multiplier that converts eta and xi, the weights of the tax terms for unused capacity,
+        to the problem's units. ``size`` is the largest possible unused capacity, squared if the term squares
+        it.
 
         A slack term rewards a deviation with about eta^2 M, and concavity charges about B for it.
         """

@@ -13,7 +13,8 @@ if TYPE_CHECKING:
 
 
 def at_equilibrium(others: int, prices: float, loads: float, worth: float) -> float:
-    """Return the refund f_i of thesis (3.26), which balances a row's taxes if all quoted prices are equal.
+    """Return an agent's refund on one constraint (f_i in thesis equation 3.26). The refunds make that
+    constraint's taxes sum to zero if all agents quote the same price.
 
     Args:
         others: the number of other agents on the row, at least one.
@@ -25,7 +26,8 @@ def at_equilibrium(others: int, prices: float, loads: float, worth: float) -> fl
 
 
 def powers(prices: Sequence[float], loads: Sequence[float]) -> tuple[float, ...]:
-    """Return the eight correctly rounded power sums that ``everywhere`` takes.
+    """Return the eight correctly rounded sums of powers and products of prices and loads from which
+    ``everywhere`` computes a refund.
 
     Args:
         prices, loads: p_j and z_j of all other agents, in the same order.
@@ -65,12 +67,13 @@ def everywhere(n: int, sums: Sequence[float], capacity: float, eta: float, weigh
     second = n / ((n - 1) ** 2 * (n - 2)) * ((n - 1) * p2 - p1 * p1)
     two_prices = 0.5 * (p1 * p1 - p2)  # sum over pairs of p_j p_k
     constant = 2.0 * capacity**2 * two_prices / ((n - 1) * (n - 2))
-    # F: sums of z^2 - 2 c z, weighted by 1, p and p^2.
+    # Sum z^2 - 2 c z (load z, capacity c) over the other agents, weighted by 1, by price p and by p^2.
     f, fp, fpp = z2 - 2 * capacity * z1, pzz - 2 * capacity * pz, ppzz - 2 * capacity * ppz
     inside = p1 * fp - fpp
     outside = two_prices * f - inside
     squares = 2.0 / (n - 1) * (outside / (n - 3) + inside / (n - 2))
-    # Split the products z_j z_k by how many of j and k (two, one or none) also occur in the pair of prices.
+    # The refund sums products of two agents' prices and two agents' loads. Split that sum by whether the two
+    # pairs have both agents, one agent or no agent in common.
     both = 0.5 * (pz * pz - ppzz)
     one = p1 * z1 * pz - p1 * pzz - z1 * ppz + 2.0 * ppzz - pz * pz
     none = two_prices * 0.5 * (z1 * z1 - z2) - one - both

@@ -52,7 +52,7 @@ class NetworkContract(Protocol):
 
     @property
     def channels(self) -> tuple[str, ...]:
-        """The names of the agent's channels, sorted."""
+        """The sorted names of the links, constraints and groups about which the agent exchanges messages."""
 
     @property
     def lowest(self) -> float:
@@ -64,7 +64,7 @@ class NetworkContract(Protocol):
 
     @property
     def corners(self) -> bool:
-        """Whether optima outside the published assumptions are supported."""
+        """Whether the rule supports optima that the thesis excludes, such as a link with only one user."""
 
     @property
     def equal_share(self) -> float:
@@ -72,18 +72,24 @@ class NetworkContract(Protocol):
 
     @property
     def money(self) -> float:
-        """The scale of money that the agents agreed on."""
+        """The agents' agreed upper estimate of price times capacity on any link, which scales tax
+        penalties.
+        """
 
     def limits(self, tables: Tables) -> Mapping[str, float]:
-        """Return the largest scaling factor that each of the agent's channels allows, or ``FREE``."""
+        """Return, for each of the agent's links, the largest factor by which demands can be multiplied within
+        its capacity. ``FREE`` means that the link sets no limit.
+        """
         ...
 
     def factor(self, least: float) -> float:
-        """Return the common factor that scales demands, given the smallest limit in the network."""
+        """Return the factor that scales all demands, given the smallest factor that any link allows."""
         ...
 
     def exact(self, least: float) -> float:
-        """Return the common factor without its rounding margin. Use it for proofs, not for allocations."""
+        """Return the factor that scales all demands, without the safety margin for rounding. Use it to prove
+        accuracy, not to allocate.
+        """
         ...
 
     def allocation(self, tables: Tables, factor: float) -> float:
@@ -91,7 +97,9 @@ class NetworkContract(Protocol):
         ...
 
     def share(self, tables: Tables, factor: float) -> Share:
-        """Return the agent's allocation and tax. Its own quotes are read from the tables."""
+        """Return the agent's allocation and tax. ``tables`` holds all quotes on its links,
+        including its own.
+        """
         ...
 
     def reply(self, y: float, tables: Tables, factor: float) -> Quotes:
@@ -102,14 +110,15 @@ class NetworkContract(Protocol):
         ...
 
     def unsettled(self, tables: Tables, factor: float) -> float:
-        """Return the fraction of the agent's payments that a settlement would not redistribute.
+        """Return the fraction of the agent's payments that would not be refunded if the run ended now.
 
         The result is 0 with weak balance, which allows a surplus.
         """
         ...
 
     def settled(self, quotes: Quotes, allocation: float, factor: float) -> Quotes:
-        """Return the agent's quotes for the settlement of a step.
+        """Return the quotes that the agent sends in the settlement, the last exchange of a run, which
+        determines the taxes.
 
         To make taxes sum to zero, the guess becomes the actual factor, or the demand becomes feasible.
 
@@ -120,7 +129,8 @@ class NetworkContract(Protocol):
         ...
 
     def closing(self, factor: float) -> float:
-        """Return the settlement's common factor, given the factor of the settled step.
+        """Return the factor that scales demands in the final tax calculation, given the factor of the
+        iteration whose allocation became the result.
 
         No new agreement is needed, because the settled demands are either unchanged or already scaled.
         """
@@ -128,7 +138,7 @@ class NetworkContract(Protocol):
 
 
 def gather(quotes: Mapping[AgentId, Quotes]) -> dict[str, Table]:
-    """Regroup the agents' quotes into one table per channel, sorted by id."""
+    """Regroup quotes from agent -> link -> quote into link -> agent -> quote, with sorted keys."""
     tables: dict[str, dict[AgentId, tuple[float, ...]]] = {}
     for i in sorted(quotes):
         for name, quote in quotes[i].items():

@@ -34,12 +34,13 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.contracts.valuations import Valuation
     from vicinal.node.protocol.part import AgentId
 
-# Indices into a quote on a row (Y, P) and in a group. UP and DOWN are the prices of x_m <= x_{m+1} and x_m >=
-# x_{m+1}. NEXT refers to the pair with the successor, and LAST to the pair with the predecessor.
+# Positions in a quote. A quote for a constraint holds the demand Y and the price P. A quote for a group
+# prices the inequalities that keep consecutive members' amounts equal: UP is x_m <= x_{m+1}, and DOWN is x_m
+# >= x_{m+1}. NEXT refers to the agent's successor in the group, and LAST to its predecessor.
 Y, P = 0, 1
 UP_NEXT, DOWN_NEXT, UP_LAST, DOWN_LAST = 1, 2, 3, 4
 ROOM = 1.0 - 1e-13
-# The power sums that ``balance.everywhere`` takes, in order.
+# The sums of powers of prices and loads that the refund formula ``balance.everywhere`` takes, in order.
 POWER_SUMS = (
     row_sums.PRICE,
     row_sums.PRICE2,
@@ -54,7 +55,8 @@ BELOW_ONE = math.nextafter(1.0, 0.0)
 
 
 def scaled(row: RowConstraint, load: float) -> float:
-    """Return the largest scaling factor alpha that a row allows at load A_l y; 1 if the load fits.
+    """Return the largest factor alpha by which demands can be scaled to satisfy one linear constraint. The
+    factor is 1 if their ``load`` already fits the capacity.
 
     Scaled demands get the rounding margin of ``GUARD``. Unscaled demands need a margin too, so a load within
     a tenth of that margin of the capacity counts as an overload.
@@ -141,33 +143,37 @@ class LinearContract(ScaledContract):
         self.equal_share = min([self.highest, *split])
 
     def weights(self, row: RowConstraint) -> tuple[float, float]:
-        """Return the weight of both penalties on a row, and eta in the row's units."""
+        """Return two tax weights for a constraint, in its units: the multiplier shared by the penalties for
+        price disagreement and for unused capacity, and the additional weight eta of the second penalty.
+        """
         return self.price_weight(row.capacity), self.eta * self.slack_unit(row.capacity**2)
 
     def read(self, tables: Tables) -> SeenRows:
-        """Reduce each row's table to its sums, and keep the group's table. Other methods accept
-        both forms.
+        """Replace the individual quotes for each constraint by their sums, and leave the quotes of the
+        agent's group unchanged. The other methods accept either quotes or sums.
         """
         return {
             name: self.sums(name, tables) if name in self.rows else table for name, table in tables.items()
         }
 
     def limits(self, tables: SeenRows) -> dict[str, float]:
-        """Return the scaling factor alpha that each of the agent's rows allows."""
+        """Return, for each of the agent's constraints, the largest feasible factor for scaling demands."""
         return {
             name: scaled(row, self.sums(name, tables).total(row_sums.LOAD)) for name, row in self.rows.items()
         }
 
     def factor(self, least: float) -> float:
-        """Return the common factor alpha, reduced by a rounding margin if it is below 1."""
+        """Return the factor alpha that scales all demands. A factor below 1 gets a margin for rounding."""
         return least * GUARD if least < 1.0 else 1.0
 
     def exact(self, least: float) -> float:
-        """Return the common factor alpha without the rounding margin."""
+        """Return the factor alpha that scales all demands, without the safety margin for rounding."""
         return min(1.0, least)
 
     def allocation(self, tables: SeenRows, factor: float) -> float:
-        """Return the allocation theta + alpha (y - theta). In a group, y is the mean demand."""
+        """Return the agent's allocation: its demand y, shrunk by ``factor`` towards half its minimum demand.
+        For an agent in a group, y is the group's mean demand.
+        """
         if self.group is not None:
             y = self.group.level({j: quote[Y] for j, quote in self.peers(tables).items()})
         else:
@@ -198,7 +204,7 @@ class LinearContract(ScaledContract):
         return Share(x, math.fsum(terms))
 
     def reply(self, y: float, tables: Tables, factor: float) -> Quotes:
-        """Return the best quotes with demand y.
+        """Return the quotes that minimise the agent's tax if it demands y and the others keep their quotes.
 
         The best price is pbar (1 - eta slack^2 / 2) on a row, and the partner's price in a group.
         """
@@ -221,7 +227,8 @@ class LinearContract(ScaledContract):
         return quotes
 
     def unsettled(self, tables: SeenRows, factor: float) -> float:
-        """Return the slack penalties eta p^2 (c - A x)^2 as a fraction of the agent's payments.
+        """Return the agent's tax penalties for unused capacity, eta p^2 (c - A x)^2, as a fraction of its
+        payments.
 
         Balance "equilibrium" does not refund them. They shrink with the squared distance to the equilibrium.
         """
@@ -251,18 +258,18 @@ class LinearContract(ScaledContract):
         return {name: (allocation, *quote[1 : widths[name]]) for name, quote in quotes.items()}
 
     def closing(self, factor: float) -> float:
-        """Return 1, because settled demands are feasible and need no scaling."""
+        """Return a scaling factor of 1, because the demands in a run's last exchange are already feasible."""
         return 1.0
 
     def slack(self, row: RowConstraint, sums: RowSums, factor: float) -> float:
-        """Return a row's unused capacity c - A x."""
+        """Return the unused capacity c - A x of a linear constraint."""
         load = sums.total(row_sums.LOAD)
         if factor < 1.0:
             load = row.base + factor * (load - row.base)
         return row.capacity - load
 
     def back(self, name: str, seen: Table | RowSums) -> float:
-        """Return the agent's refund f on a row, which does not depend on its own quote."""
+        """Return the agent's tax refund for one constraint. It depends only on the other agents' quotes."""
         row, sums = self.rows[name], self.sums(name, {name: seen})
         if self.balance == "everywhere":
             power = [sums.others(k) for k in POWER_SUMS]
@@ -273,31 +280,37 @@ class LinearContract(ScaledContract):
 
     @property
     def summed(self) -> tuple[str, ...]:
-        """The channels for which sums suffice: all rows. A group needs its members' individual quotes."""
+        """The names of the agent's constraints, for which it needs only sums of quotes. Its group is not
+        included, because there it needs each member's quote.
+        """
         return tuple(self.rows)
 
     @property
     def terms(self) -> int:
-        """The number of sums computed per row, which is the same at every agent."""
+        """The number of sums over the agents' quotes that each constraint needs; the same at every agent."""
         return row_sums.MORE_TERMS if self.balance == "everywhere" else row_sums.TERMS
 
     def parts(self, name: str, quote: Quote) -> tuple[float, ...]:
-        """Return the agent's contribution to each sum of a row."""
+        """Return the terms that this agent's quote adds to the sums over all quotes for constraint
+        ``name``.
+        """
         return row_sums.terms(self.rows[name], self.me, quote, self.balance == "everywhere")
 
     def of_parts(self, name: str, quote: Quote, whole: Sequence[Sequence[float]]) -> RowSums:
-        """Build a row's sums from ``whole``, which lists the exact partial sums of each term."""
+        """Build the sums over all quotes for constraint ``name`` from the exact partial sums in ``whole``."""
         return RowSums(quote, self.parts(name, quote), whole)
 
     def sums(self, name: str, tables: SeenRows) -> RowSums:
-        """Return the sums of one row, computing them from its table if necessary."""
+        """Return the sums over all quotes for constraint ``name``, computing them if ``tables`` still holds
+        the individual quotes.
+        """
         seen = tables[name]
         if isinstance(seen, RowSums):
             return seen
         return row_sums.of_table(self.rows[name], self.me, seen, self.balance == "everywhere")
 
     def peers(self, tables: SeenRows) -> Table:
-        """Return the table of quotes of the agent's group."""
+        """Return the quotes of all agents in this agent's group, by agent id."""
         assert self.group is not None
         table = tables[self.group.name]
         assert not isinstance(table, RowSums)
@@ -314,7 +327,10 @@ def neighbours(group: Group, me: AgentId) -> tuple[AgentId | None, AgentId | Non
 
 
 def _ties(group: Group, table: Table, me: AgentId, x: float, weight: float) -> list[float]:
-    """Return a member's tax terms for its group's equality constraints: A x p_partner + (p - p_partner)^2."""
+    """Return an agent's tax terms for the constraints that make its amount equal to that of its neighbours in
+    its group. Each constraint costs A x p_partner + (p - p_partner)^2, where p_partner is the neighbour's
+    price.
+    """
     own, terms = table[me], list[float]()
     last, after = neighbours(group, me)
     if after is not None:

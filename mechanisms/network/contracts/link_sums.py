@@ -20,12 +20,12 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.contracts.links import LinkConstraint
     from vicinal.node.protocol.part import AgentId
 
-# The number of sums computed per link.
+# The number of quantities (load, price and so on; see ``terms``) that are summed over a link's users.
 TERMS = 8
 
 
 def terms(link: LinkConstraint, agent: AgentId, entry: Quote) -> tuple[float, ...]:
-    """Return an agent's contribution to each sum of a link.
+    """Return the terms that one agent adds to a link's totals, such as its load and its proposed price.
 
     The terms are a y, p, rho, a s / |v''| and a^2 / |v''|, followed by 1, a and y if y > 0, or else zeros.
 
@@ -62,12 +62,12 @@ class LinkSums:
     price: float
 
 
-# A unicast contract's input: each link's table of quotes, or its sums.
+# The input of the unicast tax rule: for each link, either all users' quotes or the sums over those quotes.
 Seen = Mapping[str, "Table | LinkSums"]
 
 
 def of_table(link: LinkConstraint, me: AgentId, table: Table) -> LinkSums:
-    """Compute a link's sums from the table of all members' entries."""
+    """Compute a link's total load, total price and other sums from the quotes of all its users."""
     parts = {j: terms(link, j, table[j]) for j in link.members}
     columns = [[part[k] for part in parts.values()] for k in range(TERMS)]
     return of_parts(link, table[me], parts[me], columns)
@@ -76,7 +76,7 @@ def of_table(link: LinkConstraint, me: AgentId, table: Table) -> LinkSums:
 def of_parts(
     link: LinkConstraint, own: Quote, mine: Sequence[float], parts: Sequence[Sequence[float]]
 ) -> LinkSums:
-    """Compute a link's sums from exact partial sums.
+    """Compute a link's total load, total price and other sums from partial sums without rounding error.
 
     Args:
         link: the link's public parameters.
@@ -89,8 +89,9 @@ def of_parts(
     if asking == 0.0:
         limit = FREE
     elif asking == 1.0 and not link.corners:
-        # Only one demand is positive, so the sums a and y are that agent's values. The published rule keeps
-        # it strictly below the capacity, so its allocation jumps when a second agent demands (erratum E5).
+        # Only one agent has a positive demand, so a and y are its coefficient and demand. The published rule
+        # keeps that agent strictly below the capacity, so its allocation jumps when a second agent demands
+        # anything (erratum E5).
         limit = min(FREE, link.capacity / (a * (y + 1.0)))
     else:
         limit = min(FREE, link.capacity / load) if load > 0.0 else FREE

@@ -1,4 +1,4 @@
-"""A link's public parameters, and the base class of the unicast and multicast contracts."""
+"""A link's public parameters, and the base class of the unicast and multicast allocation and tax rules."""
 
 from __future__ import annotations
 
@@ -70,11 +70,14 @@ class LinkConstraint:
             )
 
     def load(self, amounts: Mapping[AgentId, float]) -> float:
-        """Return the sum of a_j amount_j, correctly rounded so that all agents get the same bits."""
+        """Return the link's load: the sum of each user's coefficient times its amount. The sum is correctly
+        rounded, so all agents get the same bits.
+        """
         return math.fsum(a * amounts[j] for j, a in self.coefficients.items())
 
     def of_group(self) -> dict[str, tuple[AgentId, ...]]:
-        """Return each group's members on this link, with groups and members sorted (the ring order).
+        """Return the users of this link by multicast group. Groups and users are sorted, which also defines
+        each user's successor on its group's ring.
 
         Raises:
             ValueError: for a unicast link.
@@ -136,19 +139,22 @@ class LinkContract(ScaledContract):
         self.corners = all(link.corners for link in links)
 
     def factor(self, least: float) -> float:
-        """Return the common factor r, reduced by a rounding margin; 0 if all demands are 0."""
+        """Return the factor r that scales all demands, less a margin for rounding; 0 if all demands are 0."""
         return least * GUARD if least < FREE else 0.0
 
     def exact(self, least: float) -> float:
-        """Return the common factor r without the rounding margin."""
+        """Return the factor r that scales all demands, without the safety margin for rounding."""
         return least if least < FREE else 0.0
 
     def unsettled(self, tables: Any, factor: float) -> float:
-        """Return 0, because the settlement balances these taxes for any demands."""
+        """Return 0 as the unrefunded fraction of payments, because the last exchange of a run balances
+        unicast and multicast taxes for any demands.
+        """
         return 0.0
 
     def settled(self, quotes: Quotes, allocation: float, factor: float) -> Quotes:
-        """Return the same quotes with the guess rho set to the actual factor r.
+        """Return the agent's quotes for the last exchange of a run. Its guess rho of the factor that scales
+        all demands is replaced by the actual factor r.
 
         This is the agent's best guess, since rho enters its tax only as (rho - r)^2. Taxes then sum to zero
         for any demands; the subclasses explain why.
@@ -157,7 +163,9 @@ class LinkContract(ScaledContract):
         return {name: (*quote[: self.guess], rho) for name, quote in quotes.items()}
 
     def closing(self, factor: float) -> float:
-        """Return the step's factor unchanged, because the settlement keeps the demands."""
+        """Return the demand scaling factor unchanged, because a run's last exchange repeats the
+        same demands.
+        """
         return factor
 
 

@@ -32,19 +32,22 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.contracts.valuations import Valuation
     from vicinal.node.protocol.part import AgentId
 
-# Fields of a quote.
+# Positions in a quote: the demand, the agent's own price, its price for the next member of its group, and its
+# guess of the factor that scales all demands.
 Y, Q1, Q2, RHO = 0, 1, 2, 3
 
 
 def group_loads(
     link: LinkConstraint, groups: Mapping[str, Sequence[AgentId]], demands: Mapping[AgentId, float]
 ) -> dict[str, float]:
-    """Return each group's load n_k on the link: the largest a y among its members."""
+    """Return each multicast group's load on the link: the largest coefficient times demand of any member."""
     return {k: max(link.coefficients[j] * demands[j] for j in members) for k, members in groups.items()}
 
 
 def limit(link: LinkConstraint, loads: Mapping[str, float]) -> float:
-    """Return the scaling factor r^l that the link allows; ``FREE`` if all loads are exactly 0."""
+    """Return the factor r^l by which this link allows demands to be scaled, or ``FREE`` (no limit) if all
+    loads are exactly 0.
+    """
     asking = [load for load in loads.values() if load > 0.0]
     if not asking:
         return FREE
@@ -90,11 +93,11 @@ class MulticastContract(LinkContract):
         self.printed, self.eta, self.xi, self.zeta = printed, eta, xi, zeta
 
     def limits(self, tables: Tables) -> dict[str, float]:
-        """Return the scaling factor r^l that each of the agent's links allows."""
+        """Return, for each of the agent's links, the factor r^l by which it allows demands to be scaled."""
         return {name: limit(link, self._loads(name, tables[name])) for name, link in self.links.items()}
 
     def allocation(self, tables: Tables, factor: float) -> float:
-        """Return the allocation x = r y."""
+        """Return the agent's allocation: its demand times the network-wide scaling factor."""
         return factor * tables[self.channels[0]][self.me][Y]
 
     def share(self, tables: Tables, factor: float) -> Share:
@@ -130,7 +133,9 @@ class MulticastContract(LinkContract):
         return Share(x, math.fsum(terms))
 
     def reply(self, y: float, tables: Tables, factor: float) -> Quotes:
-        """Return the best quotes with demand y: q1 minimises the tax, q2 is the successor's q1, rho = r."""
+        """Return the quotes that minimise the agent's tax if it demands y. The agent optimises its own price
+        q1, copies q2 from the q1 of the next member of its group, and sets its guess rho to ``factor``.
+        """
         quotes: dict[str, tuple[float, ...]] = {}
         for name, link in self.links.items():
             if not link.contested:
@@ -155,14 +160,18 @@ class MulticastContract(LinkContract):
         return group_loads(self.links[name], self.groups[name], {j: quote[Y] for j, quote in table.items()})
 
     def _sums(self, name: str, table: Table) -> tuple[float, float]:
-        """Return the sum of q1 over the rest of the agent's group, and the other groups' mean price wbar."""
+        """Return two prices on a link: the total price q1 quoted by the other members of this agent's group,
+        and the mean wbar of the other groups' totals.
+        """
         mine, groups = self._group(self.links[name]), self.groups[name]
         rest = math.fsum(table[j][Q1] for j in groups[mine] if j != self.me)
         others = math.fsum(table[j][Q1] for k, members in groups.items() if k != mine for j in members)
         return rest, others / (len(groups) - 1)
 
     def _paid(self, name: str, table: Table) -> float:
-        """Return the value of the other members' demands at their prices, on which the refund is based."""
+        """Return what the demands of the link's other users cost at their quoted prices. This agent's refund
+        is based on that amount.
+        """
         link = self.links[name]
         return math.fsum(
             a * (self._printed_price(name, table, j) if self.printed else table[j][Q1]) * table[j][Y]
@@ -185,7 +194,9 @@ class MulticastContract(LinkContract):
 def ring(
     groups: Mapping[str, Sequence[AgentId]], link: LinkConstraint, agent: AgentId
 ) -> tuple[AgentId, AgentId]:
-    """Return an agent's predecessor and successor on its group's ring; both are itself if it is alone."""
+    """Return the agents before and after ``agent`` among its group's users of this link, in cyclic order of
+    id. If it is the group's only user of the link, both are the agent itself.
+    """
     assert link.groups is not None
     members = groups[link.groups[agent]]
     k = members.index(agent)

@@ -1,4 +1,5 @@
-"""The sums over the quotes on a row that an agent of the linear mechanism needs.
+"""The totals of demands and prices that an agent of the linear mechanism needs for one constraint (a row of A
+x <= c).
 
 As in ``link_sums``, a full table and a convergecast of exact partial sums give the same bits. Groups need
 individual quotes, so their members flood a separate table.
@@ -18,18 +19,20 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.contracts.rows import RowConstraint
     from vicinal.node.protocol.part import AgentId
 
-# Indices of the summed terms. LOAD is A y with each group at its mean demand, and RAW is A y with individual
-# demands. PRICE, PAID and WORTH are p, z and p z for the refund, where z is y times the coefficient in
-# ``RowConstraint.paying``. SHARED and ALONE are |A| s / |v''| and A^2 / |v''| for the step size.
+# Indices of the quantities summed over a constraint's agents, for coefficient A, demand y and price p. LOAD
+# is A y with each group at its mean demand, and RAW is A y with individual demands. PRICE, PAID and WORTH are
+# p, z and p z for the refund, where z is y times the coefficient in ``RowConstraint.paying``. SHARED and
+# ALONE are |A| s / |v''| and A^2 / |v''|, which set the step size of price updates.
 LOAD, RAW, PRICE, PAID, WORTH, SHARED, ALONE = range(7)
 TERMS = 7
-# Balance "everywhere" also needs the sums of p^2, z^2, p^2 z, p z^2 and (p z)^2.
+# With balance = "everywhere", refunds also need these sums of prices p and loads z: p^2, z^2, p^2 z, p z^2
+# and (p z)^2.
 PRICE2, PAID2, PRICE2_PAID, PRICE_PAID2, WORTH2 = range(7, 12)
 MORE_TERMS = 12
 
 
 def terms(row: RowConstraint, agent: AgentId, entry: Quote, more: bool) -> tuple[float, ...]:
-    """Return an agent's contribution to each sum of a row.
+    """Return the terms that one agent adds to a constraint's totals, such as its load and its price.
 
     Args:
         row: the row's public parameters.
@@ -50,7 +53,7 @@ def terms(row: RowConstraint, agent: AgentId, entry: Quote, more: bool) -> tuple
 
 @dataclass(frozen=True, slots=True)
 class RowSums:
-    """The sums over the quotes on a row, from one agent's point of view.
+    """The totals of the agents' loads and prices for one linear constraint, and this agent's part in them.
 
     Attributes:
         own: the agent's own entry.
@@ -71,11 +74,12 @@ class RowSums:
         return math.fsum((*self.parts[term], -self.mine[term]))
 
 
-# A linear contract's input: each channel's table of quotes or, for a row, its sums.
+# The input of the linear tax rule: all agents' quotes for each constraint and group. For a constraint, the
+# sums over the quotes may be given instead.
 SeenRows = Mapping[str, "Table | RowSums"]
 
 
 def of_table(row: RowConstraint, me: AgentId, table: Table, more: bool) -> RowSums:
-    """Compute a row's sums from the table of all members' entries."""
+    """Compute a constraint's total load, total price and other sums from the quotes of all its agents."""
     columns = list(zip(*(terms(row, j, table[j], more) for j in row.carriers), strict=True))
     return RowSums(table[me], terms(row, me, table[me], more), columns)

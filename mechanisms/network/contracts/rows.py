@@ -1,4 +1,6 @@
-"""The constraints of the linear mechanism: rows, and groups that share one amount (thesis chapter 3)."""
+"""The constraints of the linear mechanism (thesis chapter 3): the rows of A x <= c, and groups of agents that
+must all get the same amount.
+"""
 
 from __future__ import annotations
 
@@ -120,13 +122,19 @@ class RowConstraint:
             )
 
     def charges(self, agent: AgentId) -> bool:
-        """Return whether the agent pays on this row, which needs another agent to quote its price."""
+        """Return whether the agent is taxed for this constraint. It is if it uses the constraint together
+        with at least one other agent, because the others set its price.
+        """
         return agent in self.coefficients and len(self.coefficients) > 1
 
     def load(self, amounts: Mapping[AgentId, float]) -> float:
-        """Return the row's correctly rounded load, with each group at its mean amount."""
+        """Return the constraint's load A x, correctly rounded, with each group's amounts replaced by their
+        mean.
+        """
         return math.fsum(weight * amounts[j] for j, weight in self.weights.items())
 
     def raw(self, amounts: Mapping[AgentId, float]) -> float:
-        """Return the row's load without averaging over groups. Prices respond to this load."""
+        """Return the constraint's load A x without averaging amounts within groups. Price updates use this
+        load.
+        """
         return math.fsum(a * amounts[j] for j, a in self.coefficients.items())

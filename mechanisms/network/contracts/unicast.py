@@ -34,12 +34,14 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.contracts.valuations import Valuation
     from vicinal.node.protocol.part import AgentId
 
-# Fields of a quote.
+# Positions in a quote: the demand, the proposed price, and the guess of the factor that scales all demands.
 Y, P, RHO = 0, 1, 2
 
 
 def limit(link: LinkConstraint, demands: Mapping[AgentId, float]) -> float:
-    """Return the link's scaling factor r^l of thesis (1.8); ``FREE`` if all demands are exactly 0."""
+    """Return the factor r^l by which this link allows demands to be scaled (thesis equation 1.8), or ``FREE``
+    (no limit) if all demands are exactly 0.
+    """
     asking = [j for j in link.members if demands[j] > 0.0]
     if not asking:
         return FREE
@@ -85,15 +87,15 @@ class UnicastContract(LinkContract):
         self.eta, self.zeta = eta, zeta
 
     def read(self, tables: Tables) -> dict[str, LinkSums]:
-        """Reduce each link's table to its sums. The other methods accept either form."""
+        """Replace the individual quotes on each link by their sums. The other methods accept either form."""
         return {name: link_sums.of_table(link, self.me, tables[name]) for name, link in self.links.items()}
 
     def limits(self, tables: Seen) -> dict[str, float]:
-        """Return the scaling factor r^l that each of the agent's links allows."""
+        """Return, for each of the agent's links, the factor r^l by which it allows demands to be scaled."""
         return {name: self.sums(name, tables).limit for name in self.links}
 
     def allocation(self, tables: Seen, factor: float) -> float:
-        """Return the allocation x = r y."""
+        """Return the agent's allocation: its demand times the network-wide scaling factor."""
         seen = tables[self.channels[0]]
         return factor * (seen.own if isinstance(seen, LinkSums) else seen[self.me])[Y]
 
@@ -121,7 +123,9 @@ class UnicastContract(LinkContract):
         return Share(x, math.fsum(terms))
 
     def reply(self, y: float, tables: Seen, factor: float) -> Quotes:
-        """Return the best quotes with demand y: p = pbar (1 - eta slack / 2) and rho = r minimise the tax."""
+        """Return the quotes that minimise the agent's tax if it demands y. On each link it quotes the others'
+        mean price times (1 - eta * unused capacity / 2), and sets its guess rho to ``factor``.
+        """
         quotes: dict[str, tuple[float, float, float]] = {}
         for name, link in self.links.items():
             sums = self.sums(name, tables)
@@ -133,23 +137,25 @@ class UnicastContract(LinkContract):
 
     @property
     def summed(self) -> tuple[str, ...]:
-        """The channels for which sums suffice, which in unicast are all links."""
+        """The links for which the agent needs only sums of quotes. In unicast these are all its links."""
         return self.channels
 
     @property
     def terms(self) -> int:
-        """The number of sums computed per link, which is the same at every agent."""
+        """The number of sums over the agents' quotes that each link needs; the same at every agent."""
         return link_sums.TERMS
 
     def parts(self, name: str, quote: Quote) -> tuple[float, ...]:
-        """Return the agent's contribution to each sum of a link."""
+        """Return the terms that this agent's quote adds to the sums over all quotes on link ``name``."""
         return link_sums.terms(self.links[name], self.me, quote)
 
     def of_parts(self, name: str, quote: Quote, whole: Sequence[Sequence[float]]) -> LinkSums:
-        """Build a link's sums from ``whole``, which lists the exact partial sums of each term."""
+        """Build the sums over all quotes on link ``name`` from the exact partial sums in ``whole``."""
         return link_sums.of_parts(self.links[name], quote, self.parts(name, quote), whole)
 
     def sums(self, name: str, tables: Seen) -> LinkSums:
-        """Return the sums of one link, computing them from its table if necessary."""
+        """Return the sums over all quotes on link ``name``, computing them if ``tables`` still holds the
+        individual quotes.
+        """
         seen = tables[name]
         return seen if isinstance(seen, LinkSums) else link_sums.of_table(self.links[name], self.me, seen)

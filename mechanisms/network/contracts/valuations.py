@@ -32,7 +32,7 @@ class Valuation(Protocol):
         ...
 
     def curvature(self, x: float) -> float:
-        """Return -v''(x) > 0, which is nonincreasing in x for all bundled families."""
+        """Return the curvature -v''(x) > 0. It is nonincreasing in x for every valuation in this module."""
         ...
 
     def wanted(self, price: float) -> float:
@@ -46,8 +46,8 @@ def demand(valuation: Valuation, price: float, low: float, high: float) -> float
 
 
 def held(valuation: Valuation, price: float, near: float, spread: float, low: float, high: float) -> float:
-    """Return the proximal demand: the x in [low, high] that maximises v(x) - P x - (x - near)^2 /
-    (2 spread).
+    """Return the demand at price P with a penalty for moving away from ``near``. This is the x in [low, high]
+    that maximises v(x) - P x - (x - near)^2 / (2 spread).
     """
 
     def rises(x: float) -> float:
@@ -224,7 +224,8 @@ class Quadratic:
 
 @dataclass(frozen=True, slots=True)
 class _Isoelastic:
-    """v(x) = w x^(1-alpha) / (1 - alpha), or w log x for alpha = 1: the families with s = 0.
+    """The valuation v(x) = w x^(1-alpha) / (1 - alpha), or w log x for alpha = 1. It replaces the log,
+    square-root and alpha-fair valuations when their shift s is 0.
 
     The slope at 0 is infinite, and v(0) is minus infinity for alpha >= 1.
     """
@@ -259,9 +260,10 @@ def _power(base: float, exponent: float) -> float:
 
 @dataclass(frozen=True, slots=True)
 class _Indifferent:
-    """v(x) = 0: any family with w = 0. The agent demands nothing, even at price 0."""
+    """The valuation v(x) = 0 of an agent whose weight w is 0. The agent demands nothing, even at price 0."""
 
-    increasing = True  # only weakly, which is safe: scaling leaves a demand of 0 at 0
+    # A constant is only weakly increasing. That is safe, because scaling leaves a demand of 0 at 0.
+    increasing = True
 
     def value(self, x: float) -> float:
         return 0.0

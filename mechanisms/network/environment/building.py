@@ -19,7 +19,8 @@ if TYPE_CHECKING:
 
     from vicinal.mechanisms.network.environment.sections import NetworkEnvironment, NetworkMechanism
 
-# With the published defaults, all floors together take at most this fraction of any capacity.
+# With the published defaults, the agents' minimum demands together take at most this fraction of any
+# capacity.
 FLOOR = 1e-3
 
 
@@ -173,7 +174,7 @@ def _once(key: str, agents: Sequence[str]) -> None:
 def _without_idle(
     links: dict[str, dict[str, Any]], mechanism: str, grouped: Collection[str], corners: bool
 ) -> dict[str, dict[str, Any]]:
-    """Drop the links that have a single user and can never bind.
+    """Drop each link that has a single user whose other links already keep it within that link's capacity.
 
     Args:
         links: each link's ``capacity`` and ``coefficients``.
@@ -182,11 +183,13 @@ def _without_idle(
         corners: whether a single-user link that can bind is kept instead of rejected.
     """
     if mechanism == "multicast":
-        return links  # multicast counts groups, not users; the contract validates these links
+        # Multicast needs two groups per link, not two users; ``LinkConstraint`` checks that later.
+        return links
     kept: dict[str, dict[str, Any]] = {}
     single: dict[str, dict[str, Any]] = {}
     for name, link in links.items():
-        # Rows with a group member or a negative coefficient are kept, and the contract validates them.
+        # Always keep a link whose user is in a group or has a negative coefficient. It is validated later,
+        # when the agent's tax rule is built.
         lone = len(link["coefficients"]) == 1
         (single if lone and _plain(link, grouped) else kept)[name] = link
     binding: dict[str, dict[str, Any]] = {}
@@ -236,7 +239,8 @@ def communication(network: LinkNetwork, mechanism: str, pattern: str) -> nx.DiGr
             case _:
                 graph.add_edges_from(itertools.combinations(members, 2))
     graph.remove_edges_from(nx.selfloop_edges(graph))
-    # Components that share no link must still agree on the common factor, so connect their smallest ids.
+    # Agents that share no link must still agree on the factor that scales all demands. Connect the graph's
+    # components through the smallest agent id in each.
     pieces = sorted(min(piece) for piece in nx.connected_components(graph))
     graph.add_edges_from(itertools.pairwise(pieces))
     directed = nx.DiGraph()
@@ -246,7 +250,9 @@ def communication(network: LinkNetwork, mechanism: str, pattern: str) -> nx.DiGr
 
 
 def _members(network: LinkNetwork, mechanism: str, name: str) -> tuple[str, ...]:
-    """Return the agents that need a link's quotes: its users and, if linear, the rest of their groups."""
+    """Return the agents that exchange messages about a link. These are its users and, in the linear
+    mechanism, all agents that are in a group with a user.
+    """
     found = set(network.links[name]["coefficients"])
     for members in network.groups.values() if mechanism == "linear" else ():
         if found & set(members):
@@ -255,7 +261,8 @@ def _members(network: LinkNetwork, mechanism: str, name: str) -> tuple[str, ...]
 
 
 def check_graph(network: LinkNetwork, mechanism: str, graph: nx.DiGraph) -> None:
-    """Check that the members of each link can reach one another through its members and relays.
+    """Check that the agents sharing each link are connected in the communication graph, using only one
+    another and the link's relay agents.
 
     Raises:
         Invalid: naming the link and the disconnected agents.
@@ -337,7 +344,8 @@ def told(
                 "relays": link["relays"],
                 "width": width_of(mechanism.name, mechanism.prices),
             }
-            if linear:  # the relay needs these to recompute the members when agents leave
+            # A relay needs the link's users and groups to work out who remains on it when agents leave.
+            if linear:
                 forwards[name]["users"] = list(link["coefficients"])
                 forwards[name]["groups"] = facts[name]["groups"]
         mine: dict[str, Any] = {
@@ -363,7 +371,9 @@ def told(
 
 
 def default_floor(network: LinkNetwork) -> float:
-    """Return a minimum demand d such that all floors together take at most 0.1 % of any capacity."""
+    """Return the default minimum demand per agent. All minimum demands together take at most 0.1 % of any
+    link's capacity.
+    """
     least = min(
         (
             link["capacity"] / math.fsum(map(abs, link["coefficients"].values()))

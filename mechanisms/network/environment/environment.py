@@ -1,4 +1,4 @@
-"""The environment of links with capacities."""
+"""The scenario environment "network", in which agents share links of limited capacity."""
 
 from __future__ import annotations
 
@@ -82,7 +82,7 @@ class SharedLinks(Environment):
         return title, {**own["valuation"], "on": ", ".join(own["rows"] if "rows" in own else own["links"])}
 
     def legend(self, game: Game) -> Legend:
-        """Return the links (or rows) and their users, for display."""
+        """Return the links (or linear constraints) with their capacities and users, for display."""
         from vicinal.interface.legend import Legend, Link, ends_of
 
         told: dict[str, Any] = {}

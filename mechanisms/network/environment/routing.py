@@ -169,8 +169,8 @@ def route(graph: nx.Graph, name: str, flow: Flow) -> list[tuple[str, str]]:
         paths = nx.shortest_simple_paths(graph, flow.source, flow.target)
         found: list[list[str]] = []
         for path in paths:
-            # Collect all paths that tie with the k-th, so that the choice does not depend on networkx's
-            # order.
+            # The flow asks for the k-th shortest path. Collect all paths of that length, so that the choice
+            # does not depend on the order in which networkx yields them.
             if len(found) >= flow.path and len(path) > len(found[-1]):
                 break
             found.append(path)

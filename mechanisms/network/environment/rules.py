@@ -1,4 +1,6 @@
-"""Validate a network scenario across its sections, and derive its public rules and its resolved form."""
+"""Check that the sections of a network scenario are consistent. Also derive the rules that all agents share,
+and a form of the scenario that lists every link and utility explicitly.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +28,8 @@ BALANCES = {
     "linear": ("equilibrium", "weak", "everywhere"),
 }
 RULES = ("proof", "observed")
-# The largest kappa of each price rule that needs network-wide values and so moves only once per step.
+# These price rules need network-wide values, so they update prices only once per iteration. Each maps to its
+# largest allowed step size kappa.
 STEPWISE = {"strategic": 1.0, "newton": 1.0}
 # The maximum number of prices for the rule "newton". Each agent solves a system of this size in pure Python.
 MOST_PRICES = 100
@@ -36,22 +39,28 @@ PRICES = {
     "multicast": "one per receiver and link",
     "linear": "one per row and one per pair of neighbours in a group",
 }
-# Default absolute weights of the slack term. Whether they are small enough depends on the scenario's unit of
-# money, so ``judging.largest_weights`` checks them by a search.
+# The default weight eta of the tax term for unused capacity, as an absolute number. Whether it is small
+# enough depends on the scenario's unit of money, so ``judging.largest_weights`` checks it by a search.
 ETA = {"unicast": 0.02, "multicast": 0.02, "linear": 0.05}
-# The other absolute defaults, which go with the published form of the tax.
+# The defaults of the tax weights xi and zeta and of the starting price when the tax has its published,
+# unscaled form.
 _ABSOLUTE = {"xi": 0.02, "zeta": 1.0, "start": 1.0}
-# The default for eta and xi, relative to the scales that the agents agree on (``contracts._scales``).
+# The default of the tax weights eta and xi when they are scaled to the problem's units (see
+# ``contracts._scales``).
 _RELATIVE_ETA = 1e-3
 
 
 def _derives_defaults(spec: Scenario) -> bool:
-    """Return whether defaults are derived from the problem. The rule "strategic" keeps the published ones."""
+    """Return whether the default tax weights are scaled to the problem. They are not with ``defaults = 1`` or
+    with the price rule "strategic", which keep the published values.
+    """
     return spec.defaults > 1 and spec.mechanism.prices != "strategic"
 
 
 def _settings(spec: Scenario) -> dict[str, Any]:
-    """Return eta, xi, zeta and start, plus ``corners`` and ``relative`` if the defaults are derived."""
+    """Return the tax weights (eta, xi, zeta) and the starting price, with defaults filled in. If the defaults
+    are scaled to the problem, the result also has the keys ``corners`` and ``relative``.
+    """
     defaults: dict[str, Any] = {"eta": ETA[spec.mechanism.name], **_ABSOLUTE}
     given = {key: value for key in defaults if (value := getattr(spec.mechanism, key)) is not None}
     if not _derives_defaults(spec):
@@ -178,7 +187,9 @@ def check(spec: Scenario) -> None:
 
 
 def _check_unused(mechanism: NetworkMechanism) -> None:
-    """Reject weights that this tax does not use, except the defaults, which resolved scenarios contain."""
+    """Reject a tax weight (zeta or xi) that the chosen mechanism does not use. Its default value is accepted,
+    because resolved scenarios contain it.
+    """
     strong = mechanism.name != "linear" and mechanism.balance != "weak"
     for key, used, where in (
         ("zeta", strong, 'unicast and multicast with balance "strong"'),
@@ -190,7 +201,9 @@ def _check_unused(mechanism: NetworkMechanism) -> None:
 
 
 def _check_stepwise(mechanism: NetworkMechanism) -> None:
-    """Check ``kappa`` and ``moves`` for the price rules that move once per step."""
+    """Check the step size ``kappa`` and the update count ``moves`` for the price rules "strategic" and
+    "newton", which update prices only once per iteration.
+    """
     rule, most = mechanism.prices, STEPWISE[mechanism.prices]
     if mechanism.kappa > most or (rule == "newton" and mechanism.kappa < most):
         raise invalid(
@@ -229,7 +242,9 @@ def rules(spec: Scenario) -> dict[str, Any]:
 
 
 def rule(spec: Scenario) -> str:
-    """Return the stopping rule. The scenario format's default is for other mechanisms and becomes "proof"."""
+    """Return the stopping rule, "proof" or "observed". If the scenario sets neither, return "proof", because
+    the general default applies only to other mechanisms.
+    """
     return spec.stopping.rule if spec.stopping.rule in RULES else "proof"
 
 

@@ -152,7 +152,9 @@ class NetworkEnvironment(Section):
 
     @classmethod
     def located(cls, rest: tuple[str | int, ...]) -> tuple[tuple[str | int, ...], type[BaseModel]]:
-        """Return a validation error's keys, without union tags, and the model of the enclosing table."""
+        """Convert the location of a pydantic error to the scenario keys that the user wrote. Return those
+        keys and the model of the TOML table that contains them.
+        """
 
         return located(rest) or (rest, cls)
 
@@ -188,7 +190,9 @@ Keys = tuple[str | int, ...]
 
 
 def located(rest: Keys) -> tuple[Keys, type[BaseModel]] | None:
-    """Return a validation error's keys and the model of its nested table; None for a top-level key."""
+    """Convert the location of a pydantic error to scenario keys, and return them with the model of the nested
+    TOML table that contains them. Return None for a key directly in [environment].
+    """
     match rest:
         case ("links", name, *inner) if inner:
             return ("links", name, *inner), LinkSection

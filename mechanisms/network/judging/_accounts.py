@@ -1,4 +1,6 @@
-"""Recompute the outcome that each agent reports from the quotes of the settlement."""
+"""Check each agent's reported allocation, tax and price by recomputing them from the agents' final
+messages.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +23,7 @@ if TYPE_CHECKING:
 
     from vicinal.mechanisms.network.contracts.contract import NetworkContract, Tables
 
-# The agents evaluate the same formulas on the same quotes, so only rounding may differ.
+# This check evaluates the same formulas on the same messages as the agents, so only rounding may differ.
 TOLERANCE = 1e-9
 
 
@@ -31,7 +33,9 @@ def check_accounts(
     results: Mapping[str, Any],
     tables: Tables,
 ) -> Check:
-    """Compare every outcome field with the value that the contract computes from the quotes."""
+    """Compare each agent's reported allocation, tax and other result fields with the values that the
+    mechanism's rules give for the final quotes.
+    """
     least = min(best_response.limits(contracts, tables).values(), default=FREE)
     proofs = Counter(result["proved"] for result in results.values())
     worst, flaws = 0.0, []
@@ -55,7 +59,7 @@ def check_accounts(
 def _recompute(
     rules: Mapping[str, Any], c: NetworkContract, result: Mapping[str, Any], tables: Tables, least: float
 ) -> Iterator[tuple[str, Any, Any, float]]:
-    """Yield the name, reported value, recomputed value and scale of each field."""
+    """Yield (name, reported value, recomputed value, error scale) for each field of one agent's result."""
     assert isinstance(c, UnicastContract | MulticastContract | LinearContract)
     rule, factor = rules["dynamics"]["rule"], c.closing(c.factor(least))
     share, own = c.share(tables, factor), {name: tables[name][c.me] for name in c.channels}
@@ -67,7 +71,8 @@ def _recompute(
     yield "tax", result["tax"], share.tax, price_scale * share.allocation
     yield "factor", result["factor"], factor, 0.0
     if not isinstance(c, MulticastContract) or c.corners or rule == "strategic":
-        # With defaults = 1 a receiver reports the price of an earlier step than the one it settles at.
+        # Multicast runs with defaults = 1 skip this comparison, because their agents report a price from an
+        # earlier iteration than their final quotes.
         yield "price", result["price"], price, price_scale
     for name, quote in c.settled(own, share.allocation, factor).items():
         yield "demand", result["demand"], own[name][0], 0.0

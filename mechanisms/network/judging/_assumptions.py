@@ -15,7 +15,8 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.contracts.contract import NetworkContract
     from vicinal.mechanisms.network.judging.optimum import NetworkOptimum
 
-# An amount below this fraction of the largest counts as 0. This is the planner's accuracy at a tie.
+# An allocation below this fraction of the largest allocation counts as 0. The central solver is only this
+# accurate when the optimum has a tie.
 ZERO = 1e-6
 # An agent that leaves less than this fraction of a link to others counts as its only user.
 REMAINDER = 1e-3
