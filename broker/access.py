@@ -30,7 +30,8 @@ PAYLOAD_LIMIT = 4 * 1024 * 1024
 # Seconds that a client may take between connecting and sending its first packet.
 AUTH_TIMEOUT = 60
 
-# Mosquitto's default. Passwords have 144 random bits, so more rounds would only slow down the start.
+# The number of iterations for hashing passwords, equal to Mosquitto's default. Passwords have 144 random
+# bits, so more iterations would only slow down the start.
 _PBKDF2_ROUNDS = 101
 
 
@@ -99,7 +100,8 @@ def agent_grant(run: str, agent: str, hears: Sequence[str], heard_by: Sequence[s
 
 
 def host_grant(run: str, name: str, seats: Iterable[GraphPosition]) -> Grant:
-    """Return the union of the agents' permissions, for a host whose agents share one connection.
+    """Return the broker permissions for a host process whose agents share one connection. They are the union
+    of those agents' permissions.
 
     The broker then isolates hosts, not agents: an agent could impersonate others in the same process.
     """
@@ -114,7 +116,9 @@ def host_grant(run: str, name: str, seats: Iterable[GraphPosition]) -> Grant:
 
 
 def party_grant(run: str, host: str, seat: GraphPosition, agents: Iterable[str]) -> Grant:
-    """Return the permissions of a host group: those of a single agent, plus its members' telemetry topics."""
+    """Return the broker permissions for a group of agents that run in one process and communicate as a single
+    agent. The group gets that agent's permissions, but publishes telemetry under each member's id.
+    """
     own = agent_grant(run, seat.agent, seat.hears, seat.heard_by)
     measured = topics.telemetry(run, seat.agent)
     return replace(
@@ -128,7 +132,9 @@ def party_grant(run: str, host: str, seat: GraphPosition, agents: Iterable[str])
 
 
 def recorder_grant(run: str) -> Grant:
-    """Return the recorder's permissions: read-only access to every topic of the run."""
+    """Return the permissions of the client that records a run: read-only access to all of the run's
+    topics.
+    """
     return Grant("recorder", new_password(), (), (topics.everything_of(run),))
 
 
@@ -141,7 +147,7 @@ def observer_grant(run: str) -> Grant:
 
 
 def reporting(grant: Grant, run: str, agents: Iterable[str]) -> Grant:
-    """Extend a grant with the permission to publish these agents' reports.
+    """Extend a broker user's permissions so that it may publish the progress and results of these agents.
 
     This is needed only without a runner, which collects reports over sockets. A report contains the agent's
     allocation and payment, so only the judge may read it.
@@ -151,7 +157,9 @@ def reporting(grant: Grant, run: str, agents: Iterable[str]) -> Grant:
 
 
 def judge_grant(run: str) -> Grant:
-    """Return the judge's permissions: read-only access to statuses and reports."""
+    """Return the permissions of the client that checks a run's outcome. It may only read the agents' statuses
+    and their reports of progress and results.
+    """
     return Grant("judge", new_password(), (), (topics.all_reports(run), topics.all_status(run)))
 
 

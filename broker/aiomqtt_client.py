@@ -100,7 +100,7 @@ class AiomqttTransport(Transport):
             )
 
     def publish(self, topic: str, payload: bytes, *, retain: bool = False) -> None:
-        """See ``Transport``."""
+        """Queue a message for sending. Count it as dropped if the connection is down or the queue is full."""
         size = len(topic) + len(payload) + OVERHEAD
         if self._client is None or self._lost or self._waiting + size > WRITE_LIMIT:
             self.dropped += 1
@@ -109,7 +109,9 @@ class AiomqttTransport(Transport):
         self._outbox.put_nowait((topic, payload, retain))
 
     async def close(self) -> None:
-        """See ``Transport``."""
+        """Send the queued messages and disconnect cleanly, so that the broker does not publish the
+        last will.
+        """
         client, sender, watcher = self._client, self._sender, self._watcher
         if client is None or sender is None or watcher is None:
             return
@@ -224,7 +226,8 @@ class _Client(aiomqtt.Client):
 
     def _on_disconnect(self, *args: Any, **kwargs: Any) -> None:
         super()._on_disconnect(*args, **kwargs)
-        # Fail a pending __aenter__ (which holds the lock), or it would await CONNACK on a closed connection.
+        # If __aenter__ is still connecting (it holds the lock), make it fail. Otherwise it would keep waiting
+        # for the broker's CONNACK on a closed connection.
         if self._lock.locked() and not self._connected.done():
             self._connected.set_exception(aiomqtt.MqttError("connection closed before CONNACK"))
 

@@ -22,7 +22,7 @@ _MOST_REPLICAS = 3
 ASK_AGAIN = 1
 # The log text that shows that the cluster has elected a leader.
 LED = "metadata leader"
-# The handshake timeout between servers, in seconds (default 2).
+# The timeout for TLS handshakes and for authentication between servers, in seconds. NATS defaults to 2.
 PATIENCE = 60
 
 

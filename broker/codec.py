@@ -23,20 +23,23 @@ if TYPE_CHECKING:
 
     from numpy.typing import NDArray
 
-# 1 MiB holds 131,000 numbers: a full routing table of 10,000 agents with room to spare.
+# The size limit of one message. 1 MiB holds 131,000 numbers, which is more than a full routing table of
+# 10,000 agents needs.
 SIZE_LIMIT = 1 << 20
 # The size limit of a retransmission, which bundles two messages.
 AGAIN_LIMIT = 2 * SIZE_LIMIT + 16
-# The first byte of a retransmission: a MessagePack array of two or three. A message is an array of nine.
+# The possible first bytes of a retransmission, which is a MessagePack array of two or three values. An
+# ordinary message is an array of nine values, so it starts with a different byte.
 _AGAIN = (b"\x92", b"\x93")
-# The exclusive upper bound on incarnations, epochs and rounds. A nanosecond clock reaches it in 2116.
+# The exclusive upper bound on the counters in a message header (incarnation, epoch and round). A counter
+# taken from a nanosecond clock reaches it in the year 2116.
 COUNT_LIMIT = 1 << 62
 _ARRAY = 1  # MessagePack extension code: ndim (u8), dims (u32 each), then the values
 _MAX_DIMS = 4
 _SEQUENCES = (tuple, list)
 _FLOAT = np.dtype("<f8")
-# The maximum nesting depth; bundled protocols use five levels. Deeper values are rejected before any code
-# traverses them, because Python's stack overflows at about 300 levels.
+# The maximum nesting depth of a message; the built-in protocols use five levels. Deeper values are rejected
+# before any code traverses them, because Python's stack overflows at about 300 levels.
 NEST_LIMIT = 64
 _FEW = 500  # up to this array size, inspecting exponent bytes is faster than np.isfinite
 _every = np.logical_and.reduce  # equivalent to ndarray.all, but a microsecond faster
@@ -165,7 +168,7 @@ def decode(payload: bytes) -> Message:
     if not (
         type(run) is type(src) is type(kind) is str
         and type(incarnation) is type(since) is type(epoch) is type(round_) is int
-        # the limit is a power of two, so the bitwise OR checks all four numbers
+        # COUNT_LIMIT is a power of two, so one bitwise OR checks the range of all four numbers.
         and 0 <= incarnation | since | epoch | round_ < COUNT_LIMIT
     ):
         raise Malformed("header", f"header of unexpected types: {reprlib.repr(values[:7])}")
@@ -179,7 +182,8 @@ def decode(payload: bytes) -> Message:
 
 
 def decode_all(payload: bytes) -> tuple[tuple[Message, ...], bool]:
-    """Decode a message or a retransmission. Return the messages, oldest first, and the request flag.
+    """Decode a payload that holds a single message or a retransmission. Return the messages, oldest first,
+    and whether the sender asks the receiver to resend its own message for the current round.
 
     Raises:
         Malformed: for any invalid payload. No other exception is raised.
@@ -207,9 +211,10 @@ def finite(value: Any, nest: int = NEST_LIMIT) -> bool:
     kind = type(value)
     if kind is np.ndarray:
         if value.size <= _FEW and value.dtype is _FLOAT:
-            highest = value.tobytes()[7::8]  # the sign and seven bits of the exponent
+            # The last byte of each float64 holds its sign and seven bits of its exponent.
+            highest = value.tobytes()[7::8]
             if 0x7F not in highest and 0xFF not in highest:
-                return True  # all numbers are below 2^1009; otherwise the exact check follows
+                return True  # No exponent is near its maximum, so all numbers are below 2^1009 and finite.
         return bool(_every(np.isfinite(value), axis=None))
     if kind is tuple or isinstance(value, _SEQUENCES):
         # Most bodies are short tuples of strings and numbers, so check those inline, without recursion.

@@ -34,7 +34,8 @@ Server = Literal["nats", "mosquitto"]
 
 # Seconds between connection attempts while the server starts, which takes about 30 ms.
 _ASK_AGAIN = 0.003
-# Start-up with 100,000 permissions takes half a second, or twenty seconds on an overloaded machine.
+# Seconds to wait for the server to start. With 100,000 permissions it takes half a second, or twenty seconds
+# on an overloaded machine.
 START_TIMEOUT = 60.0
 # The subdirectory for a nats-server's persistent store.
 _STORE = "jetstream"
@@ -78,7 +79,8 @@ class EmbeddedBroker:
         self._port = port
         self._host = host
         self._run: GuardedServer | None = None
-        self._kept: Path | None = None  # the previous server's store, to be reused after a restart
+        # The previous server's directory of retained messages, which is reused after a restart.
+        self._kept: Path | None = None
         self._avoid: Path | None = None  # the folder in which the previous server could not write
 
     async def start(self, timeout: float = START_TIMEOUT) -> Address:
@@ -142,7 +144,8 @@ class EmbeddedBroker:
             await before.end()
 
     async def move(self) -> Path:
-        """Restart the server with an empty store, in another folder if possible, and return the folder.
+        """Restart the server without its retained messages, keeping its files in another folder if possible.
+        Return the folder that it now uses.
 
         Raises:
             BrokerError: as ``start``.
@@ -152,7 +155,8 @@ class EmbeddedBroker:
         return self.place
 
     async def wait_unstored(self) -> str:
-        """Wait until the server logs that it cannot write its store, and return that log line.
+        """Wait until the server logs that it cannot write its store of retained messages, and return that log
+        line.
 
         A nats-server keeps running after this, but each retained message blocks its sender for 5 s.
         """

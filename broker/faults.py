@@ -40,7 +40,9 @@ class Rates:
     delay: tuple[float, float] = (0.0, 0.0)
 
     def changed(self, **others: float | tuple[float, float] | None) -> Rates:
-        """Return a copy with the given rates replaced. None keeps a rate."""
+        """Return a copy with the given fault rates replaced. A rate passed as None keeps its
+        current value.
+        """
         return replace(self, **{key: value for key, value in others.items() if value is not None})  # type: ignore[arg-type]
 
 

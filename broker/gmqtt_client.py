@@ -63,7 +63,7 @@ class GmqttTransport(Transport):
     _link: _Link | None = None  # the open connection
 
     async def open(self, timeout: float = 5.0) -> None:
-        """See ``Transport``."""
+        """Connect, and wait up to ``timeout`` seconds for the broker to accept the connection."""
         client = _Client(self)
         secured = tls.context(self.address) if self.address.tls else False
         hint = tls.HANGS_UP if self.address.tls else ""
@@ -93,7 +93,7 @@ class GmqttTransport(Transport):
                 await client.link.abort()
 
     async def subscribe(self, topics: Sequence[str], timeout: float = 5.0) -> None:
-        """See ``Transport``."""
+        """Subscribe to topics at QoS 0, and wait until the broker has acknowledged all of them."""
         if not topics:
             return  # a SUBSCRIBE without filters would break the protocol
         client, link = self._client, self._link
@@ -115,12 +115,16 @@ class GmqttTransport(Transport):
             )
 
     def publish(self, topic: str, payload: bytes, *, retain: bool = False) -> None:
-        """See ``Transport``."""
+        """Queue a message for sending. Count it as dropped if the connection is down or the buffer
+        is full.
+        """
         if self._link is None or not self._link.publish(topic, payload, retain):
             self.dropped += 1
 
     async def close(self) -> None:
-        """See ``Transport``."""
+        """Send the queued messages and disconnect cleanly, so that the broker does not publish the
+        last will.
+        """
         client, link = self._client, self._link
         if client is None or link is None:
             return
@@ -249,7 +253,9 @@ class _Link(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no types
             self._transport.resume_reading()
 
     def _dispatch(self, data: bytes) -> None:
-        """Dispatch up to ``TURN`` complete packets and buffer the remaining bytes."""
+        """Pass complete MQTT packets to their handlers, at most ``TURN`` of them per call. Buffer the
+        remaining bytes for a later call.
+        """
         if self._incomplete:
             self._incomplete += data
             if len(self._incomplete) < self._expected:

@@ -1,4 +1,5 @@
-"""A guard process that stops a server when its owner dies. It uses only the standard library (15 ms start).
+"""A guard process that stops a broker server when the process that launched the guard (the owner) dies. It
+uses only the standard library, so that it starts in 15 ms.
 
     python -I -S guard.py DIRECTORY COMMAND...
 
@@ -26,20 +27,21 @@ GRACE = 3.0
 # The log is rotated at this size in bytes, keeping one old file. It may be stored in memory, and every denied
 # publish adds a line.
 LOG_LIMIT = 4_000_000
-# Prefixes of nats-server's store errors, after the process id and time. Clients cannot forge them: lines that
-# quote a client start with the client's address.
+# The prefixes of the log lines in which nats-server reports that it cannot write to disk. They follow the
+# process id and time. Clients cannot forge them: lines that quote a client start with the client's address.
 _UNSTORED = (
     b"[ERR] JetStream failed to store ",
     b"[WRN] Stream create failed for ",
     b"[WRN] Filesystem permission denied while writing ",
 )
-# Creating a JetStream consumer can fail for other reasons too, so both fragments must match.
+# Two fragments of the log line for a JetStream consumer whose files could not be created. Creating a consumer
+# can fail for other reasons too, so both fragments must match.
 _CONSUMER = b"[WRN] Consumer create failed for ", b": error creating store for consumer: "
 _LONGEST = 100_000  # the maximum number of bytes buffered per log line
 
 
 class ServerLog:
-    """A reader that copies the server's output to a file and scans it for store errors.
+    """A reader that copies the server's output to a log file and scans it for failures to store messages.
 
     Attributes:
         source, sink: the pipe's descriptors. The server writes to the sink.
@@ -121,7 +123,8 @@ def main(directory: str, command: list[str]) -> None:
 
 
 def _wait_for_turns() -> None:
-    """Select SCHED_BATCH on Linux, so that the server, which inherits it, does not preempt agents on wake-up.
+    """Select the SCHED_BATCH scheduling policy on Linux. The server inherits the policy, and then does not
+    preempt the agents' processes when it wakes up.
 
     The server keeps its CPU share and handles more messages per time slice. 31 processes on 2 cores then run
     a sixth more rounds, or an eighth more beside four busy loops. The policy does not help the agents' own

@@ -1,4 +1,6 @@
-"""A minimal MQTT 3.1.1 parser for the fault proxy: packet framing, topics and client identity."""
+"""A minimal MQTT 3.1.1 parser for the fault-injecting proxy. It reads packet boundaries, topics and client
+identities.
+"""
 
 from __future__ import annotations
 

@@ -193,7 +193,9 @@ class _End(asyncio.Protocol):
             self.peer._write(b"".join(out))
 
     def _treat(self, packet: bytes, out: list[bytes]) -> None:
-        """Append a packet to ``out``, delay it or drop it, according to the delivery model."""
+        """Ask the fault model what happens to a packet. Then append the packet to ``out`` for immediate
+        sending, delay it or drop it.
+        """
         kind = packet[0] >> 4
         if kind == PUBLISH and not packet[0] & 0x06:
             proxy = self._proxy
@@ -265,7 +267,9 @@ class _End(asyncio.Protocol):
         self._closed = True
         self._proxy._ends.discard(self)
         self.peer._drop_held()
-        if not self._held:  # otherwise the other side is closed after the delayed packets are delivered
+        # Close the other side now, unless delayed packets remain. In that case it is closed after their
+        # delivery.
+        if not self._held:
             self.peer._close()
 
     def _drop_held(self) -> None:

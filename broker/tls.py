@@ -18,7 +18,8 @@ from vicinal.broker.transport import BadCertificate
 if TYPE_CHECKING:
     from vicinal.broker.transport import Address
 
-# OpenSSL alert text -> explanation, for a broker that rejects or misses the client certificate.
+# Maps the text of an OpenSSL alert to an explanation for the user. A broker sends these alerts if the client
+# certificate is missing or rejected.
 _ALERTS = {
     "certificate required": "the broker asks for a client certificate and got none",
     "certificate expired": "the broker refuses the client certificate {cert}: it has expired",

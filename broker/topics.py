@@ -82,7 +82,9 @@ def telemetry(run: str, src: str) -> str:
 
 
 def report(run: str, src: str) -> str:
-    """Return the topic for the progress reports and retained result of ``src``."""
+    """Return the topic on which agent ``src`` publishes its progress and, as a retained message,
+    its result.
+    """
     return f"{run}/{src}/{REPORT}"
 
 
@@ -102,5 +104,5 @@ def all_status(run: str) -> str:
 
 
 def all_reports(run: str) -> str:
-    """Return the filter that matches the reports of all agents in a run."""
+    """Return the filter that matches the progress and result topics of all agents in a run."""
     return f"{run}/+/{REPORT}"

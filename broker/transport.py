@@ -18,7 +18,8 @@ OnLost = Callable[[str], None]
 
 # The size of a connection's write buffer. Further messages are dropped and counted; agents retransmit them.
 WRITE_LIMIT = 8 * 1024 * 1024
-# A larger incoming packet closes the connection. The embedded broker limits payloads to half this size.
+# The maximum size of an incoming packet; a larger one closes the connection. The embedded broker limits
+# payloads to half this size.
 PACKET_LIMIT = 8 * 1024 * 1024
 # The maximum messages dispatched per connection and event loop iteration, which takes a few milliseconds. A
 # flood on one connection then cannot starve timers, the control socket or other connections.

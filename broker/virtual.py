@@ -91,7 +91,7 @@ class VirtualNetwork:
             action()
 
     def forget(self) -> None:
-        """Drop all retained messages, like a broker that has lost its store."""
+        """Drop all retained messages, like a broker that has lost its saved data."""
         self._retained.clear()
 
     # Operations called by VirtualClient

@@ -1,4 +1,6 @@
-"""Delivery models for the fault proxy: random loss, duplication, delay and reordering."""
+"""Models of message delivery for the fault-injecting proxy: random loss, duplication, delay and
+reordering.
+"""
 
 from __future__ import annotations
 
@@ -55,5 +57,7 @@ class RandomDelivery:
         return late
 
     def everywhere(self, rng: random.Random, client: Client, up: bool, topic: str) -> Sequence[float]:
-        """Apply these fault rates to every connection in both directions. This method is a ``Fate``."""
+        """Sample the delivery delays of a message, using the same fault rates for every client and direction.
+        Pass this method to the proxy as its delivery model.
+        """
         return self.delays(rng)

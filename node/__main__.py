@@ -1,4 +1,5 @@
-"""The fork server that starts a run's host processes: ``python -m vicinal.node CONTROL [FD...]``.
+"""The fork server that starts the host processes in which a run's agents execute. It is run as ``python -m
+vicinal.node CONTROL [FD...]``.
 
 The server imports the agents' modules once. It then forks a host, in milliseconds, for each FD and for each
 host number and descriptor that arrive on the socket CONTROL. CONTROL may also carry objects with ``played``
@@ -27,13 +28,13 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-# Seconds that hosts get to shut down before they are killed.
+# Seconds that the agents' host processes get to shut down before they are killed.
 GRACE = 3.0
 _HANDLED = {signal.SIGTERM, signal.SIGCHLD}
 
 
 def main(control_fd: int, host_fds: list[int], played: Sequence[str] = ()) -> int:
-    """Fork and supervise the hosts, and return the exit code.
+    """Fork and supervise the processes that host the agents, and return this process's exit code.
 
     Args:
         control_fd, host_fds: sockets to the runner, one for this process and one for each host.
@@ -102,7 +103,9 @@ def _import(modules: Sequence[str]) -> None:
             # Undo partial imports: importing `tests.mine` may have loaded an unrelated `tests` package.
             for name in set(sys.modules) - before:
                 del sys.modules[name]
-    gc.freeze()  # garbage collection in a host would trigger copy-on-write of the shared pages
+    # Freeze the imported objects. Otherwise garbage collection in a forked process would trigger
+    # copy-on-write of the shared pages.
+    gc.freeze()
 
 
 def _be_host(play: Callable[[socket.socket], int], fd: int) -> int:
@@ -139,7 +142,9 @@ def _reap(children: dict[int, int], control: socket.socket) -> None:
 
 
 def _end(children: dict[int, int], control: socket.socket) -> int:
-    """Wait for the hosts to exit after the runner has, and kill those that take too long."""
+    """Wait for the forked host processes to exit once the runner is gone, and kill those that take
+    too long.
+    """
     deadline = time.monotonic() + GRACE
     while children and time.monotonic() < deadline:
         _reap(children, control)
@@ -153,7 +158,9 @@ def _end(children: dict[int, int], control: socket.socket) -> int:
 
 
 def _asked(control: socket.socket) -> tuple[list[Any], list[int]]:
-    """Read the runner's orders and the attached descriptors. Both are empty if the runner has exited."""
+    """Read the runner's commands from the control socket, with the file descriptors attached to them. Both
+    lists are empty if the runner has exited.
+    """
     try:
         data, fds, _, _ = socket.recv_fds(control, 4096, 64)
     except ConnectionError:
@@ -169,7 +176,8 @@ def _tell(control: socket.socket, message: dict[str, object]) -> None:
 if __name__ == "__main__":
     if sys.argv[1:2] != [] and sys.argv[1].startswith("-"):
         if "--faults" in sys.argv:
-            # This supervisor only starts the agents, so it avoids their numerical imports.
+            # With --faults, this process only supervises the agents' process, so it avoids importing the
+            # numerical libraries.
             from vicinal.node.process import fault_target
 
             sys.exit(fault_target.main(sys.argv[1:]))

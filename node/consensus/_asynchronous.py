@@ -1,4 +1,6 @@
-"""Weighted averages of arrays in asynchronous mode. A schedule advances with each agent's own ticks."""
+"""Weighted averages of arrays in asynchronous mode. On a time-varying graph, each agent selects the active
+edges by its own step count, since there are no common rounds.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +21,8 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, Protocol
 
 Setup = tuple[int, int, Any]  # the number of agents, the diameter and the range of the inputs
-# A message holds the ranges of two rounds, a flow, an average and, at the end, the result.
+# The longest vector that can be averaged asynchronously. One message must hold the value ranges of two
+# rounds, a flow, an average and, at the end, the result.
 MOST_NUMBERS = 16_000
 
 
@@ -32,7 +35,7 @@ class AsynchronousAverage:
         self._stalled: str | None = None
 
     def plan(self) -> AsynchronousPlan[Any]:
-        """Return the protocols for ``free_run``."""
+        """Return the set-up, stopping and averaging protocols as a plan that ``free_run`` can execute."""
         return AsynchronousPlan(self._set_up, self._stop, newest, self._mix, self._result, tuple, tuple)
 
     def _set_up(self) -> Protocol:
@@ -61,11 +64,14 @@ class AsynchronousAverage:
             tick += 1
             if heard.decision is not None or tick == config.rules["stopping"].get("max_rounds"):
                 return tuple(values.tolist())
-            # Messages that arrived during the set-up have not been validated.
+            # Validate the messages here, because those that arrived during the set-up have not been checked.
             mixer.receive({j: body for j, body in heard.direct.items() if mixer.accepts(body)})
 
     def _stop(self, setup: Setup, resume: Any) -> Protocol:
-        """Flood the range of all estimates sampled in the previous window, which covers mass in transit."""
+        """Run the stopping rule. In each window of several rounds, flood the minimum and maximum of all
+        estimates sampled during the previous window. Sampling a whole window accounts for values still in
+        transit.
+        """
         length = max(4, setup[1])
         step, bounds, samples, state = resume or (0, None, None, None)
         test = SpreadTest(self._config, Scale(self._config, self._values, setup[2]), setup[0], state)

@@ -26,7 +26,8 @@ if TYPE_CHECKING:
 Edge = tuple[str, str]
 View = tuple[int, tuple[Edge, ...]]
 
-# Ticks of silence before an edge is suspected. Each view adds as many, so that slow edges end up tolerated.
+# The number of ticks without a message after which an edge is suspected to be broken. The limit grows by this
+# amount whenever the set of bypassed edges changes, so that slow edges end up tolerated.
 PATIENCE = 40
 _VIEW = row(COUNT, many(row(ID, ID)))
 _PROBES = many(
@@ -37,28 +38,32 @@ _SHARED = ("value", "agents", "diameter", "exact", "satisfied", "stopped", "stal
 
 @dataclass(frozen=True, slots=True)
 class BypassResult(ConsensusAgentResult):
-    """A result computed without some edges. ``diameter`` is that of the remaining graph."""
+    """A consensus result that was computed without the edges that went silent. ``diameter`` is that of the
+    remaining graph.
+    """
 
     bypassed: tuple[Edge, ...] = ()
 
 
 class EdgeMonitor:
-    """One agent's knowledge of silent edges."""
+    """One agent's record of which edges have stopped delivering messages, and which of them are bypassed."""
 
     def __init__(self, config: AgentConfig, state: Any) -> None:
         self._me, self._neighbours = config.agent, config.in_neighbours
         self.tick: int
         self.view: View
         self.tick, self.view, probes, seen = state or (0, (0, ()), (), ())
-        self.probes = dict(probes)  # probe -> the tick at which it arrived
-        self._seen = dict.fromkeys(self._neighbours, (-1, 0)) | dict(seen)  # its last tick, and ours then
+        # Maps each flooded request or reply about a silent edge to the tick at which it arrived.
+        self.probes = dict(probes)
+        # Maps each neighbour to the last tick number it sent, and this agent's tick when that arrived.
+        self._seen = dict.fromkeys(self._neighbours, (-1, 0)) | dict(seen)
 
     def pack(self) -> tuple[Any, ...]:
         """Return the state as plain values."""
         return self.tick, self.view, tuple(self.probes.items()), tuple(self._seen.items())
 
     def used(self) -> tuple[AgentId, ...]:
-        """Return the neighbours in the current view."""
+        """Return the neighbours whose edges to this agent are not currently bypassed."""
         return tuple(j for j in self._neighbours if self._edge(j) not in self.view[1])
 
     def is_silent(self, j: AgentId) -> bool:
@@ -66,7 +71,7 @@ class EdgeMonitor:
         return self._is_old(self._seen[j][1])
 
     def update(self, messages: Mapping[AgentId, Any]) -> None:
-        """Process one tick's messages, and adopt or propose a view."""
+        """Process one tick's messages, and adopt or propose a new set of bypassed edges if needed."""
         self.tick += 1
         me, used, (number, edges), views = self._me, self.used(), self.view, [self.view]
         for j, (tick, view, probes, _, _) in messages.items():
@@ -84,7 +89,8 @@ class EdgeMonitor:
                 if (me, j, True) in self.probes:
                     views.append((number + 1, tuple(sorted((*edges, self._edge(j))))))
             elif j not in used and not self.is_silent(j) and any(map(self._is_old, self.probes.values())):
-                # This edge has healed, and may be the only way around another one.
+                # This bypassed edge works again. Restore it, since it may be the only way around another
+                # silent edge.
                 views.append((number + 1, tuple(edge for edge in edges if edge != self._edge(j))))
         if max(views) != self.view:
             self.view, self.probes = max(views), {}
@@ -97,7 +103,8 @@ class EdgeMonitor:
 
 
 def bypassing(start: Callable[[AgentConfig, Any], Protocol], config: AgentConfig, resume: Any) -> Protocol:
-    """Run the protocol ``start`` on the edges of the current view.
+    """Run the consensus protocol that ``start`` creates, leaving out edges that have gone silent. Restart it
+    whenever the set of omitted edges (the view) changes.
 
     An agent's last message carries its result. A neighbour adopts it if it cannot finish by itself, because
     an edge was cut or the view changed during the last rounds.
@@ -115,7 +122,9 @@ def bypassing(start: Callable[[AgentConfig, Any], Protocol], config: AgentConfig
         return ignored or say.accepts is None or say.accepts(body[4], src)
 
     def is_usable(say: Say, heard: Heard, j: AgentId) -> bool:
-        """Validate again, since the message may have arrived under an earlier view."""
+        """Return whether neighbour ``j``'s message is valid for the current set of bypassed edges. It is
+        validated again because that set may have changed since it arrived.
+        """
         body, direct = heard.messages.get(j), heard.direct.get(j)
         if body is None or body[1] != view or body[4] is None:
             return False

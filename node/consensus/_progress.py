@@ -1,4 +1,5 @@
-"""Stall detection for iterations: all agents reach the same decision in the same round.
+"""Detect that a distributed iteration has stopped making progress. All agents reach the same decision in the
+same round.
 
 Rounds are divided into intervals, each as long as all earlier ones together. Every agent samples its position
 (an estimate, or its bids) during an interval. In the D rounds after it, three maxima are flooded in the
@@ -22,17 +23,22 @@ if TYPE_CHECKING:
 
 Position = tuple[float, ...]
 
-FIRST_INTERVAL = 256  # rounds; longer on graphs of large diameter
-SAMPLES = 16  # position samples per interval
-SHRINKAGE = 0.7  # a path must shrink by this factor to count as progress
+# The length of the first observation interval, in rounds. It is longer on graphs of large diameter.
+FIRST_INTERVAL = 256
+SAMPLES = 16  # how often an agent samples its iterate in each observation interval
+# The distance that iterates travel in an interval must shrink by this factor to count as progress.
+SHRINKAGE = 0.7
 PATIENCE = 2  # consecutive intervals without progress that make a stall
-# Bounds on the drift and path length that rounding can cause, per round and relative to the positions.
+# Bounds on the net displacement and the total distance by which rounding alone can move an iterate. Both are
+# per round and relative to the iterate's magnitude.
 ROUNDING_DRIFT, ROUNDING_PATH = 1e-15, 1e-13
 SUMMARY = many(AMOUNT, 3, 3)
 
 
 class Trace(NamedTuple):
-    """One agent's movement in the current interval, and the largest coordinate it has ever had."""
+    """How one agent's iterate has moved in the current observation interval, and the largest absolute
+    coordinate that the iterate has ever had.
+    """
 
     start: Position = ()
     last: Position = ()
@@ -40,25 +46,31 @@ class Trace(NamedTuple):
     size: float = 0.0
 
     def extend(self, position: Position) -> Trace:
-        """Add a sample. An empty position means that the agent has none."""
+        """Return the trace extended by a new sample of the agent's iterate. An empty ``position`` means that
+        the agent has no iterate, and leaves the trace unchanged.
+        """
         if not position:
             return self
         path = self.path + math.dist(self.last or position, position)
         return Trace(self.start or position, position, path, max(self.size, *map(abs, position)))
 
     def summarise(self) -> tuple[float, ...]:
-        """Return the path length, the displacement if the movement was steady (else 0), and the size."""
+        """Return the distance that the iterate travelled, its net displacement and its largest magnitude. The
+        displacement is given as 0 if it is less than half the distance, since the movement was then not
+        steady.
+        """
         displacement = math.dist(self.start, self.last)
         drift = displacement if 2.0 * displacement >= self.path else 0.0
         return tuple(min(sys.float_info.max, x) for x in (self.path, drift, self.size))
 
     def restart(self) -> Trace:
-        """Begin the next interval."""
+        """Return a new trace for the next observation interval, starting at the last sample."""
         return Trace(self.last, self.last, 0.0, self.size)
 
 
 class Progress:
-    """The schedule of intervals and the decisions taken so far, identical at all agents.
+    """The stall detector's state, identical at all agents. It divides the rounds into observation intervals
+    and tracks whether those intervals showed progress.
 
     Args:
         diameter: of the graph, or any larger number.
@@ -94,16 +106,18 @@ class Progress:
 
     @property
     def sampling(self) -> bool:
-        """Whether positions are sampled in this round."""
+        """Whether the agents sample their iterates in this round."""
         return self._round % ((self._end - self._start) // SAMPLES) == 0
 
     @property
     def deciding(self) -> bool:
-        """Whether this round completes the flooding of the maxima."""
+        """Whether the last interval's movement statistics reach all agents in this round, so that they can
+        decide whether it showed progress.
+        """
         return self._round + 1 == self._start + self._hops
 
     def advance(self) -> bool:
-        """Count a round, and return whether it ended an interval."""
+        """Count a round, and return whether it was the last one of an observation interval."""
         self._round += 1
         if self._round < self._end:
             return False
@@ -111,7 +125,9 @@ class Progress:
         return True
 
     def decide(self, path: float, drift: float, size: float) -> None:
-        """Evaluate the last interval from the maxima of all agents' summaries."""
+        """Decide whether the last observation interval showed progress, and set ``stalled`` after repeated
+        failures. The arguments are the maxima over all agents of the values from ``Trace.summarise``.
+        """
         noise = ROUNDING_DRIFT * self._start * size
         rounding = path <= ROUNDING_PATH * self._start * size
         progressed = drift > noise or noise < path < SHRINKAGE * self._shortest
@@ -120,7 +136,8 @@ class Progress:
             self._failures = 0
             return
         if not self.faltered and not rounding:
-            self._shortest = sys.float_info.max  # the caller may change its method, which starts afresh
+            # Forget the shortest path so far, since the caller may now switch to another iteration method.
+            self._shortest = sys.float_info.max
         self.faltered = True
         self._failures += 1
         if self._failures >= PATIENCE:
@@ -132,7 +149,8 @@ class Progress:
 
 
 class ProgressMonitor:
-    """One agent's stall detection. The main protocol sets ``position`` before each message it sends.
+    """One agent's stall detection. Before each message that it sends, the monitored protocol must store its
+    current iterate in ``position``.
 
     Args:
         enabled: if false, ``watch`` leaves the stopping rule as it is.

@@ -49,12 +49,16 @@ class MonitoredRule:
         return (self._extended if self._maxima else self._plain)(body, src)
 
     def word(self, k: int) -> Any:
-        """Return the message of member k."""
+        """Return the stopping-rule message of the group's k-th agent, with any stall statistics being
+        flooded.
+        """
         word = self._rule.word(k)
         return (word, tuple(float(column[k]) for column in self._maxima)) if self._maxima else word
 
     def hear(self, reports: Any, said: Mapping[AgentId, Any], round_: int) -> bool:
-        """Advance by a round, and return whether all stop, converged or stalled."""
+        """Process one round of messages. Return whether all agents stop, because they have converged or
+        stalled.
+        """
         edges, progress = self._edges, self._progress
         if self._maxima:
             self._maxima = [

@@ -1,4 +1,4 @@
-"""The default tolerance of averages, which is relative to the range of all inputs.
+"""Scale the stopping tolerance of averaging to the range of all agents' inputs, as is the default.
 
 Agents flood the smallest and the largest input, and average their offsets from the middle of that range.
 Rounding errors then scale with the range too, even for inputs such as timestamps.
@@ -22,7 +22,9 @@ Bounds = tuple[float, ...]
 
 
 def agree_on_bounds(part: AgentConfig, diameter: int) -> Generator[Say, Heard, Bounds]:
-    """Find the range of the inputs in D rounds, or in none if the tolerance is absolute."""
+    """Find the smallest and largest input of all agents by flooding for ``diameter`` rounds. If the stopping
+    tolerance is absolute, the range is not needed, so return an empty tuple at once.
+    """
     if not part.contract["stopping"].get("relative"):
         return ()
     x = finite_input(part.utility["value"][0])
@@ -31,7 +33,9 @@ def agree_on_bounds(part: AgentConfig, diameter: int) -> Generator[Say, Heard, B
 
 
 def centre(part: AgentConfig, bounds: Bounds) -> AgentConfig:
-    """Return the configuration with its input centred on the range, and with an absolute tolerance."""
+    """Return the agent's configuration with the midpoint of ``bounds`` subtracted from its input, and its
+    relative tolerance converted to an absolute one. Empty ``bounds`` leave the configuration unchanged.
+    """
     if not bounds:
         return part
     (low, high), (x,), stopping = bounds, part.utility["value"], part.contract["stopping"]
@@ -44,5 +48,5 @@ def centre(part: AgentConfig, bounds: Bounds) -> AgentConfig:
 
 
 def restore(offset: float, bounds: Bounds) -> float:
-    """Convert an offset from the middle back to an estimate."""
+    """Undo ``centre``: add the midpoint of the input range, if there is one, back to an estimate."""
     return offset + 0.5 * (bounds[0] + bounds[1]) if bounds else offset

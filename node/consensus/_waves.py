@@ -1,4 +1,4 @@
-"""Repeated sums of arrays on a fixed spanning tree.
+"""Sum arrays over all agents repeatedly, by passing them up and down a fixed spanning tree.
 
 A *wave* carries sums and maxima up the tree and the root's reply down. It takes twice the tree's depth in
 rounds. Children are added in the order of their ids, and every agent receives the same bits.
@@ -23,13 +23,15 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import AgentId, Heard
 
 Array = NDArray[np.float64]
-Reply = tuple[list[Array], list[float]]  # the sums, or the result of ``Wave.finish``, and the maxima
+# What the root sends to all agents: the summed arrays (after ``Wave.finish``, if set) and the maxima.
+Reply = tuple[list[Array], list[float]]
 _KIND = "wave"
 
 
 @dataclass(frozen=True, slots=True)
 class Wave:
-    """One agent's contribution to a wave. All agents must use the same shapes.
+    """One agent's input to a wave, a pass that aggregates values up the spanning tree and sends the result
+    back down. All agents must use the same array shapes.
 
     Attributes:
         sums: the arrays to add.
@@ -50,7 +52,8 @@ def run_wave(
     record: Mapping[str, float] | None = None,
     resume: tuple[int, Any] | None = None,
 ) -> Generator[Say, Heard, Reply]:
-    """Run one wave. Only an agent's parent sees the sums of its subtree.
+    """Aggregate all agents' sums and maxima up the spanning tree, and return the result that the root sends
+    back down. Only an agent's parent sees the sums of its subtree.
 
     Args:
         tree: this agent's position, from ``convergecast``.
@@ -79,7 +82,8 @@ def run_wave(
             return total
         return _pack(wave.finish(_unpack(total, shapes)), total[summed:])
 
-    # The value is first the subtree's sums and later the reply. False stands for numbers that are not finite.
+    # `value` first holds the sums of this agent's subtree, and later the root's reply. It is False if any
+    # number is not finite.
     now, value = resume or (0, _pack(wave.sums, wave.maxima))
     send_up, send_down, end = tree.depth - tree.hops, tree.depth + tree.hops, 2 * tree.depth
     events = sorted((send_up - 1, send_up, send_down - 1, send_down, end))
@@ -122,7 +126,9 @@ def _pack(arrays: Sequence[Array], maxima: Sequence[float] | Array) -> Any:
 
 
 def _unpack(flat: Array, shapes: Sequence[tuple[int, ...]]) -> list[Array]:
-    """Split a flat array into copies, because the alignment of a view can change the last bit of a sum."""
+    """Split a flat array into arrays of the given shapes. They are copies, because the memory alignment of a
+    view can change the last bit of a sum.
+    """
     arrays, start = [], 0
     for shape in shapes:
         size = math.prod(shape)

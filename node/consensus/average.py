@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, TypeGuard
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-# The report of an agent that currently has no estimate. None cannot be used, because it means that the
-# previous report still holds, and the stopping rule would use an outdated estimate.
+# The value that an agent passes to the stopping rule while it has no estimate. None cannot be used, because
+# it means that the previous value still holds, and the rule would use an outdated estimate.
 VETO = math.inf
 
 

@@ -25,7 +25,8 @@ if TYPE_CHECKING:
 
 
 class Averages(abc.ABC):
-    """The averaging state of n agents. Each round calls ``prepare``, then ``word``, then ``hear``.
+    """The averaging state of a group of n agents, held in arrays. In each round, ``prepare`` computes the
+    outgoing messages, ``word`` returns them, and ``hear`` processes the incoming ones.
 
     Args:
         edges: the members' incoming edges. The graph must be undirected, without isolated agents.
@@ -48,7 +49,9 @@ class Averages(abc.ABC):
 
     @property
     def report(self) -> Vector:
-        """The estimates for the ``windows`` stopping rule. Invalid ones are not finite."""
+        """The agents' estimates, as passed to the stopping rule that measures their spread. The entry of an
+        agent without a valid estimate is not finite.
+        """
         return self.estimate
 
     def prepare(self) -> None:
@@ -57,15 +60,15 @@ class Averages(abc.ABC):
 
     @abc.abstractmethod
     def word(self, k: int) -> Any:
-        """Return the message that member k broadcasts."""
+        """Return the message that the group's k-th agent broadcasts."""
 
     def told(self, k: int) -> dict[AgentId, Any]:
-        """Return member k's direct messages, by recipient."""
+        """Return the direct messages that the group's k-th agent sends, keyed by recipient."""
         return {}
 
     @abc.abstractmethod
     def accepts(self, body: object, src: AgentId) -> bool:
-        """Return whether a message from outside the group is well-formed."""
+        """Return whether a message from an agent outside this vectorised group is well-formed."""
 
     @abc.abstractmethod
     def hear(self, said: Sequence[Any], told: Told) -> None:
@@ -78,7 +81,9 @@ class Averages(abc.ABC):
 
 
 class Ratios(Averages):
-    """Vectorised ``ratio``. All links start together, so each agent needs only one pair of sums."""
+    """Vectorised ratio consensus. All of an agent's links start in the same round and so carry equal running
+    sums, which are therefore stored once per agent.
+    """
 
     kind = "ratio"
 
@@ -154,7 +159,8 @@ class Flows(Averages):
 
     def __init__(self, edges: Edges, x: Vector) -> None:
         super().__init__(edges, np.full(len(x), np.nan))
-        self._x, self._average = x, x + 0.0  # turn -0.0 into 0.0, as the protocol's empty sum does
+        # Adding 0.0 turns -0.0 into 0.0, to match the per-agent protocol bit for bit.
+        self._x, self._average = x, x + 0.0
         self._flows = self._theirs = np.zeros(len(edges.owner))
         number = {pair: e for e, pair in enumerate(edges.pairs)}
         self._back = np.array([number.get((j, i), e) for (i, j), e in number.items()], dtype=np.intp)

@@ -1,4 +1,5 @@
-"""Vectorised discovery of the number of agents N and the diameter D, without routes.
+"""Discover the number of agents N and the graph's diameter D for a whole group of agents at once. Unlike
+``survey``, this builds no routing tables.
 
 It takes the same rounds as ``survey`` and announces the same agents in each. Sets of agents are bitmasks over
 a list of ids that the group shares, which takes N / 8 bytes instead of 6 N. Because the format differs,
@@ -27,7 +28,8 @@ if TYPE_CHECKING:
 
 
 def census(edges: Edges) -> Generator[BlockMessages, Outside, tuple[int, int]]:
-    """Find the number of agents and the diameter. A message is (ids, (bits, largest eccentricity)).
+    """Find the number of agents and the graph's diameter by flooding ids. Each message holds a list of ids, a
+    bitmask that marks the newly seen ones, and the largest known eccentricity.
 
     Raises:
         ValueError: if neighbours report more than MOST_AGENTS agents. The message names the neighbour.
@@ -79,7 +81,7 @@ def _set_in(bits: bytes) -> Indices:
 
 
 class _Roll:
-    """A numbering of all ids that the group has seen.
+    """An assignment of bit positions to all agent ids that this group of agents has seen.
 
     All agents of another group share one tuple of ids, which is validated and translated once per round. A
     reference to it is kept during the round, so that its ``id()`` cannot be reused.
@@ -91,7 +93,7 @@ class _Roll:
         self._translated: dict[int, tuple[Sequence[AgentId], Indices]] = {}
 
     def begin(self) -> tuple[AgentId, ...]:
-        """Begin a round and return the known ids in the order of their numbers."""
+        """Begin a round, and return the known agent ids in the order of their bit positions."""
         self._translated.clear()
         return tuple(self._number)
 
@@ -107,7 +109,9 @@ class _Roll:
                 return False
 
     def read(self, src: AgentId, ids: Sequence[AgentId], bits: bytes) -> int:
-        """Translate another group's bitmask into this group's numbering."""
+        """Translate a bitmask over the sender's list ``ids`` into a bitmask over the local list of
+        agent ids.
+        """
         if not bits:
             return 0
         number = self._number

@@ -1,4 +1,5 @@
-"""Search large graphs for two disjoint closed sets, by heuristics or by branch and bound.
+"""Search a large graph for two disjoint closed sets of agents, which prove that it is not r-robust. The
+search uses heuristics, or branch and bound.
 
 A set is *closed* if none of its members has ``r`` in-neighbours outside it. Sets are bitmasks in which bit k
 stands for agent k.
@@ -15,20 +16,21 @@ if TYPE_CHECKING:
 
     from numpy.typing import NDArray
 
-# The search limit, as branches times agents. It corresponds to a few seconds.
+# The work limit of the search: the number of branches times the number of agents. It takes a few seconds.
 EFFORT = 400_000
 # The number of Laplacian eigenvectors that are used to propose cuts.
 VECTORS = 8
 # The largest graph for which dense matrices are used, since eigenvectors take cubic time.
 MOST_SPECTRAL = 1500
-# A memory limit on each batch, as candidate sets times agents.
+# A memory limit on each batch of candidate sets: the number of sets times the number of agents.
 _AT_ONCE = 2_000_000
 # The number of candidates tried in graphs that are too large for dense matrices.
 _FEW = 400
 
 
 def likely(near: Sequence[int], r: int) -> tuple[int, int] | None:
-    """Search heuristically for two disjoint closed sets, and return None if there is no hit.
+    """Search heuristically for two disjoint closed sets, and return None if none are found. A set of agents
+    is closed if each member has fewer than ``r`` in-neighbours outside it.
 
     The candidates are balls around each agent, and prefixes of the orderings given by the Laplacian's first
     eigenvectors. Each candidate and its complement are reduced to their largest closed subsets.
@@ -54,7 +56,9 @@ def likely(near: Sequence[int], r: int) -> tuple[int, int] | None:
 
 
 def peel(side: int, near: Sequence[int], r: int) -> int:
-    """Return the largest closed subset of ``side``. It is unique, as unions of closed sets are closed."""
+    """Return the largest subset of ``side`` in which each agent has fewer than ``r`` in-neighbours outside
+    the subset. It is unique, because a union of such subsets has the same property.
+    """
     while True:
         loud = 0
         for k in members(side):
@@ -74,7 +78,8 @@ def members(side: int) -> Iterator[int]:
 
 
 def search(near: Sequence[int], r: int, effort: int = EFFORT) -> tuple[tuple[int, int] | None, bool]:
-    """Find two disjoint closed sets, or prove that there are none.
+    """Find two disjoint closed sets, or prove that there are none. A set of agents is closed if each member
+    has fewer than ``r`` in-neighbours outside it.
 
     The smaller set has at most half of the agents. For each agent in turn, the search looks for such a set
     that contains it and no earlier agent, branching on the members' neighbours. A branch succeeds if its set
@@ -103,7 +108,8 @@ class _Search:
 
     def run(self, branches: int) -> tuple[tuple[int, int] | None, bool]:
         barred = 0
-        # Start with agents of low degree. Their sets are small, and later searches can exclude them.
+        # Start with agents of low degree. The closed sets around them are small, and later searches can
+        # exclude these agents.
         for k in sorted(range(len(self.near)), key=lambda k: (self.near[k].bit_count(), k)):
             open_ = [(1 << k, barred)]
             while open_:
@@ -127,13 +133,16 @@ class _Search:
         return None, True
 
     def _grown(self, inside: int, barred: int) -> tuple[int, int, int] | None:
-        """Add all forced members, and return (set, excluded agents, agent to branch on or -1 if closed).
+        """Add to ``inside`` every agent that it needs to become a closed set without the ``barred`` agents.
+        Return the grown set, the barred agents and the next agent to branch on, which is -1 if the set is
+        closed.
 
         The result is None if no sufficiently small closed set contains ``inside``.
         """
         near, r, most = self.near, self.r, len(self.near) // 2
         while inside.bit_count() <= most:
-            # Branch at the most constrained member, where a few exclusions force all its other neighbours.
+            # Branch at the set's most constrained agent. Excluding a few of its neighbours forces all its
+            # other neighbours into the set.
             forced, pressed, pressure = 0, -1, (-1, 0)
             for k in members(inside):
                 lost = (near[k] & barred).bit_count()
@@ -150,12 +159,14 @@ class _Search:
             if pressed < 0:
                 return inside, barred, -1
             free = near[pressed] & ~inside & ~barred
-            # The agent with the most in-neighbours in the set is the most likely member.
+            # Branch on the neighbour with the most in-neighbours in the set, as it most likely belongs there.
             return inside, barred, max(members(free), key=lambda j: ((near[j] & inside).bit_count(), -j))
         return None
 
     def _barred(self, barred: int, new: int) -> int:
-        """Exclude the ``new`` agents, and then repeatedly any agent with ``r`` excluded in-neighbours."""
+        """Add the ``new`` agents to those barred from the set being built, and return all barred agents. Any
+        agent with at least ``r`` barred in-neighbours is barred in turn.
+        """
         while new:
             barred |= new
             asked = 0
@@ -190,7 +201,9 @@ def _sides(links: NDArray[np.float32]) -> NDArray[np.bool_]:
 
 
 def _peel_all(sides: NDArray[np.bool_], links: NDArray[np.float32], r: int) -> NDArray[np.bool_]:
-    """Reduce every row to its largest closed subset, like ``peel``."""
+    """Apply ``peel`` to many sets of agents at once. Each row of ``sides`` is one set, and is reduced to its
+    largest closed subset.
+    """
     left = sides.copy()
     while True:
         loud = left & (((~left).astype(np.float32) @ links.T) >= r)

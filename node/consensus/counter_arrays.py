@@ -1,4 +1,6 @@
-"""Vectorised versions of the stopping rules: counters, tree counters and windows."""
+"""Vectorised versions of ``counters``, ``tree_counters`` and ``windows``, the rules by which agents detect
+convergence and stop in the same round.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +21,7 @@ if TYPE_CHECKING:
 
 
 class TreeCounters:
-    """The ``tree_counters`` stopping rule for a group of agents.
+    """Convergence detection on a spanning tree (``tree_counters``), vectorised over a group of agents.
 
     Args:
         trees: each member's position in the tree, in array order.
@@ -46,7 +48,7 @@ class TreeCounters:
         self._stop = np.full(len(trees), NEVER, dtype=np.int64)
 
     def word(self, k: int) -> tuple[int, int]:
-        """Return member k's message: its count and the stop round."""
+        """Return the k-th agent's message: its convergence counter and the round announced for stopping."""
         return int(self._count[k]), int(self._stop[k])
 
     def hear(self, quiet: Flags, said: Mapping[AgentId, tuple[int, int]], round_: int) -> bool:
@@ -76,7 +78,7 @@ class TreeCounters:
 
 
 class Counters:
-    """The ``counters`` stopping rule for a group of agents."""
+    """Convergence detection on any graph (``counters``), vectorised over a group of agents."""
 
     def __init__(self, edges: Edges, diameter: int) -> None:
         self._edges, self._diameter = edges, diameter
@@ -84,11 +86,13 @@ class Counters:
         self._stop = np.full(edges.count, NEVER, dtype=np.int64)
 
     def word(self, k: int) -> tuple[int, int]:
-        """Return member k's message: its count and the stop round."""
+        """Return the k-th agent's message: its convergence counter and the round announced for stopping."""
         return int(self._count[k]), int(self._stop[k])
 
     def hear(self, quiet: Flags, said: Mapping[AgentId, tuple[int, int]], round_: int) -> bool:
-        """Process one round and return whether all stop. Arguments are as for ``TreeCounters.hear``."""
+        """Process one round's messages, and return whether all agents of the group stop after it. The
+        arguments are as for ``TreeCounters.hear``.
+        """
         edges = self._edges
         theirs = np.array([said[j] for j in edges.outside], dtype=np.int64).reshape(-1, 2)
         for own, outside in zip((self._count, self._stop), theirs.T, strict=True):
@@ -100,19 +104,25 @@ class Counters:
 
 
 class Windows:
-    """The ``windows`` stopping rule for a group of agents. The pair (inf, -inf) vetoes a window."""
+    """The vectorised ``windows`` stopping rule, which periodically floods the largest and smallest estimate.
+    An agent without an estimate contributes (inf, -inf), which prevents stopping in that period.
+    """
 
     def __init__(self, edges: Edges, diameter: int, tolerance: float) -> None:
         self._edges, self._length, self._tolerance = edges, max(1, diameter), tolerance
         self._high, self._low = np.full(edges.count, np.inf), np.full(edges.count, -np.inf)
 
     def word(self, k: int) -> tuple[float, ...]:
-        """Return member k's message: the largest and smallest estimate seen, or () for a veto."""
+        """Return the k-th agent's message: the largest and smallest estimate that it has seen. The message is
+        empty if some agent had no estimate.
+        """
         high = float(self._high[k])
         return () if high == np.inf else (high, float(self._low[k]))
 
     def hear(self, estimates: Vector, said: Mapping[AgentId, tuple[float, ...]], round_: int) -> bool:
-        """Process one round with the members' current estimates, and return whether all stop."""
+        """Process one round's messages and the agents' current estimates. Return whether all agents of the
+        group stop after this round.
+        """
         edges = self._edges
         theirs = [said[j] or (np.inf, -np.inf) for j in edges.outside]
         self._high = edges.max(edges.heard(self._high, [pair[0] for pair in theirs]), self._high)

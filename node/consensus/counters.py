@@ -10,14 +10,16 @@ if TYPE_CHECKING:
     from collections.abc import Generator, Sequence
 
 
-# No stop round announced yet. Larger than any round, and an integer on the wire.
+# The placeholder for the stop round until one is announced. It is larger than any real round, and can be sent
+# as an integer.
 NEVER = 2**62
 
 Snapshot = tuple[int, int, int]
 
 
 def counters(diameter: int, resume: Snapshot | None = None) -> Generator[Say, Heard, None]:
-    """Detect a round in which all agents had converged. Run this beside a main protocol with ``together``.
+    """Detect a round in which all agents had converged. Use ``together`` to run this stopping rule alongside
+    the main protocol, whose convergence it monitors.
 
     ``count`` is the radius within which all agents had converged. If the main protocol reports True, it
     becomes one more than the smallest count seen; otherwise it is reset to 0. A count of D + 1 in round k
@@ -57,7 +59,8 @@ def tree_counters(
     depth: int,
     resume: Snapshot | None = None,
 ) -> Generator[Say, Heard, None]:
-    """Detect convergence on a known tree: counts travel up, and the root sends down the stop round.
+    """Detect that all agents have converged, using a known spanning tree. Counts of converged rounds travel
+    up the tree, and the root sends down the round in which to stop.
 
     If the main protocol reports True, the count becomes one more than the minimum of the agent's and its
     children's counts; otherwise it is reset to 0. A count of h + 1 in round k implies that a descendant d <=
@@ -94,7 +97,9 @@ def tree_counters(
 
 
 def counter(body: object, src: AgentId) -> bool:
-    """Return whether a message body is a valid pair of count and stop round."""
+    """Return whether a message body is a valid pair of a convergence counter and the round in which
+    to stop.
+    """
     match body:
         case (count, stop) if isinstance(count, int) and isinstance(stop, int):
             return 0 <= count <= NEVER and 0 <= stop <= NEVER

@@ -1,4 +1,6 @@
-"""Centrally computed reference values for consensus runs. Agents never use this module."""
+"""Compute the correct results of consensus runs centrally, for comparison with the agents' results. Agents
+never use this module.
+"""
 
 from __future__ import annotations
 
@@ -39,7 +41,8 @@ class ConsensusProblem:
         if weights:
             total = math.fsum(weights[agent] for agent in self.values)
             shares = [weights[agent] / total for agent in self.values]
-            # Average the offsets from one input, so that rounding scales with the range.
+            # Average the differences from the first agent's input, so that rounding errors scale with the
+            # range of the inputs and not with their magnitude.
             self.mean = tuple(
                 column[0]
                 + math.fsum(share * (x - column[0]) for share, x in zip(shares, column, strict=True))
@@ -49,7 +52,8 @@ class ConsensusProblem:
         self.maximum: Numbers = tuple(map(max, columns))
 
     def expected(self, primitive: str, diameter: int | None = None) -> Numbers:
-        """Return a primitive's exact result. For trimmed averaging, return the mean that it approximates.
+        """Return the exact result that the named consensus algorithm should reach. For trimmed averaging,
+        return the mean that it approximates.
 
         Raises:
             ValueError: for an unknown primitive.
@@ -68,7 +72,8 @@ class ConsensusProblem:
         raise ValueError(f"unknown primitive {primitive!r}")
 
     def error(self, primitive: str, value: Sequence[float], diameter: int | None = None) -> float:
-        """Return the largest absolute error of an agent's value, or infinity if it has none.
+        """Return the largest absolute difference between an agent's result and the exact one, over all
+        coordinates. Return infinity if the agent has no result.
 
         Trimmed averaging only guarantees the range of the inputs, so its error is the distance from that
         range.

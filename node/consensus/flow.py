@@ -1,4 +1,6 @@
-"""Flow updating: a self-healing mean, faster than ratio consensus on sparse graphs."""
+"""Flow updating: distributed averaging that recovers from lost messages and lost state. It is faster than
+ratio consensus on sparse graphs.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +14,8 @@ if TYPE_CHECKING:
     from collections.abc import Generator, Mapping, Sequence
 
 
-# (neighbour, flow to it, its latest estimate or None before its first message, the tick of that estimate)
+# The state of one link: the neighbour's id, the flow to it, its latest estimate (None before its first
+# message), and the tick at which it sent that estimate.
 Link = tuple[str, float, float | None, int]
 Snapshot = tuple[int, bool, float, tuple[Link, ...]]
 
@@ -50,7 +53,8 @@ def flow_updating(
         ValueError: if ``x`` is not finite.
     """
     x = finite_input(x)
-    # neighbour -> (flow, its estimate, its tick). The estimate is None until its first message arrives.
+    # Maps each neighbour to the flow towards it, its latest estimate and the tick of that estimate. The
+    # estimate is None until the neighbour's first message arrives.
     links: dict[AgentId, tuple[float, float | None, int]]
     if resume is None:
         tick, quiet, residual = 0, False, math.inf
@@ -95,7 +99,7 @@ def flow_updating(
 
 
 def accepts(body: object, src: AgentId) -> bool:
-    """Return whether a message body is a valid pair of tick and estimate."""
+    """Return whether a message body is a valid pair of the sender's step count and its estimate."""
     return (
         type(body) is tuple
         and len(body) == 2

@@ -1,4 +1,6 @@
-"""Metropolis averaging with optional Chebyshev acceleration. It is fast but needs reliable rounds."""
+"""Metropolis averaging with optional Chebyshev acceleration. It is fast, but needs synchronous rounds in
+which every message arrives.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +26,8 @@ def metropolis(
     facts: Mapping[str, float] | None = None,
     resume: Snapshot | None = None,
 ) -> Generator[Say, Heard, AverageResult]:
-    """Average with the weights ``1 / (1 + max(d_i, d_j))``, after one round to exchange degrees.
+    """Compute the mean by repeated averaging with neighbours. The edge between agents of degrees ``d_i`` and
+    ``d_j`` has weight ``1 / (1 + max(d_i, d_j))``; the first round exchanges these degrees.
 
     ``rho`` is a bound on the second largest absolute eigenvalue of the weights. With it, the recursion
     ``x[k+1] = omega (W x[k] - x[k-1]) + x[k-1]`` needs about the square root of the plain number of rounds. A
@@ -94,7 +97,7 @@ def metropolis(
 
 
 def square_of(rho: float | None) -> float | None:
-    """Validate ``rho`` and return its square, or None if it is None.
+    """Validate the eigenvalue bound ``rho`` and return its square. Return None if no bound is given.
 
     Raises:
         ValueError: if it is outside [0, 1).

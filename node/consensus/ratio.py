@@ -16,7 +16,8 @@ Snapshot = tuple[
     float, float, float | None, float | bool, float, int, tuple[tuple[str, float, float, float, float], ...]
 ]
 
-# The smallest z for which y / z is a valid estimate. After a restart, z can be zero or negative for a while.
+# The denominator z must exceed this for the ratio y / z to be a valid estimate of the mean. After a restart,
+# z can be zero or negative for a while.
 LEAST = 1e-6
 
 
@@ -29,7 +30,8 @@ def ratio(
     facts: Mapping[str, float] | None = None,
     resume: Snapshot | None = None,
 ) -> Generator[Say, Heard, AverageResult]:
-    """Compute the mean as y / z, by sharing y and z with neighbours through running sums.
+    """Compute the mean as the ratio y / z, where y starts as the agent's input and z as its weight. In every
+    round the agent shares both with its neighbours, sending the running sums of all shares so far.
 
     An agent sends the running sums (S, T) of all shares offered on a link. The receiver adds their difference
     from the sums (RS, RT) that it received before. The latest message thus supersedes all earlier ones, which
@@ -71,7 +73,8 @@ def ratio(
         y, z, estimate, report, residual, rounds, ledger = resume
         links = {j: list(amounts) for j, *amounts in ledger}
     while True:
-        # Take the snapshot before splitting into shares. Repeating the split gives identical doubles.
+        # Take the snapshot before splitting y and z among the neighbours. A restored agent repeats the split
+        # and gets identical doubles.
         snapshot = (y, z, estimate, report, residual, rounds, tuple((j, *sums) for j, sums in links.items()))
         a, b = y / (1 + len(links)), z / (1 + len(links))
         for sums in links.values():

@@ -1,4 +1,6 @@
-"""Test whether a graph is r-robust. This runs in the runner, which knows the whole graph."""
+"""Test whether a graph is r-robust, as averaging with Byzantine agents requires. The test runs centrally in
+the runner, which knows the whole graph.
+"""
 
 from __future__ import annotations
 
@@ -77,7 +79,8 @@ def _exact(near: Sequence[int], r: int) -> tuple[int, int] | None:
         heard = counts[outside & 0x1FF] + counts[outside >> 9]
         closed &= (masks >> k & 1 == 0) | (heard < r)
     closed[0] = False
-    # within[m] is a closed subset of m, or 0. It is computed in one pass over all subsets per bit.
+    # For each set of agents m (a bitmask), within[m] is a subset of m that is marked in `closed`, or 0 if
+    # there is none. It is computed in one pass over all subsets per bit.
     within = np.where(closed, masks, np.uint32(0))
     for k in range(n):
         halves = within.reshape(-1, 2, 1 << k)

@@ -1,4 +1,6 @@
-"""Run a consensus primitive as a complete protocol: discovery, computation and a common stop."""
+"""Run a consensus algorithm (a *primitive*) from start to end. The agents discover the graph's size, compute
+the result and stop in the same round.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +30,7 @@ if TYPE_CHECKING:
 
 EXACT = ("minimum", "maximum", "set", "tree", "diameter")
 AVERAGES = ("ratio", "metropolis", "flow", "trimmed")
-# The primitives allowed in asynchronous mode. The others would be wrong there, or no faster.
+# The consensus algorithms allowed in asynchronous mode. The others would be wrong there, or no faster.
 FREE = ("ratio", "flow", "set")
 
 
@@ -67,7 +69,7 @@ class ConsensusAgentResult:
 
 
 def consensus(part: AgentConfig) -> Generator[Say, Heard, ConsensusAgentResult]:
-    """Run the primitive that the public rules select, in rounds mode.
+    """Run one agent's part of the consensus algorithm named in the run's shared rules, in synchronous rounds.
 
     The rules hold ``primitive`` (from ``EXACT`` or ``AVERAGES``), ``rho`` for Metropolis averaging and ``f``
     for trimmed averaging. An optional ``diameter`` is verified and replaces discovery. Averages also read
@@ -95,7 +97,9 @@ def consensus(part: AgentConfig) -> Generator[Say, Heard, ConsensusAgentResult]:
 
 
 def surveyed(part: AgentConfig, agents: int, diameter: int) -> Generator[Say, Heard, ConsensusAgentResult]:
-    """Run the primitive once the number of agents and the diameter are known."""
+    """Run the configured consensus algorithm, once the number of agents and the graph's diameter
+    are known.
+    """
     primitive, values = primitive_of(part)
     facts = facts_of(agents, diameter)
     if applies(part.rules, part.private):
@@ -107,7 +111,7 @@ def surveyed(part: AgentConfig, agents: int, diameter: int) -> Generator[Say, He
         )
     match primitive:
         case "diameter":
-            # Discovery has already computed the result.
+            # The diameter was already found while discovering the graph, so no more rounds are needed.
             return ConsensusAgentResult(
                 primitive, (float(diameter),), agents, diameter, 2 * diameter + 2, True, True
             )
@@ -148,14 +152,18 @@ def surveyed(part: AgentConfig, agents: int, diameter: int) -> Generator[Say, He
 
 
 class _Averaging:
-    """An average and its stopping rule, with the agreed scale and with stall detection."""
+    """An averaging protocol and its stopping rule, which share one stall detector. Both are adjusted to the
+    range of all agents' inputs if the tolerance is relative.
+    """
 
     def __init__(self, part: AgentConfig) -> None:
         self._part = part
         self._monitor = ProgressMonitor(enabled="detect_stall" in part.contract["stopping"], proved=True)
 
     def average(self, agents: int, diameter: int, bounds: Bounds, resume: Any) -> Protocol:
-        """Run the averaging protocol on centred inputs, and feed its estimates to the stall monitor."""
+        """Run the averaging protocol on the input's offset from the midpoint of ``bounds``, and pass each
+        estimate to the stall detector.
+        """
         protocol = average(centre(self._part, bounds), agents, diameter, resume)
         try:
             say = next(protocol)
@@ -181,7 +189,8 @@ class _Averaging:
 def recording(
     protocol: Protocol, measure: Callable[[Say], dict[str, float]], facts: Mapping[str, float] | None = None
 ) -> Protocol:
-    """Add measurements to an exact primitive without changing its messages or its result.
+    """Wrap an exact consensus protocol, such as flooding, so that it records measurements in every round. Its
+    messages and its result are unchanged.
 
     Args:
         protocol: the primitive, which records nothing itself.
@@ -199,7 +208,9 @@ def recording(
 
 
 def extremum_so_far(say: Say) -> dict[str, float]:
-    """Return the current extremum as ``estimate``, or as ``estimate.0``, ... for several coordinates."""
+    """Return the minimum or maximum found so far as measurements to record. The key is ``estimate`` for a
+    single number, and ``estimate.0``, ``estimate.1`` and so on for a vector.
+    """
     best: tuple[float, ...] = say.body
     if len(best) == 1:
         return {"estimate": best[0]}
@@ -212,13 +223,16 @@ def known_so_far(say: Say) -> dict[str, float]:
 
 
 def _summed_so_far(say: Say) -> dict[str, float]:
-    """Return the number of agents in the largest known sum: this agent's, its subtree's or the total."""
+    """Return how many agents' values this agent has summed so far. That is 1 at first, then the size of its
+    subtree, and all agents once the root's total has arrived.
+    """
     _, _, _, ready, down = say.body
     return {"known": float(down[0][3] if down is not None else ready[3] if ready is not None else 1)}
 
 
 def primitive_of(part: AgentConfig) -> tuple[str, tuple[float, ...]]:
-    """Return the name of the primitive and this agent's values.
+    """Return the name of the configured consensus algorithm and the numbers that this agent contributes to
+    it.
 
     Raises:
         ValueError: if the primitive is unknown or cannot take these values.
@@ -235,11 +249,14 @@ def primitive_of(part: AgentConfig) -> tuple[str, tuple[float, ...]]:
 
 
 def average(part: AgentConfig, agents: int, diameter: int, resume: Any) -> Protocol:
-    """Return the ratio, Metropolis or flow protocol, to be run together with ``stopping_rule``."""
+    """Return the configured averaging protocol: ratio consensus, Metropolis averaging or flow updating. Run
+    it together with ``stopping_rule``.
+    """
     rules, hears = part.contract, part.hears
     (x,), stopping = part.utility["value"], rules["stopping"]
     limit, facts = stopping.get("max_rounds"), facts_of(agents, diameter)
-    # A local residual of tol at every agent bounds the global spread only by D tol.
+    # The counters rule compares only neighbours. Differences add up along a path, so divide the tolerance by
+    # the diameter to bound the spread over all agents.
     local = float(stopping["tolerance"]) / max(1, diameter) if rule_of(part) == "counters" else None
     match rules["primitive"]:
         case "ratio":
@@ -270,7 +287,7 @@ def rule_of(part: AgentConfig) -> str:
 
 
 def facts_of(agents: int, diameter: int) -> dict[str, float]:
-    """Return the measurements that are recorded with the first round."""
+    """Return the number of agents and the diameter as measurements, to be recorded with the first round."""
     return {"N": float(agents), "diameter": float(diameter)}
 
 

@@ -27,12 +27,12 @@ from vicinal.node.protocol.in_rounds import newest, throughout
 if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, Protocol
 
-# The number of agents and the diameter, from discovery.
+# The number of agents and the graph's diameter, which the agents discover at the start.
 Size = tuple[int, int]
 
 
 def consensus_freely(part: AgentConfig, resume: Any = None) -> Protocol:
-    """Return the asynchronous protocol for the primitive that the public rules select.
+    """Return one agent's asynchronous protocol for the consensus algorithm named in the run's shared rules.
 
     The rules are those of ``vicinal.node.consensus.run``. Discovery and the stopping rule use rounds, but the
     primitive does not wait for neighbours. Set flooding stops by counters once every agent holds N values, so
@@ -57,7 +57,9 @@ def consensus_freely(part: AgentConfig, resume: Any = None) -> Protocol:
 
 
 def _start(part: AgentConfig, resume: Any) -> Protocol:
-    """Return the protocol that uses all edges of this configuration."""
+    """Return the asynchronous consensus protocol over all neighbours listed in ``part``, without bypassing
+    any edge that goes silent.
+    """
     primitive, values = primitive_of(part)
     if applies(part.rules, part.private):
         return free_run(AsynchronousAverage(part).plan(), part, resume)
@@ -67,7 +69,9 @@ def _start(part: AgentConfig, resume: Any) -> Protocol:
         bounds = () if primitive == "set" else (yield from agree_on_bounds(part, routes.diameter))
         return len(routes.agents), routes.diameter, *bounds
 
-    plan: AsynchronousPlan[Any]  # a Size, followed by the bounds of the inputs if the tolerance is relative
+    # The plan's set-up returns the number of agents and the diameter. If the tolerance is relative, the
+    # smallest and largest input follow.
+    plan: AsynchronousPlan[Any]
     if primitive == "set":
         plan = AsynchronousPlan(
             set_up=surveyed,

@@ -85,7 +85,7 @@ def surveyed(
     context: str,
     accepts: Callable[[Any], bool] | None = None,
 ) -> Generator[Say, Heard, tuple[Routes, Generator[Say, Heard, RevealedValues]]]:
-    """Run discovery and the commit phase of ``sealed`` in the same messages.
+    """Discover the graph and flood every agent's commitment to its value, using the same messages for both.
 
     Returns:
         The routes, and the protocol for the reveal phase, which takes as many rounds as the diameter. All
@@ -196,7 +196,9 @@ def _fault(
 
 
 def _flood(me: AgentId, own: Record, held: Records, rounds: int, kind: str) -> Generator[Say, Heard, None]:
-    """Flood records with ``_spread`` for a fixed number of rounds."""
+    """Flood the agents' commitments or revealed values for a fixed number of rounds, collecting them in
+    ``held``.
+    """
     spreading = _spread(me, own, held, kind)
     say = next(spreading)
     for _ in range(rounds):
@@ -205,7 +207,8 @@ def _flood(me: AgentId, own: Record, held: Records, rounds: int, kind: str) -> G
 
 
 def _spread(me: AgentId, own: Record, held: Records, kind: str) -> Generator[Say, Heard, None]:
-    """Flood records indefinitely. A second record of an agent is kept as proof that it equivocated.
+    """Flood the agents' records (commitments or revealed values) indefinitely, collecting them in ``held``.
+    If two different records of one agent arrive, keep both as proof that it equivocated.
 
     Messages are flat sequences of ids and fields. For thousands of values, this decodes twice as fast as
     nested tuples.

@@ -18,12 +18,13 @@ Numbers = tuple[float, ...]
 Partial = tuple[Numbers, ...]  # per coordinate, an exact sum stored as non-overlapping doubles
 # The aggregate of a subtree: sums, maxima, top values of each list, number of agents, height and diameter.
 Account = tuple[Partial, Numbers, Partial, int, int, int]
-# The root's broadcast: the aggregate of the whole tree, its smallest child, and the final round.
+# The message that the root sends down the tree: the aggregate of all agents, the smallest id among the root's
+# children, and the round in which all agents finish.
 Down = tuple[Account, str, int]
 Children = tuple[tuple[str, Account], ...]
 Snapshot = tuple[int, str, int, str, Account | None, Children, Down | None]
 
-# Doubles up to here can be added 65,536 times without overflow.
+# The largest allowed input. Doubles of this magnitude can be added 65,536 times without overflow.
 LARGEST = 2.0**1000
 # A sum of doubles needs no more than 2100 bits, or 40 doubles that do not overlap.
 _MOST = 48
@@ -32,7 +33,7 @@ _LONG = 2**62
 
 @dataclass(frozen=True, slots=True)
 class SubtreeSummary:
-    """The aggregate of all agents that are reached through one tree neighbour.
+    """The sums, top values and count of all agents on the far side of one edge of the spanning tree.
 
     Attributes:
         total: their correctly rounded sums.
@@ -47,7 +48,8 @@ class SubtreeSummary:
 
 @dataclass(frozen=True, slots=True)
 class ConvergecastResult:
-    """One agent's result of a convergecast. The attributes up to ``rounds`` are equal at all agents.
+    """One agent's result of aggregating values over a spanning tree. The aggregates and the facts about the
+    whole tree (``total`` to ``rounds`` below) are equal at all agents.
 
     Attributes:
         total: the correctly rounded sums.
@@ -187,7 +189,9 @@ def convergecast(
 def _account(
     me: AgentId, root: AgentId, parent: AgentId, own: Account, said: Mapping[AgentId, Any], most: int
 ) -> tuple[Account | None, Children]:
-    """Return the aggregates of the subtree and of the children, or (None, ()) if any is missing."""
+    """Return the aggregate of this agent's subtree, and the aggregate of each child's subtree. Return (None,
+    ()) while a neighbour names another root or a child has not sent its aggregate.
+    """
     children = []
     for j, (their_root, _, their_parent, account, _) in said.items():
         if their_root != root:
@@ -224,7 +228,8 @@ def _gathered(
     (sums, maxima, largest, agents, depth, diameter), first, _ = down
     behind = {j: SubtreeSummary(_rounded(theirs[0]), theirs[2], theirs[3]) for j, theirs in children}
     if parent != me:
-        # Subtract exact sums. With rounded totals, a large subtree would swamp a small remainder.
+        # The sum outside this subtree is the total minus the subtree's sum. Subtract before rounding, or a
+        # large subtree would swamp a small remainder.
         rest = tuple(whole + tuple(-v for v in own) for whole, own in zip(sums, account[0], strict=True))
         behind[parent] = SubtreeSummary(
             _rounded(rest), tuple(map(_without, largest, account[2])), agents - account[3]

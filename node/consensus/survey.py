@@ -47,7 +47,8 @@ def survey(me: AgentId) -> Generator[Say, Heard, Routes]:
         round_ += 1
         heard = yield Say((fresh, largest), kind="survey", accepts=_NEWS)
         found: dict[AgentId, AgentId] = {}
-        for j, (ids, theirs) in heard.said.items():  # ascending: the smallest id wins a tie
+        # Neighbours are sorted by id, so the smallest id becomes the next hop among equally short routes.
+        for j, (ids, theirs) in heard.said.items():
             for r in ids:
                 if r == me and not echo:
                     hop[me], echo = j, round_ - 1

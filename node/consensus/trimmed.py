@@ -25,7 +25,8 @@ class NotRobust(AgentError):
 def degree_condition(
     me: AgentId, neighbours: Sequence[AgentId], liars: int, rounds: int
 ) -> Generator[Say, Heard, None]:
-    """Verify that every agent has at least ``2 f + 1`` neighbours.
+    """Verify that every agent has at least ``2 f + 1`` neighbours, where f is ``liars``, the number of
+    Byzantine agents to tolerate.
 
     This is necessary for the (2f+1)-robustness of trimmed averaging, because an agent with fewer neighbours
     forms a cut with all the others (see ``vicinal.node.consensus.robustness``).
@@ -62,7 +63,8 @@ def trimmed(
     facts: Mapping[str, float] | None = None,
     resume: Snapshot | None = None,
 ) -> Generator[Say, Heard, AverageResult]:
-    """Average with the neighbours, ignoring up to ``f`` values above and ``f`` below this agent's value.
+    """Repeatedly average with the neighbours, ignoring the most extreme of their values. Up to f = ``liars``
+    values above this agent's own are dropped, and up to f below it.
 
     Guarantee, in rounds mode on a (2f+1)-robust graph with at most ``f`` Byzantine agents: honest estimates
     always stay within the range of the honest inputs, and converge to a common value. That value is *not* the
@@ -96,7 +98,8 @@ def trimmed(
         kept = trim(now, heard.said.values(), liars)
         residual = max((abs(other - now) for other in kept), default=0.0)
         quiet = tolerance is not None and residual <= tolerance
-        # Rounding can move a mean outside the range of its terms. Clamp it, because the range is guaranteed.
+        # Rounding can move a mean outside the range of its terms. Clamp it, because the algorithm guarantees
+        # that estimates stay within that range.
         lowest, highest = min([now, *kept]), max([now, *kept])
         # Divide before adding, so that huge Byzantine values cannot overflow the sum.
         mean = math.fsum(term / (1 + len(kept)) for term in (now, *kept))

@@ -1,4 +1,6 @@
-"""Stopping by max-min windows: all agents stop in the same round, with a measured spread."""
+"""A stopping rule that floods the largest and smallest estimate during fixed periods of rounds (windows). All
+agents stop in the same round, once the two differ by no more than the tolerance.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +18,8 @@ Snapshot = tuple[int, Pair | None, bool]
 
 
 def windows(diameter: int, tolerance: float, resume: Snapshot | None = None) -> Generator[Say, Heard, None]:
-    """Detect when all estimates are within ``tolerance`` of each other. Run this with ``together``.
+    """Detect when all agents' estimates are within ``tolerance`` of each other. Use ``together`` to run this
+    stopping rule alongside the averaging protocol.
 
     Rounds are grouped into windows of D. At the start of a window, each agent takes the estimate that its
     main protocol reports. The maximum and minimum are flooded, so all agents hold the same pair at the end.
@@ -37,7 +40,8 @@ def windows(diameter: int, tolerance: float, resume: Snapshot | None = None) -> 
     if not 0.0 <= tolerance < math.inf:
         raise ValueError(f"expected a tolerance >= 0, got {tolerance}")
     length = max(1, diameter)
-    # Before the first report there is no estimate: the first window is vetoed.
+    # The averaging protocol has not supplied an estimate yet, so the first window of rounds cannot end the
+    # run.
     left, pair, stop = resume if resume is not None else (length, None, False)
     while True:
         heard = yield Say(
@@ -59,7 +63,9 @@ def windows(diameter: int, tolerance: float, resume: Snapshot | None = None) -> 
 
 
 def accepts(body: object, src: AgentId) -> bool:
-    """Return whether a message body is a veto or a valid pair (maximum, minimum)."""
+    """Return whether a message body is a valid pair (maximum, minimum) of estimates, or the empty tuple,
+    which means that some agent has no estimate.
+    """
     return type(body) is tuple and (
         body == ()
         or (len(body) == 2 and type(body[0]) is float and type(body[1]) is float and body[0] >= body[1])

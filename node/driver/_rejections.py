@@ -31,7 +31,7 @@ class RejectionLog:
         self._series: dict[AgentId, tuple[float, int]] = {}
 
     def clear(self, sender: AgentId) -> None:
-        """Forget a neighbour's rejections after a valid message from that neighbour."""
+        """Forget the rejected messages of a neighbour, once that neighbour has sent a valid one."""
         self.latest.pop(sender, None)
         if self._series.pop(sender, None):
             self.stall = None

@@ -1,4 +1,4 @@
-"""Chebyshev acceleration that estimates the second eigenvalue while it runs.
+"""Chebyshev acceleration of averaging, which estimates the weight matrix's second eigenvalue while it runs.
 
 Agents average one pseudo-random probe number along with their data, and the stopping rule tells all of them
 its spread. If ``rho`` bounds the eigenvalues, p steps shrink the probe by about 1 / T_p(1 / rho), with the
@@ -17,15 +17,23 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Vector
 
 FIRST_GUESS = 0.5
-LEAST_DECAY = 3.0  # a guess is evaluated once it predicts a reduction by cosh of this
-ACCEPTED = 0.7  # a guess is kept if it achieves this fraction of the predicted rate
-LARGEST_STEP = 16.0  # one update shrinks 1 - rho by at most this factor
-MARGIN = 0.8  # the factor on the estimated 1 - rho, because too small a rho costs more than too large a one
-NOISE = 1e-12  # a smaller spread of the probe may be rounding
+# An eigenvalue estimate is evaluated once it predicts that disagreement has shrunk by cosh(LEAST_DECAY).
+LEAST_DECAY = 3.0
+# An eigenvalue estimate is kept if averaging achieves this fraction of the predicted convergence rate.
+ACCEPTED = 0.7
+# One update of the eigenvalue estimate rho shrinks the gap 1 - rho by at most this factor.
+LARGEST_STEP = 16.0
+# A safety factor on the estimated spectral gap 1 - rho. Underestimating the eigenvalue rho slows convergence
+# more than overestimating it.
+MARGIN = 0.8
+# If the agents' probe numbers (test values averaged with the data) differ by less, the cause may be rounding.
+NOISE = 1e-12
 
 
 class Chebyshev:
-    """The two-step recursion, with a given ``rho`` or, for None, an estimated one."""
+    """The two-step Chebyshev recursion that accelerates averaging. ``rho`` bounds the weight matrix's second
+    eigenvalue; if it is None, the bound is estimated during the run.
+    """
 
     def __init__(self, rho: float | None, mass: Vector) -> None:
         self._adapts, self._rho = rho is None, FIRST_GUESS if rho is None else rho
@@ -39,14 +47,16 @@ class Chebyshev:
         return result
 
     def observe(self, spread: float, age: int) -> None:
-        """Update the estimate from the spread that the probe had ``age`` rounds ago."""
+        """Update the eigenvalue estimate from the observed convergence. ``spread`` is the range, ``age``
+        rounds ago, of the random test numbers that the agents average along with their data.
+        """
         steps = self._steps - age
         if not steps:
             self._first_spread = spread
         if not self._adapts or min(spread, self._first_spread) < NOISE:
             return
         decay = steps * math.acosh(1.0 / self._rho)
-        # Work with logarithms, using cosh(t) ~ exp(t) / 2, because cosh overflows in long windows.
+        # Work with logarithms, using cosh(t) ~ exp(t) / 2, because cosh overflows after many steps.
         predicted, achieved = decay - math.log(2.0), math.log(self._first_spread / spread)
         if decay < LEAST_DECAY or achieved >= ACCEPTED * predicted:
             return

@@ -1,4 +1,6 @@
-"""The scaling of inputs, the test for convergence and the measurements, shared by both synchrony modes."""
+"""Input scaling, the convergence test and recorded measurements for averages of arrays. Both synchronous and
+asynchronous runs use them.
+"""
 
 from __future__ import annotations
 
@@ -19,23 +21,31 @@ if TYPE_CHECKING:
 
 BLOCK = 25_000  # numbers averaged at a time; five arrays of this length fit into a message
 MOST_RECORDED = 16  # longer vectors are recorded and displayed by their norm
-ROUNDING = 1e-10  # a smaller spread, relative to the range, is attributed to rounding if it stops shrinking
+# If the estimates stop converging while they differ by less than this fraction of the input range, the
+# difference is attributed to rounding.
+ROUNDING = 1e-10
 
 
 def enclose(values: Vector | None) -> Vector | None:
-    """Return the rows (values, -values), whose maxima over agents give the range. None is a veto."""
+    """Stack ``values`` and ``-values``, so that one elementwise maximum over agents gives both ends of the
+    range. Return None for an agent without values, which prevents stopping.
+    """
     return None if values is None else np.array((values, -values))
 
 
 def merge(own: Vector | None, others: Iterable[Vector | None]) -> Vector | None:
-    """Return the range that contains all given ranges, or None if any of them is a veto."""
+    """Return the smallest range that contains all given ranges. Return None if any of them is None, which
+    means that some agent has no estimate yet.
+    """
     for other in others:
         own = None if own is None or other is None else np.maximum(own, other)
     return own
 
 
 def flood_range(config: AgentConfig, values: Vector, diameter: int) -> Generator[Say, Heard, Any]:
-    """Return the range of each coordinate, followed by that of the weights, after D rounds."""
+    """Find the minimum and maximum over all agents of each input coordinate, by flooding for ``diameter``
+    rounds. The last column of the result holds the range of the agents' weights.
+    """
     bounds = enclose(np.append(values, config.private.get("weight", 1.0)))
     accepts = array_of(2, len(values) + 1)
     for _ in range(diameter):
@@ -62,7 +72,9 @@ class Scale:
         self.tolerance = stopping["tolerance"] / (1.0 if stopping.get("relative") else self._width)
 
     def estimate(self, mass: Vector) -> Vector | None:
-        """Return the scaled estimate, or None while the agent holds no weight."""
+        """Return the agent's estimate of the mean in scaled units: its weighted values divided by its weight.
+        Return None while the agent holds no weight.
+        """
         size = len(self._middle)
         return mass[:size] / mass[size] if mass[size] > 1e-280 else None
 
@@ -72,7 +84,8 @@ class Scale:
 
 
 class SpreadTest:
-    """The decision at the end of each window. All agents hold the same range, so they decide alike.
+    """A periodic test of whether the agents' estimates have converged or stalled. All agents apply it to the
+    same flooded range of estimates, so they reach the same decision.
 
     Attributes:
         state: the number of windows, the smallest spread, the window that had it, whether the estimates have
@@ -83,18 +96,21 @@ class SpreadTest:
         self._tolerance = scale.tolerance
         period = len(config.rules.get("graphs", ()))
         self._patience = 32 * max(1, period) / config.rules.get("edge_probability", 1.0)
-        # A sequence that connected the agents at the start may no longer do so after one has left.
+        # Limit the wait on a periodic sequence of graphs. A sequence that connected all agents at the start
+        # may no longer do so after an agent has left.
         self._limit = self._patience * agents if period else math.inf
         self.state: tuple[int, float, int, bool, str | None]
         self.state = state or (0, sys.float_info.max, 0, False, None)
 
     @property
     def ended(self) -> bool:
-        """Whether the agents stop."""
+        """Whether averaging is over, because the estimates have converged or stalled."""
         return self.state[3] or self.state[4] is not None
 
     def decide(self, bounds: Vector | None) -> None:
-        """Evaluate the range that the estimates had at the start of the window."""
+        """Decide whether averaging has converged or stalled. ``bounds`` is the range that all agents'
+        estimates had when the flooding that just finished began.
+        """
         if self.ended:
             return
         window, best, since, converged, stalled = self.state
@@ -118,7 +134,9 @@ def norm(values: Any) -> float:
 
 
 def measure(values: Vector) -> dict[str, float]:
-    """Return the measurements of an estimate: its coordinates, or the norm of a long one."""
+    """Return the values to record for an estimate: each coordinate of a short vector, or the norm of a long
+    one.
+    """
     if len(values) > MOST_RECORDED:
         return {"norm": norm(values)}
     if len(values) == 1:

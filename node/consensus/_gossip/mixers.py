@@ -1,4 +1,5 @@
-"""Linear iterations on an agent's mass vector. In rounds, each conserves the sum over all agents.
+"""Linear averaging iterations on an agent's mass vector, which holds its weighted values and its weight. In
+synchronous rounds, each iteration conserves the sum of these vectors over all agents.
 
 Arrays are never modified in place, because lockstep runs deliver them by reference.
 """
@@ -28,7 +29,7 @@ def array_of(*shape: int) -> shapes.Shape:
 
 
 class Mixer(ABC):
-    """One agent's side of an iteration.
+    """The base class for one agent's part in a distributed averaging iteration.
 
     Attributes:
         mass: the current mass vector.
@@ -50,15 +51,17 @@ class Mixer(ABC):
 
     @abstractmethod
     def send(self, targets: tuple[AgentId, ...], step: int) -> dict[AgentId, Any]:
-        """Begin a step, and return the message for each recipient."""
+        """Begin an averaging step, and return the message for each recipient."""
 
     @abstractmethod
     def receive(self, messages: Mapping[AgentId, Any]) -> None:
-        """Complete the step."""
+        """Complete the averaging step by merging the neighbours' messages into this agent's state."""
 
 
 class PushSum(Mixer):
-    """Ratio consensus for reliable rounds: the mass is split equally between an agent and its recipients."""
+    """Ratio consensus (push-sum) for rounds without message loss. In each round, an agent splits its values
+    and weight equally between itself and its recipients.
+    """
 
     def send(self, targets: tuple[AgentId, ...], step: int) -> dict[AgentId, Any]:
         self.mass = self.mass / (1 + len(targets))
@@ -69,12 +72,15 @@ class PushSum(Mixer):
 
 
 class RunningSums(Mixer):
-    """Ratio consensus for asynchronous mode. A link holds the totals sent (or None) and received."""
+    """Ratio consensus for asynchronous mode. For each neighbour, the agent keeps the running totals that it
+    has sent and received. The sent total is None until the first share is sent.
+    """
 
     broadcasts = False
 
     def send(self, targets: tuple[AgentId, ...], step: int) -> dict[AgentId, Any]:
-        # An agent that receives nothing would give away mass until rounding dominates its estimate.
+        # Stop sharing when little weight is left. Otherwise an agent that receives nothing would give away
+        # weight until rounding dominates its estimate.
         if self.mass[-1] > 1e-3 * self._input[-1]:
             self.mass = self.mass / (1 + len(targets))
             for j in targets:
@@ -90,7 +96,9 @@ class RunningSums(Mixer):
 
 
 class Metropolis(Mixer):
-    """Metropolis averaging over the edges that both ends chose, with the degrees of that round."""
+    """Metropolis averaging on a graph that may change in every round. An edge counts only if both of its
+    agents send on it, and its weight depends on their degrees in that round.
+    """
 
     def _validator(self, array: shapes.Shape) -> shapes.Shape:
         return shapes.row(shapes.COUNT, array)
@@ -107,7 +115,8 @@ class Metropolis(Mixer):
 
 
 class FlowUpdating(Mixer):
-    """Flow updating. A link holds its flow, the neighbour's average and the step of that average.
+    """Averaging by flow updating. For each neighbour, the agent keeps the flow to it, the neighbour's latest
+    average, and the step number at which the neighbour sent that average.
 
     The two ends of a link disagree on its flow while they converge. ``mass`` uses the mean of both views,
     which makes its sum over all agents exact in every round.

@@ -1,4 +1,4 @@
-"""Weighted averages of arrays in rounds mode.
+"""Weighted averages of arrays, computed in synchronous rounds.
 
 Mass is conserved, so whenever all agents hold positive weight, the mean lies between the smallest and the
 largest estimate. Agents flood that range over the whole topology in windows of D rounds, and return the
@@ -35,7 +35,9 @@ MIXERS: Mapping[str, type[Mixer]] = {"ratio": PushSum, "metropolis": Metropolis,
 
 
 def applies(rules: Mapping[str, Any], private: Mapping[str, Any]) -> bool:
-    """Return whether a run needs more than an unweighted scalar average on a fixed undirected graph."""
+    """Return whether a run needs the general averaging code of this package. That is the case for averages
+    with vectors, weights, acceleration, or a directed or time-varying graph.
+    """
     return rules["primitive"] in MIXERS and (
         len(private["value"]) > 1
         or any(key in private for key in ("weight", "directed"))
@@ -44,7 +46,8 @@ def applies(rules: Mapping[str, Any], private: Mapping[str, Any]) -> bool:
 
 
 class ArrayAverage:
-    """One agent's averaging run. Long vectors are averaged block by block.
+    """One agent's averaging run. A long vector is split into blocks of coordinates, which are averaged in
+    turn.
 
     Attributes:
         values: the current estimate.
@@ -60,7 +63,7 @@ class ArrayAverage:
         self.stalled: str | None = None
 
     def run(self) -> Generator[Say, Heard, None]:
-        """Average all blocks."""
+        """Average the whole vector with the other agents, ``BLOCK`` coordinates at a time."""
         for start in range(0, len(self.values), BLOCK):
             block = self.values[start : start + BLOCK]
             bounds = yield from flood_range(self._config, block, self._diameter)
@@ -71,7 +74,7 @@ class ArrayAverage:
             self.converged, self.stalled = self.converged and converged, self.stalled or stalled
 
     def _average(self, block: Vector, scale: Scale, test: SpreadTest) -> Generator[Say, Heard, None]:
-        """Replace a block of ``values`` by its average."""
+        """Overwrite ``block``, a slice of this agent's vector, with its average over all agents."""
         rules, schedule, length = self._config.rules, Schedule(self._config), max(1, self._diameter)
         mixer = MIXERS[rules["primitive"]](np.append(scale.mass, draw("probe", self._config.agent) - 0.5))
         accelerated = "accelerate" in rules or rules.get("rho") is not None

@@ -1,4 +1,6 @@
-"""The edges of a time-varying graph. Both ends of an edge derive its state from the public rules."""
+"""Select the active edges of a time-varying graph in each round. Both agents of an edge compute whether it is
+active from settings that all agents share.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +20,7 @@ def draw(*key: object) -> float:
 
 
 class Schedule:
-    """The out-neighbours with which one agent mixes in each round."""
+    """The out-neighbours to which one agent sends its averaging messages in each round."""
 
     def __init__(self, config: AgentConfig) -> None:
         self._me, self._rules, self._all = config.agent, config.rules, config.out_neighbours
@@ -28,7 +30,7 @@ class Schedule:
         self._sequence = [tuple(j for j in self._all if self._edge(j, self._me) in edges) for edges in graphs]
 
     def targets(self, round_: int) -> tuple[AgentId, ...]:
-        """Return the recipients of this round, in ascending order."""
+        """Return the neighbours to which this agent sends in the given round, sorted by id."""
         if not self.varies or not self._all:
             return self._all
         if self._sequence:
