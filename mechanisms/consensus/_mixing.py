@@ -1,4 +1,8 @@
-"""Properties of the graphs over which agents mix: connectivity of a sequence, and the convergence rate."""
+"""Analyse the graphs over which agents average their values.
+
+This module checks that a time-varying graph connects all agents, and computes how fast averaging converges on
+a fixed graph.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +23,9 @@ MOST_AGENTS = 500  # the eigenvalues of larger graphs take too long to compute a
 
 
 def check_sequence(graphs: Sequence[Sequence[Sequence[str]]], topology: nx.DiGraph, directed: bool) -> None:
-    """Raise Invalid unless the graphs use only edges of the topology, and together connect all agents."""
+    """Raise Invalid unless the time-varying ``graphs`` use only edges of the topology and their union
+    connects all agents.
+    """
     union = nx.empty_graph(topology, create_using=nx.DiGraph)
     for k, edges in enumerate(graphs):
         for a, b in edges:
@@ -37,7 +43,10 @@ def check_sequence(graphs: Sequence[Sequence[Sequence[str]]], topology: nx.DiGra
 
 
 def second_eigenvalue(rules: Rules, graph: nx.DiGraph) -> float | None:
-    """Return the second largest absolute eigenvalue of the mixing matrix, if there is one fixed matrix."""
+    """Return the second largest absolute eigenvalue of the averaging matrix, which sets the convergence rate.
+
+    Return None if the run has no fixed matrix, or has fewer than 2 or more than ``MOST_AGENTS`` agents.
+    """
     fixed = rules["primitive"] in ("ratio", "metropolis") and not any(key in rules for key in SCHEDULE_KEYS)
     if not fixed or not 2 <= len(graph) <= MOST_AGENTS:
         return None

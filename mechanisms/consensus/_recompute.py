@@ -44,14 +44,18 @@ def recompute(evidence: RecordedRun) -> Iterator[ExpectedField]:
 
 
 def _setup_rounds(rules: Rules, private: PrivateInput, diameter: int) -> int:
-    """Return the number of rounds before the primitive begins."""
+    """Return the number of rounds that agents spend on setup, such as finding the graph's diameter, before
+    the consensus algorithm begins.
+    """
     if rules["primitive"] == "diameter":
         return 0
     rounds = diameter + 1 if "diameter" in rules else 2 * diameter + 2
     if applies(rules, private):
-        return rounds + diameter * math.ceil(len(private["value"]) / BLOCK)  # to flood each block's range
+        # Long vectors are split into blocks, and the range of the inputs is flooded once per block.
+        return rounds + diameter * math.ceil(len(private["value"]) / BLOCK)
     if rules["primitive"] == "trimmed" or rules["stopping"].get("relative"):
-        rounds += diameter  # to flood the least degree, or the range of the inputs
+        # These rounds flood the smallest degree (trimmed averaging), or else the range of the inputs.
+        rounds += diameter
     return rounds + 1 if rules["primitive"] == "metropolis" else rounds
 
 

@@ -38,8 +38,10 @@ IN_ARRAYS = ("ratio", "metropolis", "flow")
 
 
 def fits(part: AgentConfig) -> bool:
-    """Return whether the agent can be vectorised. Isolated agents cannot, nor can the ``diameter`` primitive,
-    which records discovery itself, nor averages with vectors, weights or other options of ``_gossip``.
+    """Return whether the agent can run in the vectorised implementation of consensus.
+
+    An agent without neighbours cannot. The ``diameter`` algorithm is excluded because it records measurements
+    during graph discovery. Averages with vectors, weights or other options of ``_gossip`` are also excluded.
     """
     if applies(part.rules, part.private):
         return False
@@ -59,7 +61,7 @@ def longest(part: AgentConfig, agents: int) -> int:
 
 
 def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
-    """Run a group of agents with the same results as ``consensus``.
+    """Run a group of agents in one generator, with the same results as the per-agent ``consensus`` protocol.
 
     Args:
         parts: the configuration of each agent. ``fits`` must accept all of them.
@@ -93,7 +95,7 @@ def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
 def _averaging(
     parts: Mapping[AgentId, AgentConfig], edges: Edges, agents: int, diameter: int, bounds: Bounds
 ) -> Block:
-    """Run an averaging primitive together with its stopping rule."""
+    """Run an averaging algorithm and its stopping rule on arrays, and return each agent's result."""
     first = next(iter(parts.values()))
     primitive, stopping, rule = first.contract["primitive"], first.contract["stopping"], run.rule_of(first)
     x = np.array([finite_input(run.primitive_of(part)[1][0]) for part in parts.values()])

@@ -31,10 +31,10 @@ if TYPE_CHECKING:
     from vicinal.topologies.model import Scenario
 
 AVERAGES = ("ratio", "metropolis", "flow", "trimmed")
-# These primitives need edges in both directions and give wrong results on directed graphs.
+# These consensus algorithms need edges in both directions and give wrong results on directed graphs.
 UNDIRECTED = ("metropolis", "flow", "tree", "set")
-# A given diameter is verified before the run for up to this many agents, which takes about a second. On
-# larger graphs only the agents verify it.
+# A diameter given in the scenario is verified before the run for up to this many agents, which takes about a
+# second. On larger graphs only the agents verify it, during the run.
 MOST_MEASURED = 2000
 
 
@@ -91,7 +91,7 @@ def check_rules(spec: Scenario) -> None:
 
 
 def _check_values(spec: Scenario, agent: str, values: Sequence[float]) -> None:
-    """Raise Invalid if the primitive cannot average an agent's values."""
+    """Raise Invalid if an agent's values are too many or too large for the chosen averaging algorithm."""
     key, count = f"environment.values.{agent}", f"got {len(values)} numbers"
     if spec.mechanism.primitive == "trimmed" and len(values) > 1:
         raise invalid(key, count, "one number; trimmed averages one number per agent")
@@ -102,7 +102,7 @@ def _check_values(spec: Scenario, agent: str, values: Sequence[float]) -> None:
 
 
 def check_graph(spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
-    """Check that the primitive is correct on this graph.
+    """Check that the scenario's consensus algorithm gives correct results on this graph.
 
     Raises:
         Invalid: if the primitive needs an undirected graph, if the graph cannot tolerate ``f`` Byzantine
@@ -137,7 +137,9 @@ def check_graph(spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
 
 
 def robustness(f: int, graph: nx.DiGraph) -> tuple[int, tuple[Cut | None, bool]]:
-    """Return the robustness needed for ``f`` Byzantine agents, and the result of ``find_cut`` for it."""
+    """Return the graph robustness (2f + 1) needed to tolerate ``f`` Byzantine agents. Also return the result
+    of ``find_cut``, which searches for a cut that proves the graph less robust.
+    """
     need = 2 * f + 1
     return need, find_cut({agent: sorted(graph.successors(agent)) for agent in graph}, need)
 
@@ -195,14 +197,15 @@ def _times(shape: Sequence[int]) -> str:
 
 
 def contract(spec: Scenario) -> dict[str, Any]:
-    """Return the public rules. Optional keys appear only if set."""
+    """Return the consensus settings that all agents know. Optional keys appear only if they are set."""
     mechanism, stopping = spec.mechanism, spec.stopping
     optional = ("rho", "f", "diameter")
     extra = {key: value for key in optional if (value := getattr(mechanism, key)) is not None}
     extra |= {key: value for key in ("accelerate", *SCHEDULE_KEYS) if (value := getattr(mechanism, key))}
     if mechanism.pairwise or mechanism.edge_probability:
         extra["seed"] = spec.seed
-    # A sequence of graphs may need the very edge that would be bypassed.
+    # Asynchronous agents may route around a silent edge, except with a time-varying graph, which may need
+    # that edge to stay connected.
     if _converges(spec) and spec.synchrony.mode == "free" and not mechanism.graphs:
         extra["bypass"] = True
     limit = {"max_rounds": stopping.max_rounds} if stopping.max_rounds is not None else {}
@@ -219,13 +222,17 @@ def contract(spec: Scenario) -> dict[str, Any]:
 
 
 def _converges(spec: Scenario) -> bool:
-    """Return whether the scenario iterates to a tolerance, under the current defaults."""
+    """Return whether the scenario runs an averaging algorithm that stops at a tolerance. Always return False
+    for a scenario that uses version 1 of the default settings.
+    """
     primitive = spec.mechanism.primitive if spec.mechanism.name == "consensus" else None
     return spec.defaults > 1 and primitive in ("ratio", "metropolis", "flow")
 
 
 def _has_relative_tolerance(spec: Scenario) -> bool:
-    """Return whether the tolerance is the default, a fraction of the range of the inputs."""
+    """Return whether the scenario uses the default tolerance, which is relative to the range of the
+    inputs.
+    """
     return _converges(spec) and "tolerance" not in spec.stopping.model_fields_set
 
 
@@ -243,7 +250,7 @@ class PrivateValues(Environment):
         if spec.mechanism.name == "consensus" and spec.mechanism.primitive in AVERAGES:
             for agent, own in inputs.items():
                 _check_values(spec, agent, own["value"])
-            # An agent cannot tell from its own edges whether others have one-way edges.
+            # Tell every agent if the graph has one-way edges, because its own edges need not reveal that.
             if spec.mechanism.primitive == "ratio" and not all(graph.has_edge(j, i) for i, j in graph.edges):
                 return {agent: {**own, "directed": True} for agent, own in inputs.items()}
         return inputs

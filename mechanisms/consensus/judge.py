@@ -22,9 +22,9 @@ if TYPE_CHECKING:
     from vicinal.interface.game import FinishedRun, PrivateInput, Rules
     from vicinal.runner.judge.result import Result
 
-# The most connected components that get their own line in the output.
+# At most this many connected components get their own line in the output.
 PARTS = 8
-# Primitives whose estimates are convex combinations of the inputs in every round.
+# The consensus algorithms whose estimates are convex combinations of the inputs in every round.
 CONVEX = ("ratio", "metropolis", "trimmed")
 # Allowed rounding error of a convex combination, relative to the largest input.
 ROUNDING = 1e-12
@@ -115,13 +115,15 @@ def judge(run: FinishedRun) -> dict[str, Any]:
 
 
 def _problem(private: Mapping[str, PrivateInput], agents: Iterable[str]) -> ConsensusProblem:
-    """Return the reference values for these agents."""
+    """Return an object that computes the exact consensus results from these agents' private inputs."""
     values = {i: private[i]["value"] for i in agents}
     return ConsensusProblem(values, {i: private[i]["weight"] for i in values if "weight" in private[i]})
 
 
 def _diameter(graph: nx.DiGraph, bypassed: Iterable[tuple[str, ...]]) -> int | None:
-    """Return the diameter without the bypassed edges, or None if that disconnects the graph."""
+    """Return the graph's diameter after removing the ``bypassed`` edges, or None if it is then
+    disconnected.
+    """
     rest = nx.DiGraph(graph.edges) if bypassed else graph
     for a, b in bypassed:
         rest.remove_edges_from([(a, b), (b, a)])
@@ -129,18 +131,19 @@ def _diameter(graph: nx.DiGraph, bypassed: Iterable[tuple[str, ...]]) -> int | N
 
 
 def _tolerances(rules: Rules, truth: ConsensusProblem) -> list[float]:
-    """Return the guaranteed absolute error of each coordinate."""
+    """Return the guaranteed bound on the absolute error of each coordinate of the consensus value."""
     return [_tolerance(rules, *bounds) for bounds in zip(truth.minimum, truth.maximum, strict=True)]
 
 
 def _tolerance(rules: Rules, low: float, high: float) -> float:
-    """Return the guaranteed absolute error for inputs between ``low`` and ``high``."""
+    """Return the guaranteed bound on an estimate's absolute error, for inputs from ``low`` to ``high``."""
     if rules["primitive"] in (*EXACT, "trimmed"):
         return 0.0
     tolerance = float(rules["stopping"]["tolerance"])
     if not rules["stopping"].get("relative"):
         return tolerance
-    # The estimate is rounded once at the size of the inputs, and the reference mean twice.
+    # Allow for three roundings at the magnitude of the inputs: one in the agent's estimate and two in the
+    # centrally computed mean.
     return tolerance * (high - low) + 2.0 * math.ulp(max(abs(low), abs(high)))
 
 
@@ -181,7 +184,7 @@ def _converged(run: FinishedRun, found: dict[str, Any]) -> int | None:
 
 
 def laws(found: Result) -> Iterator[Check]:
-    """Yield the checks of accuracy and agreement that the primitive guarantees."""
+    """Yield checks that the agents' values are as accurate and as equal as their algorithm guarantees."""
     group, loose = f"{found.primitive} compared with the exact value", bool(found.inputs_in)
     value = "an agent has no value" if found.error is None else f"{found.error:.1e}"
     promised = "must be exact" if not found.tolerance else f"tolerance {found.tolerance:.1e}"
@@ -226,7 +229,7 @@ def laws(found: Result) -> Iterator[Check]:
 
 
 def _found(found: Result, group: str) -> Iterator[Check]:
-    """Yield output lines with the computed and the expected value of each component."""
+    """Yield output lines that show the computed and the expected value in each connected component."""
     word, wanted = ("inputs from", found.inputs_in) if found.inputs_in else ("expected", found.expected_in)
     parts = [
         (part, own) for part, own in zip(found.components, wanted, strict=False) if own and part.reported

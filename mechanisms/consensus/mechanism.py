@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.recorded_run import RecordedRun
     from vicinal.runner.judge.result import Result
 
-# Primitives that have no intermediate estimate. They record how many agents they have counted instead.
+# These algorithms have no intermediate estimate. They record the number of agents counted so far instead.
 COUNTED = ("set", "tree")
 EXTREMA = ("minimum", "maximum", "diameter")
 
@@ -86,7 +86,9 @@ class Consensus(Mechanism):
         yield from self.checks(evidence.judged())
 
     def silent(self, rules: Rules) -> bool:
-        """Return True: an exact primitive may finish without recording anything."""
+        """Return True to allow runs without measurements: an exact algorithm may finish without recording
+        any.
+        """
         return True
 
     def upgraded(self, found: Mapping[str, Any]) -> dict[str, Any]:
@@ -110,7 +112,9 @@ class Consensus(Mechanism):
         yield Quantity("residual", "residuals", "Residuals", "unit of the values", log=True)
 
     def target(self, game: Game) -> Quantity | None:
-        """Return the exact value, or None for the diameter (not yet computed) and trimmed averaging."""
+        """Return the exact value that the agents should reach, for display. Return None for trimmed
+        averaging, and for the diameter, which has not been computed at this point.
+        """
         from vicinal.mechanisms.consensus.judge import _problem
 
         primitive = game.rules["primitive"]

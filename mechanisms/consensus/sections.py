@@ -23,7 +23,7 @@ def _values(value: Any) -> str:
 def _array(value: Any) -> Any:
     """Validate a number or a rectangular array, and return it as a float or nested tuples."""
     if isinstance(value, list | tuple) and set(map(type, value)) == {float}:
-        return tuple(value)  # `draw_values` checks finiteness, and names the position
+        return tuple(value)  # `draw_values` later rejects non-finite numbers, and reports their index
     if not isinstance(value, list | tuple) or not value or not isinstance(value[0], list | tuple):
         return _per_good(value)
     rows = tuple(map(_array, value))
@@ -71,7 +71,7 @@ class ConsensusEnvironment(Section):
 
 
 class ConsensusMechanism(Section):
-    """The [mechanism] section: the gossip primitive to run and its options (docs/consensus.md)."""
+    """The [mechanism] section: the gossip algorithm to run and its options (docs/consensus.md)."""
 
     name: Literal["consensus"] = Field(description="the name of a mechanism")
     primitive: Literal[

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 # Allowance for the rounding error that estimates accumulate over a few hundred rounds.
 ROUNDING = 1e-9
-# Allowed error of a sum over links, relative to the size of its terms.
+# The allowed error in the mass balance of ratio consensus, relative to the size of the summed terms.
 BALANCED = 1e-9
 
 
@@ -94,7 +94,9 @@ def consensus(
 def free_consensus(
     parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
 ) -> Iterator[str]:
-    """Yield the violations of an asynchronous run: wrong values, size, diameter or stop round."""
+    """Yield a message for each error in an asynchronous consensus run: wrong values, a wrong graph size or
+    diameter, or agents that stopped in different rounds.
+    """
     yield from consensus(parts, results, records)
     first = next(iter(results.values()))
     cut = {frozenset(edge) for edge in getattr(first, "bypassed", ())}
@@ -146,7 +148,11 @@ def averages(parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any
 
 
 def balance(part: AgentConfig, say: Say) -> str | None:
-    """Check the invariant of ratio consensus: y + sum S - sum RS = x, and likewise for z."""
+    """Return an error message if an agent in ratio consensus has lost or gained mass, and otherwise None.
+
+    Its numerator y, plus all that it sent, minus all that it received, must equal its input x. The same sum
+    for its denominator z must equal 1.
+    """
     if part.rules["primitive"] != "ratio" or say.snapshot is None:
         return None
     y, z, _, _, _, _, links = say.snapshot[0][2]
@@ -161,7 +167,10 @@ def balance(part: AgentConfig, say: Say) -> str | None:
 
 
 def _unwrap(part: AgentConfig, say: Say) -> Say | None:
-    """Return the message of a scalar protocol on the whole graph, or None for any other."""
+    """Return the consensus message without the wrapper that is added for bypassing silent edges.
+
+    Return None unless the message belongs to a scalar protocol that runs on the whole graph.
+    """
     if applies(part.rules, part.private):
         return None
     if "bypass" not in part.rules:

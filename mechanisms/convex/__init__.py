@@ -1,4 +1,7 @@
-"""Agents with private convex programs that share limits on their total use. See docs/convex.md."""
+"""Scheduling for agents that have private convex programs and share limits on their total resource use.
+
+See docs/convex.md.
+"""
 
 FAMILIES = {"clearing": "mechanism:Clearing"}
 ENVIRONMENTS = {"convex": "environment:Convex"}

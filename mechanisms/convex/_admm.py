@@ -1,4 +1,5 @@
-"""The rule "admm": sharing ADMM as a fixed-point iteration, with Anderson acceleration.
+"""The price search "admm": ADMM for the sharing problem, run as a fixed-point iteration with Anderson
+acceleration.
 
 Each agent keeps a ``state`` per own limit and period, and all agents know its weighted sum ``total``. Agents
 branch only on numbers that came down the tree, so they stay in step on different processors.
@@ -21,17 +22,19 @@ if TYPE_CHECKING:
 
 _MAX_STEPS = 3000
 _MEMORY = 10
-# Steps between two tests of optimality, tests of infeasibility, and changes of the penalty.
+# The iterations to wait between optimality tests, between infeasibility tests, and between changes of the
+# ADMM penalty, respectively.
 _PROOF_WAIT, _PROBE_WAIT, _PENALTY_WAIT = 5, 25, 20
 
 
 def admm(task: Task) -> Generator[Wave | Solution, Any, None]:
-    """Run one agent's side of the method."""
+    """Run ADMM for one agent. Yield requests for sums over all agents, and the state after each iteration."""
     program, limits, weights = task.program, task.limits, task.coefficients[:, None]
     units, (squares, (scales, agents)) = yield from agree_on_units(
         task, weights * weights, np.array([program.use_scale, 1.0])
     )
-    if task.soft:  # the overload takes the place of money
+    # A soft task minimises the excess over the limits, so its objective is in units of load, not money.
+    if task.soft:
         units = replace(
             units, money=largest(units.size) / agents, least_turnover=float(units.size.min()) / agents
         )
@@ -54,8 +57,8 @@ def admm(task: Task) -> Generator[Wave | Solution, Any, None]:
             if task.may_rescale and state.used < OVERSIZED * largest(units.size):
                 return
             if task.suspicious and not feasible:
-                # If all agents together cannot remove the excess along its own direction, none of their
-                # schedules fits.
+                # Test for infeasibility: let every agent reduce its load as far as it can along the direction
+                # of the excess. If some excess remains, no combination of schedules satisfies the limits.
                 direction = excess / largest(np.abs(excess))
                 _, relief = yield from _sum_regrets(
                     program.scale_cost(0.0), state.z, task.coefficients @ direction
@@ -70,7 +73,9 @@ def admm(task: Task) -> Generator[Wave | Solution, Any, None]:
 def _sum_regrets(
     program: Program, z: Array, price: Array
 ) -> Generator[Wave, Reply, tuple[float, float | None]]:
-    """Return what this agent and all agents could save at these prices; None if a solve failed."""
+    """Return how much this agent would save by switching from schedule ``z`` to its best response to
+    ``price``, and the sum of these savings over all agents. The sum is None if any agent's solver failed.
+    """
     best = respond(program, price)
     own = (
         program.cost(z) - program.cost(best.z) + float(price @ program.U @ (z - best.z))
@@ -82,14 +87,16 @@ def _sum_regrets(
 
 
 def _weigh_history(sums: list[Array]) -> list[Array]:
-    """Replace the Gram matrix by Anderson's regularised weights. Only the root does this."""
+    """Compute the regularised weights of Anderson acceleration from the Gram matrix in ``sums``. Only the
+    root of the spanning tree calls this.
+    """
     load, totals, overlap, gram, (spread,) = sums
     ridge = 1e-8 * (spread + gram.trace()) + 1e-300
     return [load, totals, solve_linear(gram + ridge * np.eye(len(gram)), overlap)]
 
 
 class _Splitting:
-    """One agent's state. ``squares`` is the sum of the squared coefficients of each limit."""
+    """One agent's ADMM state. For each shared limit, ``squares`` sums all agents' squared coefficients."""
 
     def __init__(self, task: Task, units: Units, squares: Array, mean_use: float) -> None:
         self.task, self.units, self.squares = task, units, squares
@@ -97,7 +104,8 @@ class _Splitting:
         self.member = self.weights != 0
         self.state: Array = np.zeros(task.limits.lower.shape)
         self.total: Array = np.zeros(task.limits.lower.shape)
-        self.fallback: tuple[Array, Array, float] | None = None  # the plain step that acceleration replaced
+        # The unaccelerated iterate is kept in case the accelerated one increases the residual.
+        self.fallback: tuple[Array, Array, float] | None = None
         self.next_tuning = float(_PENALTY_WAIT)
         self.first_penalty = units.money / (mean_use * mean_use)
         self._set_penalty(self.first_penalty)
@@ -106,15 +114,20 @@ class _Splitting:
         program, self.penalty = self.task.program, penalty
         square = program.P + penalty * self.member.sum() * program.U.T @ program.U
         self.minimise = prepare(program, square / self.units.money)
-        self.history: list[Array] = []  # per step: the next state, the residual and the next total
+        # Each entry holds one iteration's next ``state``, its residual and its next ``total``.
+        self.history: list[Array] = []
 
     def _scaled_price(self) -> Array:
-        """Return the prices divided by the penalty. A unit of overload costs at most 1."""
+        """Return the prices divided by the ADMM penalty. When the search minimises the excess over the
+        limits, prices are first clipped to [-1, 1].
+        """
         most = 1 / self.penalty if self.task.soft else np.inf
         return np.asarray(np.clip(self.task.limits.excess(self.total) / self.squares, -most, most))
 
     def evaluate(self, step: int) -> Generator[Wave, Reply, Solution]:
-        """Solve the agent's proximal problem, and sum the loads and the residuals."""
+        """Solve this agent's proximal problem, sum loads and residuals over all agents, and return the
+        iterate.
+        """
         program, weights, dual = self.task.program, self.weights, self._scaled_price()
         pull = (self.member * program.u - self.state + 2 * weights * dual).sum(0)
         minimum = self.minimise((program.q + self.penalty * pull @ program.U) / self.units.money)
@@ -147,7 +160,7 @@ class _Splitting:
         return Solution(minimum.z, price, load, self.units.size, steps=step, turnover=turnover, used=used)
 
     def advance(self, step: int, load: Array) -> None:
-        """Take the next step, or undo an accelerated step that increased the residual."""
+        """Move to the next ADMM iterate, or undo the last accelerated step if it increased the residual."""
         fallback, self.fallback = self.fallback, None
         if fallback is not None and self.residual_norm > fallback[2]:
             self.state, self.total, self.history = fallback[0], fallback[1], []
@@ -160,12 +173,14 @@ class _Splitting:
             self.next_tuning = (1.2 * step if changed else step) + _PENALTY_WAIT
         if len(self.history) > 2:
             self.fallback = self.state, self.total, self.residual_norm
-            # Avoid BLAS here, because all agents must get the same total.
+            # Avoid BLAS, whose rounding depends on the processor: all agents must compute the same ``total``.
             shift = (self.mix[:, None, None, None] * np.diff(self.history, axis=0)).sum(0)
             self.state, self.total = self.state - shift[0], self.total - shift[2]
 
     def _tune_penalty(self, old: Array, moved: Array) -> bool:
-        """Balance the relative primal and dual residuals. Return whether the penalty changed."""
+        """Adjust the ADMM penalty to balance the relative primal and dual residuals. Return whether it
+        changed.
+        """
         new = self._scaled_price()
         primal = (self.squares * (new - old) ** 2).sum()
         scale = max((self.squares * new**2).sum(), 1e-30 * self.use_norm, 1e-200)

@@ -1,4 +1,4 @@
-"""Charts over the time horizon: the stacked uses under each limit, and the prices."""
+"""Charts of the agents' power use under each shared limit, and of the limits' prices, period by period."""
 
 from __future__ import annotations
 
@@ -14,12 +14,15 @@ if TYPE_CHECKING:
     from vicinal.interface.game import Game
     from vicinal.runner.judge.result import Result
 
-_MOST = 6  # the number of limits to draw, and of agents in a stack before they are grouped by device
-_FAR = 3.0  # bounds beyond this multiple of the largest stack are left out
+# At most this many limits are drawn. A chart with more agents than this groups them by kind of device.
+_MOST = 6
+_FAR = 3.0  # A limit's bound is not drawn if it exceeds this multiple of the chart's highest stacked use.
 
 
 def list_charts(game: Game, found: Result) -> list[PeriodChart]:
-    """Return the charts of the limits that are overloaded or have the highest prices, and their prices."""
+    """Return a chart of the agents' use for each of the most important shared limits, and one chart of their
+    prices. Overloaded limits come first, then those with the highest prices.
+    """
     limits, prices = Limits.from_rules(game.rules), found.numbers.get("limit_prices", {})
     conflict = found.numbers.get("conflict", {})
     names = sorted(

@@ -1,4 +1,6 @@
-"""Devices as quadratic programs. A builder's keyword parameters are the device's scenario keys."""
+"""Functions that model devices, such as batteries and heat pumps, as quadratic programs. Each function's
+keyword parameters are the keys of that device in a scenario.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +20,7 @@ Rows = list[list[float]]
 
 
 def build_program(private: Mapping[str, Any]) -> Program:
-    """Return the program of an agent's private input, with the tariff included in its cost."""
+    """Build the convex program for the device in an agent's private input. Its cost includes the tariff."""
     periods, hours, keys = private["periods"], private["hours"], dict(private["device"])
     program = DEVICES[keys.pop("device")](periods, hours, **keys)
     tariff = hours * series(private["tariff"], periods)
@@ -35,7 +37,10 @@ def _bounded(
     equal: Sequence[tuple[Array, Array]] = (),
     below: Sequence[tuple[Array, Array]] = (),
 ) -> Program:
-    """Build a program with bounds. Equal bounds become an equation, because inequalities need an interior."""
+    """Build a quadratic program whose variables lie between ``low`` and ``high``.
+
+    A variable with equal bounds is fixed by an equation, because the inequalities must have an interior.
+    """
     n = len(low)
     eye, free = np.eye(n), low != high
     A, b = map(np.concatenate, zip((eye[~free], low[~free]), *equal, strict=True))
@@ -76,7 +81,9 @@ def _battery(
     efficiency: float = 1.0,
     wear: float = 0.0,
 ) -> Program:
-    """The variables are the charging power, the discharging power and the stored energy."""
+    """Build a battery's program. Its variables are the charging power, the discharging power and the stored
+    energy in each period.
+    """
     eye = np.eye(periods)
     low, high = np.zeros(3 * periods), np.repeat([power, power, float(capacity)], periods)
     low[-1] = start if end is None else end
@@ -101,7 +108,7 @@ def _heat_pump(
     high: Profile,
     discomfort: float = 0.0,
 ) -> Program:
-    """The variables are the electric power and the room temperature."""
+    """Build a heat pump's program. Its variables are each period's electric power and room temperature."""
     eye, retained = np.eye(periods), np.exp(-hours / (resistance * capacitance))
     coldest, warmest = series(low, periods), series(high, periods)
     dynamics = np.hstack([-(1 - retained) * resistance * cop * eye, eye - retained * np.eye(periods, k=-1)])
@@ -129,7 +136,9 @@ def _generator(
     points: Rows | None = None,
     ramp: float | None = None,
 ) -> Program:
-    """The variables are the output and, with ``points``, the piecewise linear cost per hour."""
+    """Build a generator's program. Its variables are the output in each period and, if ``points`` gives a
+    piecewise linear cost curve, the hourly cost in each period.
+    """
     n = 2 * periods if points else periods
     output, paid = np.eye(periods, n), np.eye(periods, n, periods)
     below: list[tuple[Array, Array]] = []

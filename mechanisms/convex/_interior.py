@@ -1,4 +1,4 @@
-"""The private and the shared variables of the interior-point method.
+"""The variables of the interior-point method: each agent's private ones, and those of the shared limits.
 
 Each inequality has a slack s and a multiplier m. A ``target`` is the desired change of the products s m.
 """
@@ -11,11 +11,11 @@ import numpy as np
 
 from vicinal.mechanisms.convex._program import Array, Program, largest
 
-RIDGE = 1e-11  # keeps the Newton systems regular when constraints are redundant
+RIDGE = 1e-11  # This diagonal term keeps the Newton systems nonsingular when constraints are redundant.
 
 
 class Direction(NamedTuple):
-    """A change of the slacks, of the multipliers and of the variables without a sign constraint."""
+    """A search direction: the changes of the slacks, the multipliers and the variables of arbitrary sign."""
 
     s: Array
     m: Array
@@ -23,36 +23,45 @@ class Direction(NamedTuple):
 
 
 class Variables:
-    """Positive slacks and multipliers, and variables without a sign constraint."""
+    """An interior-point iterate: positive slacks ``s`` and multipliers ``m`` for the inequalities, and
+    ``free`` variables of arbitrary sign.
+    """
 
     s: Array
     m: Array
     free: Array
 
     def inverse_length(self, direction: Direction) -> float:
-        """Return the reciprocal of the longest step that keeps s and m positive."""
+        """Return 1 / t for the longest step t along ``direction`` that keeps slacks and multipliers
+        positive.
+        """
         return largest(-direction.s / self.s, -direction.m / self.m)
 
     def product_terms(self, direction: Direction) -> Array:
-        """Return the linear and quadratic coefficients of the sum of s m along a direction."""
+        """Return the coefficients of t and t^2 in sum(slack * multiplier) after a step t along
+        ``direction``.
+        """
         return np.array(
             [(self.s * direction.m + self.m * direction.s).sum(), (direction.s * direction.m).sum()]
         )
 
     def advance(self, direction: Direction, length: float) -> None:
-        """Take a step."""
+        """Move all variables by ``length`` times ``direction``."""
         self.s, self.m = self.s + length * direction.s, self.m + length * direction.m
         self.free = self.free + length * direction.free
 
 
 class PrivateVariables(Variables):
-    """One agent's variables. ``free`` holds its schedule and then the multipliers of its equations."""
+    """The interior-point variables of one agent's program. ``free`` holds the decision variables, followed by
+    the multipliers of the equality constraints.
+    """
 
     def __init__(self, program: Program) -> None:
         self.program = program
         self.free = np.zeros(len(program.q) + len(program.b))
         self.s, self.m = np.ones(len(program.h)), np.ones(len(program.h))
-        # Only bounds are folded into the diagonal. Folding other rows would lose half of the digits.
+        # Only bounds on single variables are eliminated into the diagonal of the Newton matrix. Eliminating
+        # the other inequalities would lose half of the significant digits.
         self._bound = (program.G != 0).sum(1) <= 1
         self._general = ~self._bound
         self._bounds = program.G[self._bound]
@@ -61,11 +70,11 @@ class PrivateVariables(Variables):
 
     @property
     def z(self) -> Array:
-        """The schedule."""
+        """The agent's schedule, that is, the decision variables of its program."""
         return self.free[: len(self.program.q)]
 
     def linearise(self, price: Array) -> None:
-        """Compute the residuals and the Newton matrix at the agent's own price."""
+        """Compute the KKT residuals and the Newton matrix, given the price that the agent pays per period."""
         p, z, ratio = self.program, self.z, self.m / self.s
         y = self.free[len(z) :]
         self._dual = p.P @ z + p.q + y @ p.A + self.m @ p.G + price @ p.U
@@ -77,13 +86,15 @@ class PrivateVariables(Variables):
         np.fill_diagonal(self.matrix, np.concatenate(diagonal))
 
     def right_side(self, target: Array | float, *, residuals: bool = False) -> Array:
-        """Return the right-hand side that reaches the target and optionally removes the residuals."""
+        """Return the right-hand side of the Newton system for changing the products slack * multiplier by
+        ``target``. If ``residuals`` is true, the step also removes the KKT residuals.
+        """
         change = target + residuals * self.m * self._below
         dual = residuals * self._dual + (change / self.s)[self._bound] @ self._bounds
         return -np.concatenate([dual, residuals * self._equal, (change / self.m)[self._general]])
 
     def direction(self, solution: Array, target: Array) -> Direction:
-        """Expand a solution of the Newton system."""
+        """Return the full search direction, given a solution of the agent's reduced Newton system."""
         ds = -self._below - self.program.G @ solution[: len(self.program.q)]
         dm = (target - self.m * ds) / self.s
         if len(solution) > len(self.free):
@@ -93,7 +104,8 @@ class PrivateVariables(Variables):
 
 
 class SharedVariables(Variables):
-    """The variables of the limits. ``free`` holds the price of each row, that is, of a limit in a period.
+    """The interior-point variables of the shared limits. A row is one limit in one period, and ``free`` holds
+    the price of each row.
 
     Every agent keeps a copy. The copies stay identical because no operation here uses BLAS. With a
     ``penalty`` per unit, bounds may be exceeded, and the second half of s is the excess.
@@ -118,27 +130,35 @@ class SharedVariables(Variables):
         return np.bincount(self._row, values, len(self._exact)).astype(float, copy=False)
 
     def _fold(self, values: Array, sign: float = -1.0) -> Array:
-        """Combine each slack's entry with that of its excess."""
+        """Add ``sign`` times the second half of ``values`` (for the excess over each bound) to the first half
+        (for each bound's slack). If bounds cannot be exceeded, return ``values`` unchanged.
+        """
         return values[: self._sides] + sign * values[self._sides :] if self._soft else values
 
     def linearise(self, load: Array) -> None:
-        """Compute the residuals, and the slope of each row's load with respect to its price."""
+        """Compute the residuals of the shared limits, and the slope of each load with respect to
+        its price.
+        """
         self._below = self._sign * load[self._row] + self._fold(self.s) - self._bound
         self._equal, self._ratio = (load - self._level) * self._exact, 1 / self._fold(self.s / self.m, 1.0)
         self.slope = ~self._exact / (self._sum_by_row(self._ratio) + self._exact)
         self.residual_gap = abs((self.m[: self._sides] * self._below).sum() + (self.free * self._equal).sum())
 
     def violation(self, size: Array) -> float:
-        """Return the largest violation of a row, relative to its size."""
+        """Return the largest violation of any shared limit in any period, relative to that limit's
+        ``size``.
+        """
         return largest(np.abs(self._equal) / size, (self._below - self.s[: self._sides]) / size[self._row])
 
     def right_side(self, target: Array | float, *, residuals: bool = False) -> Array:
-        """Return the rows' part of the right-hand side of the price system."""
+        """Return the shared limits' part of the right-hand side of the Newton system for the price
+        changes.
+        """
         pull = self._ratio * (residuals * self._below + self._fold(target / self.m))
         return np.asarray(self.slope * self._sum_by_row(self._sign * pull) + residuals * self._equal)
 
     def direction(self, move: Array, target: Array) -> Direction:
-        """Expand a change of the prices."""
+        """Return the full search direction of the shared variables, given the price change ``move``."""
         change = self.slope * move - self.right_side(target, residuals=True)
         dm = self._ratio * (self._sign * change[self._row] + self._below + self._fold(target / self.m))
         if self._soft:

@@ -33,7 +33,8 @@ def program(use: Any, cost: Any = 0.0, constraints: Iterable[Any] = ()) -> dict[
         raise ValueError(
             f"the use is {use!r}; it must be an affine cvxpy expression with one entry per period"
         )
-    # cvxpy replaces variables that have attributes such as nonneg, so the use gets a plain one.
+    # Equate ``use`` with a plain variable whose columns can be found after compilation. The model's own
+    # variables will not do, because cvxpy replaces those with attributes such as nonneg.
     alias = cvxpy.Variable(use.size)
     problem = cvxpy.Problem(cvxpy.Minimize(cost), [*constraints, alias == use])
     if problem.is_mixed_integer():
@@ -64,7 +65,9 @@ def program(use: Any, cost: Any = 0.0, constraints: Iterable[Any] = ()) -> dict[
 
 
 def compile_model(table: Table, folder: Path) -> dict[str, Any]:
-    """Call the function that a ``model`` names, and compile its result. Its module may be in ``folder``."""
+    """Call the user's function that a ``model`` device names, and compile the cvxpy model that it returns.
+    The function's module is looked up in ``folder`` first.
+    """
     table.check_keys(("function", "parameters"), ("function",))
     place = str(folder.resolve())
     sys.path.insert(0, place)

@@ -1,4 +1,5 @@
-"""The rule "newton": Mehrotra's interior-point method, in which each agent eliminates its own variables.
+"""The price search "newton": a distributed form of Mehrotra's interior-point method. Each agent eliminates
+its own variables from the Newton system, which leaves a system for the prices.
 
 A step takes three waves. The agents bid linear demand curves and the root clears their sum; they correct
 that prediction; and they agree on a step length.
@@ -20,12 +21,17 @@ if TYPE_CHECKING:
     from collections.abc import Generator
 
 _MAX_STEPS = 80
-_FINE_GAP = 1e-9  # the relative gap that steps aim for, and the tolerance of the least overload
-_SUSPICIOUS, _DIVERGED = 1e5, 1e15  # scaled prices that suggest infeasibility, and that end any search
+# The relative duality gap that iterations aim for. It is also the tolerance when minimising the excess over
+# the limits.
+_FINE_GAP = 1e-9
+# Scaled prices above the first value suggest infeasibility. Prices above the second end any search.
+_SUSPICIOUS, _DIVERGED = 1e5, 1e15
 
 
 def newton(task: Task) -> Generator[Wave | Solution, Any, None]:
-    """Run one agent's side of the method."""
+    """Run the interior-point method for one agent. Yield requests for sums over all agents, and the state
+    after each iteration.
+    """
     member = (task.coefficients != 0) * 1.0
     units, (overlap, count) = yield from agree_on_units(
         task, np.outer(member, member), np.array([float(len(task.program.h))])
@@ -44,13 +50,16 @@ def _upper_triangle(size: int) -> Array:
 
 
 class _InteriorPoint:
-    """One agent's state. ``overlap`` counts the common members of each pair of limits."""
+    """One agent's state in the interior-point method. For each pair of shared limits, ``overlap`` counts the
+    agents that are subject to both.
+    """
 
     def __init__(self, task: Task, units: Units, overlap: Array, inequalities: float) -> None:
         self.task, self.units = task, units
         program, limits = task.program, task.limits
         periods, members = len(program.u), np.maximum(overlap.diagonal(), 1)
-        self.unit = units.size / members[:, None]  # a limit is measured in units of its mean member
+        # Each limit's unit is the mean magnitude of the loads of the agents that are subject to it.
+        self.unit = units.size / members[:, None]
         self.row_size = np.repeat(members, periods)
         self.money = float(self.unit.min()) if task.soft else units.money
         self.tolerance = _FINE_GAP if task.soft else task.tolerance
@@ -62,7 +71,8 @@ class _InteriorPoint:
         )
         self.inequalities = max(inequalities + len(self.rows.s), 1)
         self.pairs = np.nonzero(np.triu(overlap))
-        self.active = np.flatnonzero(program.U.any(1))  # the periods in which the use can change
+        # These are the periods in which the agent's use depends on its variables.
+        self.active = np.flatnonzero(program.U.any(1))
         self.border = np.zeros((len(self.own.matrix), len(self.active)))
         self.border[: len(program.q)] = program.U[self.active].T
 
@@ -79,7 +89,7 @@ class _InteriorPoint:
         return np.outer(self.weights, program.U @ solution[: len(program.q)]).ravel()
 
     def _reaction(self, move: Array) -> Array:
-        """Return the change of the private Newton solution that a change of the prices causes."""
+        """Return how the solution of this agent's Newton system changes when prices change by ``move``."""
         return np.asarray(-(self.response @ self._own_price(move)[self.active]))
 
     def predict(self, step: int) -> Generator[Wave, Reply, Solution]:
@@ -126,7 +136,9 @@ class _InteriorPoint:
         )
 
     def _clear_bids(self, sums: list[Array]) -> list[Array]:
-        """Assemble and solve the price system. Only the root does this."""
+        """Assemble the Newton system for the price changes from the summed bids, and solve it. Only the root
+        of the spanning tree calls this.
+        """
         load, totals, change, slopes = sums
         rows, (limits, periods) = self.rows, self.task.limits.lower.shape
         rows.linearise(load)
@@ -144,7 +156,9 @@ class _InteriorPoint:
         ]
 
     def correct(self) -> Generator[Wave, Reply, None]:
-        """Add a second-order term and a centring term to the prediction, and take the step."""
+        """Run Mehrotra's corrector: add second-order and centring terms to the predicted direction, and move
+        along the result.
+        """
         own, rows = self.own, self.rows
         private = own.direction(self.prediction + self._reaction(self.move), -own.s * own.m)
         shared = rows.direction(self.move, -rows.s * rows.m)
@@ -162,12 +176,13 @@ class _InteriorPoint:
         length = 1 / max(1.0, inverse, rows.inverse_length(shared))
         linear, square = terms + rows.product_terms(shared)
         ratio = min(1.0, 1 + length * (linear + length * square) / self.products) if self.products else 0.0
-        # Before feasibility, a floor would stall problems that have no interior.
+        # Bound the centring target from below only once the iterate is feasible. An earlier bound would stall
+        # problems whose feasible set has no interior.
         floor = 0.1 * min(self.tolerance, _FINE_GAP) * self.turnover * self.feasible
         centre = max(ratio * ratio * ratio * self.products, floor) / self.inequalities
 
         candidates = []
-        for weight in (1.0, length):  # the full and the damped second-order term
+        for weight in (1.0, length):  # try the second-order correction both in full and damped
             move = self.move + weight * moves[:, 0] + centre * moves[:, 1]
             solution = self.prediction + corrections @ [weight, centre] + self._reaction(move)
             mine = own.direction(solution, centre - own.s * own.m - weight * private.s * private.m)

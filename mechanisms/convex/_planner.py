@@ -1,4 +1,4 @@
-"""The central reference solution and the agents' best responses, computed with Clarabel."""
+"""Compute the optimal schedules and the agents' best responses centrally with Clarabel, to check runs."""
 
 from __future__ import annotations
 
@@ -21,7 +21,9 @@ if TYPE_CHECKING:
 
 
 class Planner:
-    """All agents' programs, normalised. Reported ``results`` affect only the choice of units."""
+    """A central solver that holds all agents' programs in normalised units. The agents' ``results``, if
+    given, affect only the choice of those units.
+    """
 
     def __init__(self, game: Game, results: Results | None = None) -> None:
         self.limits = Limits.from_rules(game.rules)
@@ -55,13 +57,17 @@ class Planner:
         return self.limits.clip_prices(np.reshape(result["price"], self.limits.lower.shape))
 
     def sum_loads(self, schedules: Mapping[str, Array]) -> Array:
-        """Return the loads that normalised schedules cause."""
+        """Return the total load on each shared limit in each period, given the agents' normalised
+        schedules.
+        """
         return np.asarray(
             sum(np.outer(task.coefficients, task.program.use(schedules[i])) for i, task in self.tasks.items())
         )
 
     def share(self, agent: str, amounts: Array) -> float:
-        """Return an agent's part if the amounts of each limit are divided equally among its members."""
+        """Return an agent's share of ``amounts``, which has an entry per shared limit and period. Each entry
+        is divided equally among the agents that are subject to that limit.
+        """
         return float((self.tasks[agent].coefficients != 0) / self.members @ amounts.sum(1))
 
     def least_outlay(self, agent: str, price: Array, *, claimed: float = 1.0, true: float = 1.0) -> float:
@@ -110,11 +116,13 @@ class Planner:
 
 
 def price_use(program: Program, use: Array) -> float:
-    """Return the least cost at which a program attains this use, or infinity if it cannot."""
+    """Return the least cost at which a device can consume ``use`` in each period, or infinity if it
+    cannot.
+    """
     program, _ = program.normalise()
     scale, money = program.use_scale or 1.0, program.cost_scale or 1.0
     rows, level = program.U / scale, (use - program.u) / scale
-    for margin in (1e-9, 1e-6):  # a computed use is feasible only up to rounding
+    for margin in (1e-9, 1e-6):  # allow a margin, because ``use`` is feasible only up to rounding
         fixed = replace(
             program, G=np.vstack([rows, -rows, program.G]), h=np.r_[level + margin, margin - level, program.h]
         )

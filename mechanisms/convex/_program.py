@@ -13,7 +13,7 @@ Array = NDArray[Any]
 
 
 def largest(*values: Array | float) -> float:
-    """Return the largest entry of all arguments, and at least 0."""
+    """Return the largest entry of all arguments, or 0 if no entry is positive."""
     return max(float(np.maximum.reduce(value, axis=None, initial=0.0)) for value in values)
 
 
@@ -45,7 +45,7 @@ class Program:
         return float(z @ self.P @ z / 2 + self.q @ z + self.r)
 
     def use(self, z: Array) -> Array:
-        """Return the use of the schedule z in each period."""
+        """Return the agent's resource use in each period under the schedule z."""
         return np.asarray(self.U @ z + self.u)
 
     def scale_cost(self, factor: float) -> Program:
@@ -54,37 +54,38 @@ class Program:
 
     @property
     def linear_rows(self) -> int:
-        """The number of rows of G that are plain inequalities."""
+        """The number of rows of G z <= h that are linear inequalities, as opposed to cone constraints."""
         return len(self.h) - sum(size for _, size in self.cones)
 
     @property
     def use_scale(self) -> float:
-        """The magnitude of the use, if the program is normalised."""
+        """The order of magnitude of the agent's resource use. It is meaningful only after ``normalise``."""
         return largest(np.abs(self.U).sum(1) + np.abs(self.u))
 
     @property
     def cost_scale(self) -> float:
-        """The magnitude of the cost, if the program is normalised."""
+        """The order of magnitude of the agent's cost. It is meaningful only after ``normalise``."""
         return float(np.abs(self.q).sum() + np.abs(self.P).sum())
 
     @property
     def resolution(self) -> float:
-        """The smallest nonzero constant of a normalised program, in units of use."""
+        """The smallest nonzero right-hand side of the normalised constraints, in units of resource use."""
         constants = np.abs(np.concatenate([self.b, self.h]))
         return self.use_scale * float(constants[constants > 0].min(initial=1.0))
 
     def normalise(self, cap: Array | float = np.inf) -> tuple[Program, Array]:
-        """Return the program with rows and variables of order 1, and the unit of each variable.
+        """Rescale the constraints and variables to order 1. Return the new program and each variable's unit.
 
         The units are a least-squares fit to the logarithms of the constraints, and are at most ``cap``.
         """
         n = len(self.q)
         entries = np.abs(np.column_stack([np.vstack([self.A, self.G]), np.concatenate([self.b, self.h])]))
         sizes = np.array([1] * (len(self.b) + self.linear_rows) + [size for _, size in self.cones], int)
-        if self.cones:  # the rows of a cone must share one unit
+        if self.cones:  # all constraint rows of one cone must be scaled by the same factor
             entries = np.maximum.reduceat(entries, sizes.cumsum() - sizes)
         unit, fitted = np.ones(n + 1), entries > 0
-        for _ in range(2):  # the second fit ignores entries that are tiny within their row
+        # Fit the units twice. The second fit ignores coefficients that are tiny within their constraint.
+        for _ in range(2):
             pattern, logs = fitted * 1.0, np.log(np.where(fitted, entries * unit, 1.0))
             mean = pattern / np.maximum(pattern.sum(1), 1)[:, None]
             normal = np.diag(pattern.sum(0) + 1e-10) - pattern.T @ mean
@@ -115,7 +116,9 @@ def measure_violation(program: Program, z: Array) -> float:
         point, start = slack[start : start + size], start + size
         if kind == "second-order":
             worst = max(worst, float(np.linalg.norm(point[1:]) - point[0]))
-        else:  # y exp(x / y) <= w, which either a smaller x or a larger w can restore
+        # The exponential cone requires y exp(x / y) <= w. The violation is the decrease of x or the increase
+        # of w that would satisfy it, whichever is smaller.
+        else:
             x, y, w = point[0], max(point[1], 1e-100), max(point[2], 1e-100)
             missing = min(x - y * math.log(w / y), y * math.exp(min(x / y, 300.0)) - w)
             worst = max(worst, largest(-point[1:], missing))

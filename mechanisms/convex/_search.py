@@ -1,4 +1,4 @@
-"""What both price rules share: the limits, the choice of units and the test for infeasibility."""
+"""Code common to the price searches "newton" and "admm": shared limits, scaling and infeasibility tests."""
 
 from __future__ import annotations
 
@@ -12,14 +12,20 @@ from vicinal.mechanisms.convex._devices import build_program
 from vicinal.mechanisms.convex._program import Array, Program, largest, series
 from vicinal.node.consensus._waves import Reply, Wave
 
-FEASIBLE = 1e-9  # the largest violation that the rule "newton" accepts, relative to a constraint's size
-OVERSIZED = 1e-2  # uses below this fraction of their scale call for smaller units
-LEAST_TURNOVER = 1e-3  # as a fraction of the smallest agent's unit of money
+# The largest constraint violation that the "newton" search accepts, relative to the constraint's size.
+FEASIBLE = 1e-9
+# If the actual loads are below this fraction of their estimated magnitude, the problem is rescaled.
+OVERSIZED = 1e-2
+# Tolerances are relative to the turnover (costs plus payments). The turnover counts as at least this fraction
+# of the smallest cost scale of any agent.
+LEAST_TURNOVER = 1e-3
 
 
 @dataclass(frozen=True)
 class Limits:
-    """The shared limits. The bounds have the shape (limits, periods), and are infinite where absent."""
+    """Bounds on the agents' total use. The arrays have shape (limits, periods); absent bounds are
+    infinite.
+    """
 
     names: tuple[str, ...]
     lower: Array
@@ -37,27 +43,33 @@ class Limits:
         return cls(names, lower, upper)
 
     def excess(self, load: Array) -> Array:
-        """Return how far each load is beyond its bounds; negative below the lower one."""
+        """Return how far each load is outside its bounds: positive above, negative below and 0
+        between them.
+        """
         return np.asarray(load - np.clip(load, self.lower, self.upper))
 
     def worth(self, price: Array) -> Array:
-        """Return each price times the bound that its sign refers to."""
+        """Return each price times its limit's bound: the upper bound if the price is positive, else the
+        lower.
+        """
         return np.asarray(price * np.where(price > 0, self.upper, np.where(price < 0, self.lower, 0.0)))
 
     def clip_prices(self, price: Array) -> Array:
-        """Return the prices with 0 wherever the sign refers to an absent bound."""
+        """Return the prices, with 0 for a positive price on a limit that has no upper bound and for a
+        negative price on a limit that has no lower bound.
+        """
         return np.where(np.isfinite(np.where(price > 0, self.upper, self.lower)), price, 0.0)
 
     @property
     def resolution(self) -> float:
-        """The smallest nonzero bound."""
+        """The smallest nonzero absolute value among the bounds of all limits."""
         bounds = np.abs([self.lower, self.upper])
         return float(bounds[bounds > 0].min(initial=np.inf))
 
 
 @dataclass(frozen=True)
 class Task:
-    """One agent's view of the problem.
+    """One agent's input to the price search: its own program, the shared limits and the search settings.
 
     Attributes:
         coefficients: the weight of the agent's use in each limit.
@@ -89,7 +101,7 @@ class Task:
 
 @dataclass(frozen=True)
 class Solution:
-    """The state of a search. Only ``z`` and ``verified`` differ between agents.
+    """One agent's iterate of the price search. Only ``z`` and ``verified`` differ between agents.
 
     Attributes:
         z: the agent's variables.
@@ -113,7 +125,7 @@ class Solution:
 
 @dataclass(frozen=True)
 class Units:
-    """The scales that all agents agree on before a search.
+    """The scales of load and money that all agents agree on before a price search.
 
     Attributes:
         size: the magnitude of each limit's load, shape (limits, 1).
@@ -129,11 +141,14 @@ class Units:
 
 
 Search = Generator[Wave, Reply, Solution]
-Rule = Callable[[Task], Generator[Wave | Solution, Any, None]]  # yields waves, and its state after each step
+# A rule is a price search. It yields a Wave to aggregate over all agents, and its state after each step.
+Rule = Callable[[Task], Generator[Wave | Solution, Any, None]]
 
 
 def measure_units(task: Task) -> tuple[list[Array], list[float]]:
-    """Return one agent's terms of the sums and maxima that ``derive_units`` needs."""
+    """Return one agent's scales of load and cost. ``derive_units`` needs the first list summed over all
+    agents, and the second maximised.
+    """
     program, weights = task.program, np.abs(task.coefficients)
     cost, resolution = program.cost_scale, largest(weights) * program.resolution
     sums = [weights * program.use_scale, np.array([cost, len(program.q)])]
@@ -141,7 +156,7 @@ def measure_units(task: Task) -> tuple[list[Array], list[float]]:
 
 
 def derive_units(sums: list[Array], maxima: list[float], limits: Limits) -> Units:
-    """Return the common units, given the totals of ``measure_units``."""
+    """Return the common scales of load and money, given ``measure_units`` aggregated over all agents."""
     size, (cost, variables) = sums
     return Units(
         np.where(size > 0, size, largest(size) or 1.0)[:, None],
@@ -152,20 +167,26 @@ def derive_units(sums: list[Array], maxima: list[float], limits: Limits) -> Unit
 
 
 def agree_on_units(task: Task, *extra: Array) -> Generator[Wave, Reply, tuple[Units, list[Array]]]:
-    """Find the common units in one wave, which also sums the arrays ``extra``."""
+    """Agree on scales of load and money in one pass up and down the spanning tree. Return the scales, and the
+    sums over all agents of the arrays ``extra``.
+    """
     sums, maxima = measure_units(task)
     totals, maxima = yield Wave([*sums, *extra], maxima)
     return derive_units(totals[:2], maxima, task.limits), totals[2:]
 
 
 def cap_units(scaled: Task, unit: Array, z: Array, used: float) -> Array:
-    """Return smaller units for the variables, so that the agent's scale does not exceed the actual load."""
+    """Return upper bounds on the units of an agent's variables, for rescaling its program. The bounds shrink
+    the magnitude of the agent's use to ``used``, the actual total load.
+    """
     own = largest(np.abs(scaled.coefficients)) * largest(np.abs(scaled.program.U).sum(1))
     return np.asarray(np.maximum(np.abs(z), unit * used / max(own, used)))
 
 
 def clear(rule: Rule, task: Task) -> Search:
-    """Find the schedule and the prices, or else the least overload and the multipliers that prove it."""
+    """Find this agent's optimal schedule and the prices of the shared limits. If the limits cannot be met,
+    find the least possible excess over them and the multipliers that prove it minimal.
+    """
     first = yield from _search(rule, replace(task, suspicious=True))
     if first.status == "optimal" or (task.max_steps is not None and first.steps >= task.max_steps):
         return first
@@ -178,7 +199,9 @@ def clear(rule: Rule, task: Task) -> Search:
 
 
 def _search(rule: Rule, task: Task) -> Search:
-    """Run a rule, and repeat it in smaller units if bounds such as 1e9 turn out to mean "no bound"."""
+    """Run the price search ``rule``, and repeat it in smaller units if the loads are far below their assumed
+    scale. That happens when a scenario uses a bound such as 1e9 to mean "no bound".
+    """
     cap, steps = series(np.inf, len(task.program.q)), 0
     for remaining in (2, 1, 0):
         program, unit = task.program.normalise(cap)
@@ -193,7 +216,7 @@ def _search(rule: Rule, task: Task) -> Search:
 
 
 def _attempt(rule: Rule, task: Task) -> Search:
-    """Run a rule until it converges, gives up or overflows, and return its last state."""
+    """Run the price search ``rule`` until it converges, gives up or overflows, and return its last state."""
     zeros = np.zeros(task.limits.lower.shape)
     state = Solution(np.zeros(len(task.program.q)), zeros, zeros, zeros[:, :1] + 1)
     steps, reply = rule(task), None
@@ -204,13 +227,14 @@ def _attempt(rule: Rule, task: Task) -> Search:
                 reply = yield item
             else:
                 state, reply = item, None
-        except (StopIteration, FloatingPointError):  # the state's status is "stalled"
+        # The search gave up or overflowed. Its last state already has the status "stalled".
+        except (StopIteration, FloatingPointError):
             break
     return state
 
 
 def solve_linear(matrix: Array, right: Array) -> Array:
-    """Solve a linear system. A singular one gives NaN, which the next wave reports to all agents."""
+    """Solve a linear system. A singular system gives NaN, which all agents detect in their next joint sum."""
     try:
         return np.linalg.solve(matrix, right)
     except np.linalg.LinAlgError:

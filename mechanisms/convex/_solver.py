@@ -22,12 +22,12 @@ class Minimum(NamedTuple):
 
     @property
     def solved(self) -> bool:
-        """Whether the point is a solution."""
+        """Whether the solver reports ``z`` as optimal, possibly with reduced accuracy."""
         return self.status in ("Solved", "AlmostSolved")
 
 
 def list_cones(program: Program) -> list[Any]:
-    """Return Clarabel's cones for the rows of A and G."""
+    """Return Clarabel's cone objects for the program's equality, inequality and cone constraints."""
     cones = [clarabel.ZeroConeT(len(program.b)), clarabel.NonnegativeConeT(program.linear_rows)]
     return cones + [
         clarabel.SecondOrderConeT(size) if kind == "second-order" else clarabel.ExponentialConeT()
@@ -36,13 +36,15 @@ def list_cones(program: Program) -> list[Any]:
 
 
 def prepare_conic(square: Any, rows: Any, right: Array, cones: list[Any]) -> Callable[[Array], Minimum]:
-    """Return a function from the linear cost to the minimum. ``square`` is an upper triangle."""
+    """Set up Clarabel, and return a function that solves the conic program for a given linear cost vector.
+    ``square`` is the upper triangle of the quadratic cost matrix.
+    """
     if not square.shape[0]:
         return lambda linear: Minimum(linear, "Solved")
     settings = clarabel.DefaultSettings()
     settings.verbose = settings.presolve_enable = False
     settings.tol_gap_abs = settings.tol_gap_rel = settings.tol_feas = 1e-11
-    settings.direct_solve_method = "qdldl"  # single-threaded, and so reproducible
+    settings.direct_solve_method = "qdldl"  # this method is single-threaded, so results are reproducible
     solver = clarabel.DefaultSolver(
         sparse.csc_matrix(square), np.zeros(square.shape[0]), sparse.csc_matrix(rows), right, cones, settings
     )
@@ -56,13 +58,15 @@ def prepare_conic(square: Any, rows: Any, right: Array, cones: list[Any]) -> Cal
 
 
 def prepare(program: Program, square: Array) -> Callable[[Array], Minimum]:
-    """Return a function from a linear cost to the minimum under the program's constraints."""
+    """Return a function that takes a vector q and minimises z' square z / 2 + q.z under the program's
+    constraints.
+    """
     rows, right = np.vstack([program.A, program.G]), np.concatenate([program.b, program.h])
     return prepare_conic(np.triu(square), rows, right, list_cones(program))
 
 
 def respond(program: Program, price: Array) -> Minimum:
-    """Return the schedule that minimises the cost plus the price of the use."""
+    """Return the schedule that minimises the agent's own cost plus its payment for resources at ``price``."""
     linear = program.q + price @ program.U
     money = largest(np.abs(linear), np.abs(program.P)) or 1.0
     return prepare(program, program.P / money)(linear / money)

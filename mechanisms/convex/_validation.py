@@ -21,13 +21,15 @@ _ROUNDING = 1e-12
 
 
 class Table:
-    """A table of the scenario, with its dotted key and the time horizon."""
+    """A TOML table of the scenario under validation, with its dotted path and the scenario's time periods."""
 
     def __init__(self, key: str, values: Mapping[str, Any], periods: int, hours: float) -> None:
         self.key, self.values, self.periods, self.hours = key, values, periods, hours
 
     def error(self, name: str, expected: str) -> Invalid:
-        """Return the error for one key of the table."""
+        """Return an Invalid exception that gives the path of the key ``name``, its value and what was
+        expected.
+        """
         return invalid(
             f"{self.key}.{name}",
             f"got {shown(self.values[name])}" if name in self.values else "missing",
@@ -35,7 +37,7 @@ class Table:
         )
 
     def profile(self, name: str, default: float = 0.0) -> Array:
-        """Return a key's value in each period."""
+        """Return the value of the key ``name`` as an array over the periods. A single number is repeated."""
         value = self.values.get(name, default)
         if isinstance(value, list) and len(value) != self.periods:
             raise invalid(
@@ -46,7 +48,9 @@ class Table:
         return series(value, self.periods)
 
     def interval(self, low: str, high: str, default: float = 0.0) -> tuple[Array, Array]:
-        """Return a lower and an upper profile, which must not cross."""
+        """Return the per-period values of the keys ``low`` and ``high``. Raise Invalid if low
+        exceeds high.
+        """
         lower, upper = self.profile(low, default), self.profile(high, np.inf)
         for period in np.flatnonzero(lower > upper):
             raise self.error(high, f"at least {low}, which is {lower[period]:g} in period {period}")
@@ -74,7 +78,7 @@ def check_agents(key: str, names: Iterable[str], agents: Collection[str]) -> Non
 
 
 def read_members(table: Table, agents: Collection[str]) -> dict[str, float]:
-    """Check a limit and return its members' nonzero coefficients."""
+    """Validate a shared limit, and return agent -> coefficient for the agents with a nonzero weight in it."""
     limit = table.values
     if not limit.keys() & {"upper", "lower", "equal"}:
         raise invalid(table.key, "has no bound", "upper, lower or equal")

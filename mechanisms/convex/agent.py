@@ -1,4 +1,7 @@
-"""The agents' protocol: elect a tree, search for prices, and settle by the anchored summary contract."""
+"""The protocol of convex agents: build a spanning tree, search for prices, and compute the payments.
+
+Payments follow the anchored contract of the summary mechanism.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +36,8 @@ if TYPE_CHECKING:
     from vicinal.node.consensus.spanning_tree import ConvergecastResult
     from vicinal.node.protocol import AgentConfig, Heard, Protocol
 
-_MESSAGE_NUMBERS = SIZE_LIMIT // 8 - 1024  # the doubles that fit into a message beside its header
+# The number of float64 values that fit into one message, leaving room for its header.
+_MESSAGE_NUMBERS = SIZE_LIMIT // 8 - 1024
 _RULES = {
     "newton": "vicinal.mechanisms.convex._newton:newton",
     "admm": "vicinal.mechanisms.convex._admm:admm",
@@ -109,7 +113,9 @@ def _find_blas() -> list[Any]:
 
 @contextmanager
 def _reproducible() -> Iterator[None]:
-    """Use one BLAS thread, since results depend on their number. Waves detect overflow, so do not warn."""
+    """Limit BLAS to one thread, because results depend on the number of threads. Also silence NumPy's
+    floating-point warnings, because overflow is detected when agents sum their values.
+    """
     threaded = [(library, count) for library in _find_blas() if (count := library.get_num_threads()) != 1]
     for library, _ in threaded:
         library.set_num_threads(1)
@@ -128,7 +134,9 @@ def _name_uses(use: Array) -> dict[str, float]:
 def _search(
     tree: ConvergecastResult, task: Task, rule: str
 ) -> Generator[Say, Heard, tuple[Solution, int, dict[str, float]]]:
-    """Carry a rule's waves over the tree. Return the solution, the rounds and the last measurements."""
+    """Run the price search ``rule``, aggregating the agents' values over the spanning tree. Return the
+    solution, the number of rounds taken and the measurements that are not yet recorded.
+    """
     pending: dict[str, float] = {}
 
     def observe(use: Array, error: float) -> None:
@@ -158,7 +166,8 @@ def _search(
 def _settle(
     agent: str, tree: ConvergecastResult, task: Task, solution: Solution, use: Array
 ) -> Generator[Say, Heard, tuple[float, int]]:
-    """Send the equilibrium message of the anchored contract. Return the contract's tax and the rounds.
+    """Compute this agent's tax by exchanging the equilibrium messages of the summary mechanism
+    (``AnchoredContract``). Return the tax and the number of rounds taken.
 
     Every equation and every side of another row is a good. Rights are measured from the endowment, and
     unused capacity goes to a limit's members in equal parts.
@@ -173,12 +182,14 @@ def _settle(
     price = np.maximum(sign * solution.price.ravel()[row], np.where(exact[row], -np.inf, 0.0))
     delta = np.repeat(solution.size, len(use))[row] ** 2 / solution.turnover
     demand = bought + delta * price / tree.agents
-    # A message has up to two rows per neighbour, so a hub may have to settle the goods in batches.
+    # A message holds up to two numbers per neighbour and good. If an agent has many neighbours, the goods are
+    # processed in batches to respect the message size limit.
     batch, tax, rounds = max(1, _MESSAGE_NUMBERS // (1 + 2 * int(tree.maxima[0]))), 0.0, 1
     for start in range(0, len(row), batch):
         goods = slice(start, start + batch)
         weight = np.full(len(row[goods]), 1 / tree.agents)
-        # The outcome function reads only these attributes of the utility and the parameters.
+        # This object stands in for both the utility and the parameters of ``AnchoredContract``, which needs
+        # only these attributes to compute the tax.
         terms: Any = SimpleNamespace(
             goods=len(weight),
             weight=weight,

@@ -23,7 +23,9 @@ class ClearingDeviations(DeviationModel):
     strategies: ClassVar[Mapping[str, type[Any]]] = {"overstate": Overstate}
 
     def unilateral_payoffs(self, game: Game, results: Results, agents: Sequence[str]) -> Mapping[str, Payoff]:
-        """Return the payoffs at the final prices. They omit the tax's squares, so they are upper bounds."""
+        """Return each agent's payoff function for deviating while prices stay at their final values. The
+        payoffs omit the quadratic penalties in the tax, so they are upper bounds.
+        """
         from vicinal.mechanisms.convex._planner import Planner
         from vicinal.runner.errors import UserError
 

@@ -1,4 +1,4 @@
-"""The ``convex`` environment: devices with private programs under shared limits."""
+"""The ``convex`` environment: each agent schedules a device, and shared limits bound their total use."""
 
 from __future__ import annotations
 
@@ -24,7 +24,9 @@ if TYPE_CHECKING:
     from vicinal.interface.section import Section
     from vicinal.topologies.model import Scenario
 
-_NEWTON_ROWS = 2000  # the root solves a dense system with one unknown per limit and period
+# The largest value of limits x periods for the "newton" search, in which one agent solves a dense linear
+# system of that size.
+_NEWTON_ROWS = 2000
 
 
 class Convex(Environment):
@@ -36,11 +38,15 @@ class Convex(Environment):
     agent_table = "environment.agents"
 
     def shared(self, capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, Any]:
-        """Return an upper limit on the total use for each capacity."""
+        """Return the environment keys that make each named capacity an upper limit on the agents'
+        total use.
+        """
         return {"limits": {name: {"upper": capacity} for name, capacity in capacities.items()}}
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
-        """Check the devices and limits, compile the models, and choose the price rule."""
+        """Return each agent's private input. This validates the devices and limits, compiles any cvxpy
+        models, and chooses the price search.
+        """
         section = spec.environment.model_dump(exclude_none=True)
         common = {name: section[name] for name in ("periods", "hours", "tariff")}
 
@@ -69,12 +75,12 @@ class Convex(Environment):
         return {agent: {**own, "rule": rule} for agent, own in private.items()}
 
     def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
-        """Return the section with each model replaced by its program."""
+        """Return the [environment] section with each cvxpy model replaced by its compiled matrices."""
         section = spec.environment.model_dump(exclude_none=True, exclude={"agents"})
         return {"environment": {**section, "agents": {agent: own[agent]["device"] for agent in own}}}
 
     def optimum(self, game: Game) -> Amounts | None:
-        """Return one of the optimal schedules, or None if there is none."""
+        """Return each agent's use per period in an optimal solution, or None if the solver finds none."""
         from vicinal.mechanisms.convex._planner import Planner
 
         planner = Planner(game)
@@ -84,13 +90,13 @@ class Convex(Environment):
         )
 
     def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
-        """Return minus the least cost of these uses."""
+        """Return the agent's value for using ``amounts`` per period: minus its least cost of doing so."""
         from vicinal.mechanisms.convex._planner import price_use
 
         return -price_use(build_program(own), np.array(amounts))
 
     def legend(self, game: Game) -> Legend:
-        """Name each agent's device."""
+        """Return a legend that labels each agent with its kind of device."""
         return Legend(roles={agent: own["device"]["device"] for agent, own in game.private.items()})
 
 
@@ -100,7 +106,9 @@ def _choose_rule(
     limits: Sequence[Mapping[str, float]],
     periods: int,
 ) -> str:
-    """Return the wanted rule, or by default "newton" unless cones or the problem's size rule it out."""
+    """Return the name of the price search to use, which is ``wanted`` if given. The default is "newton", or
+    "admm" if the problem has cone constraints or is too large for "newton".
+    """
     from vicinal.mechanisms.convex.agent import _MESSAGE_NUMBERS
 
     rows = len(limits) * periods

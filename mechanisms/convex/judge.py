@@ -1,4 +1,6 @@
-"""Evaluate a run by cost, regret and feasibility. Optimal schedules need not be unique."""
+"""Evaluate a run by cost, regret and feasibility. Schedules are not compared with an optimal one, because the
+optimum need not be unique.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +24,8 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.recorded_run import RecordedRun
     from vicinal.runner.judge.result import Result
 
-_IN_CONFLICT = 1e-4  # the smallest multiplier, out of 1, of a row that causes the overload
+# A limit counts as a cause of infeasibility in the periods where its multiplier (at most 1) exceeds this.
+_IN_CONFLICT = 1e-4
 _BALANCED = 1e-10
 
 
@@ -55,7 +58,7 @@ class _Outcome:
 
 
 def judge(run: FinishedRun) -> dict[str, Any]:
-    """Return the numbers of a finished run."""
+    """Return the outcome of a finished run, with its cost, constraint violation and regret."""
     outcome, results = _Outcome(run.game, run.results), run.results
     planner, status = outcome.planner, outcome.first["status"]
     numbers = {
@@ -85,7 +88,10 @@ def judge(run: FinishedRun) -> dict[str, Any]:
 
 
 def _explain_overload(outcome: _Outcome, tolerance: float) -> dict[str, Any]:
-    """Bound the least overload from above by the schedules, and from below by the multipliers."""
+    """Describe an infeasible run: the least possible excess over the limits, and which limits cause it.
+
+    The agents' schedules bound that excess from above, and their multipliers bound it from below.
+    """
     planner, multipliers = outcome.planner, np.clip(outcome.price, -1.0, 1.0)
     above = float(outcome.excess.sum())
     below = sum(planner.least_outlay(i, multipliers, claimed=0.0, true=0.0) for i in planner.tasks)
@@ -108,7 +114,7 @@ def _explain_overload(outcome: _Outcome, tolerance: float) -> dict[str, Any]:
 
 
 def _find_simultaneous_charging(run: FinishedRun) -> Iterator[tuple[str, list[int]]]:
-    """Yield each lossy battery that charges and discharges at once, with the periods."""
+    """Yield (agent, periods) for each lossy battery that both charges and discharges in those periods."""
     for agent, result in run.results.items():
         device = run.game.private[agent]["device"]
         if device["device"] == "battery" and device.get("efficiency", 1.0) < 1.0 and device["power"]:
@@ -118,7 +124,7 @@ def _find_simultaneous_charging(run: FinishedRun) -> Iterator[tuple[str, list[in
 
 
 def list_checks(found: Result) -> Iterator[Check]:
-    """Yield the checks on the numbers from ``judge``."""
+    """Yield the checks of a run's cost, regret, feasibility and budget balance, as measured by ``judge``."""
     yield shown("status", None, f"after {found.steps} steps of {found.price_rule}", value=found.status)
     if found.status == "infeasible":
         flaw = found.numbers["infeasible"] or "the agents' proof of infeasibility does not hold"

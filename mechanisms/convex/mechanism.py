@@ -1,4 +1,4 @@
-"""The mechanism class for convex agents."""
+"""The ``clearing`` mechanism class, for agents whose costs and constraints are convex programs."""
 
 from __future__ import annotations
 
@@ -25,7 +25,10 @@ if TYPE_CHECKING:
 
 
 class Clearing(Mechanism):
-    """A search for the prices of shared limits, settled by the anchored summary contract."""
+    """A mechanism that searches for prices at which the agents' schedules satisfy the shared limits.
+
+    Payments follow the anchored contract of the summary mechanism.
+    """
 
     name = "clearing"
     environments = ("convex",)
@@ -81,7 +84,9 @@ class Clearing(Mechanism):
                 )
 
     def rules(self, spec: Scenario) -> Rules:
-        """Return the public rules, with the bounds of the limits but not their members."""
+        """Return the settings that all agents know. They include the bounds of each shared limit, but not
+        which agents are subject to it.
+        """
         limits = {
             name: limit.model_dump(include={"upper", "lower", "equal"}, exclude_none=True)
             for name, limit in spec.environment.limits.items()
@@ -94,7 +99,9 @@ class Clearing(Mechanism):
     _charts = later("vicinal.mechanisms.convex._charts:list_charts")
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
-        """Yield the quantities to display: uses, taxes and the error of the search."""
+        """Yield the quantities to display: the agents' power use and taxes, and the error of the price
+        search.
+        """
         yield Quantity("allocation", "allocations", "Use", "power", found.allocation, each="period")
         yield Quantity(
             "tax", "taxes", "Taxes", "money", {i: [tax] for i, tax in found.taxes.items()}, money=True

@@ -93,7 +93,7 @@ class ConvexEnvironment(Section):
 
 
 class ClearingMechanism(Section):
-    """The search for prices that clear the shared limits."""
+    """The [mechanism] section, which selects the search for prices that clear the shared limits."""
 
     name: Literal["clearing"] = Field(description='"clearing"')
     prices: Literal["newton", "admm"] | None = _optional(

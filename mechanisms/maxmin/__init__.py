@@ -1,4 +1,5 @@
-"""Mechanisms that maximise the smallest amount. Agents report their needs and do not bid.
+"""Mechanisms that maximise the smallest bandwidth of any agent. Agents report the links that they need, and
+do not bid.
 
 These mechanisms use the same ``bandwidth`` environment as the trading post.
 """

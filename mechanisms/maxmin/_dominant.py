@@ -19,9 +19,9 @@ if TYPE_CHECKING:
 
     from vicinal.node.protocol.part import AgentConfig
 
-# The level of a link whose users all have their final share.
+# ``_level`` returns this for a link that cannot fill any further, because all its users' shares are final.
 UNLIMITED = sys.float_info.max
-# Links fill in the same stage if their levels differ by less than this fraction.
+# Links count as full in the same stage if the shares at which they fill differ by less than this fraction.
 TIE = 1e-13
 _SUPPLIES, _LINKS = many(row(TEXT, POSITIVE)), many(TEXT)
 # Each entry holds a link, the fraction of it used per unit of dominant share, and the agent's final dominant
@@ -81,7 +81,9 @@ def fill(
 
 
 def _level(users: Sequence[tuple[float, float | None]]) -> float:
-    """Return the dominant share at which a link is full."""
+    """Return the dominant share at which a link becomes full, if all users without a final share rise
+    together. Return ``UNLIMITED`` if the link has no such users.
+    """
     rising = math.fsum(rate for rate, share in users if share is None)
     taken = math.fsum(rate * share for rate, share in users if share is not None)
     return min(max(1.0 - taken, 0.0) / rising, UNLIMITED) if rising else UNLIMITED

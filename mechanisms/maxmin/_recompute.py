@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 def recompute(evidence: RecordedRun) -> Iterator[ExpectedField]:
-    """Yield the result fields that truthful reports lead to."""
+    """Yield the expected fields of each agent's result, assuming that all agents state their true needs."""
     game = evidence.loaded.game()
     best, reachable = optimum.best(game, -math.inf), optimum.needs_of(game)
     needs = {i: sorted(own["needs"]) for i, own in game.private.items() if own["needs"]}
@@ -26,5 +26,6 @@ def recompute(evidence: RecordedRun) -> Iterator[ExpectedField]:
         if i in needs:
             reports = needs if game.rules["truth"] == "nash" else {i: sorted(reachable[i])}
         yield ExpectedField(i, "reports", reports)
-        rounds = evidence.accounts[i]["rounds"] - 2 * result["diameter"] - 2  # excluding discovery
+        # Subtract the rounds in which the agents discover the graph.
+        rounds = evidence.accounts[i]["rounds"] - 2 * result["diameter"] - 2
         yield ExpectedField(i, "play_rounds", rounds)

@@ -1,4 +1,6 @@
-"""The maxmin protocol: agents report their links, and the smallest share of any link is flooded."""
+"""The maxmin protocol. Agents report the links that they need, and then find the smallest capacity per user
+of any link by flooding.
+"""
 
 from __future__ import annotations
 
@@ -21,10 +23,12 @@ if TYPE_CHECKING:
     from vicinal.interface.strategies import Strategy
     from vicinal.node.protocol.part import AgentConfig
 
-# The share sent by an agent that holds no reported link. It never wins the minimum.
+# An agent that manages no requested link sends this as its capacity per user, so that it does not affect the
+# minimum.
 NOTHING = sys.float_info.max
 _LINKS = many(TEXT)
-# A message of the Nash variant: the links that each agent needs, and the sender's supplies.
+# The message format for truth = "nash": the links that each agent needs according to the sender, and the
+# capacities of the links that the sender manages.
 _TESTIMONY = row(many(row(TEXT, _LINKS)), many(row(TEXT, POSITIVE)))
 
 
@@ -64,7 +68,8 @@ def maxmin(
     if needs:
         reports[part.agent] = tuple(sorted(played))
     if part.rules["truth"] == "dominant":
-        # A link is unusable if its holder is gone. An agent that needs it cannot use its other links either.
+        # A link is unusable if the agent that manages it has left. An agent that needs such a link cannot use
+        # its other links either.
         there = all(holder in (part.agent, *part.in_neighbours) for holder in played.values())
         if needs and not there:
             reports[part.agent] = ()
@@ -88,7 +93,9 @@ def maxmin(
 
 
 def _report(part: AgentConfig, wanted: Mapping[str, str], diameter: int) -> Generator[Say, Heard, float]:
-    """Run Plaut's mechanism 1: links count their users, and the smallest share is flooded."""
+    """Run Plaut's mechanism 1, and return the smallest capacity per user of any link. The agent that manages
+    a link counts its users, and the minimum is found by flooding.
+    """
     to: dict[str, tuple[str, ...]] = {}
     for link, holder in wanted.items():
         to[holder] = (*to.get(holder, ()), link)
@@ -113,7 +120,9 @@ def _report(part: AgentConfig, wanted: Mapping[str, str], diameter: int) -> Gene
 def _witness(
     part: AgentConfig, reports: Mapping[str, tuple[str, ...]], diameter: int
 ) -> Generator[Say, Heard, float]:
-    """Run Plaut's mechanism 2: flood all supplies and each agent's report on all agents' needs."""
+    """Run Plaut's mechanism 2, and return this agent's bandwidth. Every agent floods the capacities of the
+    links that it manages, and its claims about which links each agent needs.
+    """
     said = tuple(sorted(reports.items())) if part.private["needs"] else ()
     every = yield from set_flooding(
         part.agent,
@@ -124,7 +133,7 @@ def _witness(
     )
     supplies = {link: supply for _, held in every.values() for link, supply in held}
     tables = {i: {k: frozenset(links) for k, links in told} for i, (told, _) in every.items()}
-    # Exclude agents that need a link whose holder is gone, since they cannot use their other links.
+    # Exclude agents that need a link whose managing agent has left, since they cannot use their other links.
     served = [i for i, table in tables.items() if i in table and table[i] <= supplies.keys()]
     tables = {i: {k: tables[i].get(k, frozenset()) for k in served} for i in served}
     return by_witnesses(supplies, tables).get(part.agent, 0.0)

@@ -21,7 +21,9 @@ Reports = dict[str, dict[str, frozenset[str]]]
 
 
 def amounts(game: Game, reports: Reports) -> dict[str, float]:
-    """Return the amount that each agent gets of every link that it reports."""
+    """Return the amount that the mechanism allocates to each agent, given the links that agents claim to
+    need.
+    """
     links = links_of(game.private)
     if "coefficients" in game.rules:
         given = {i: game.private[i].get("coefficients", {}) for i in reports}
@@ -32,7 +34,9 @@ def amounts(game: Game, reports: Reports) -> dict[str, float]:
 
 
 def reports_of(results: Results) -> Reports:
-    """Return reporter -> agent -> reported links, for the reporters that need links."""
+    """Return the agents' claims: entry [i][k] is the set of links that agent i says agent k needs. Only
+    claims by agents that need links themselves are included.
+    """
     return {
         i: {k: frozenset(links) for k, links in result["reports"].items()}
         for i, result in results.items()
@@ -47,7 +51,9 @@ class MaxminDeviations(DeviationModel):
     strategies: ClassVar[Mapping[str, type[Any]]] = {"need": Need}
 
     def unilateral_payoffs(self, game: Game, results: Results, agents: Sequence[str]) -> Mapping[str, Payoff]:
-        """Return each agent's payoff function against the others' reports. A link's payoff is 0."""
+        """Return each agent's payoff function for misreporting its needs while the others' reports stay
+        fixed. An agent that only manages links always has the payoff 0.
+        """
         reports = reports_of(results)
 
         def held(agent: str) -> Payoff:

@@ -1,4 +1,6 @@
-"""Check that a maxmin run reached the exact optimum and that no misreport would have gained."""
+"""Check that a maxmin run reached the exact optimum and that no agent could gain by misreporting
+its needs.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +32,7 @@ if TYPE_CHECKING:
 
 # Allowed rounding error when the equal shares of a supply are added up again.
 ROUNDING = 1e-12
-# Progressive filling subtracts from supplies stage by stage, which amplifies rounding.
+# The tolerance for progressive filling, whose repeated subtractions from capacities amplify rounding errors.
 _FILLING = 1e-9
 
 
@@ -75,18 +77,22 @@ def judge(run: FinishedRun) -> dict[str, Any]:
 
 
 def _difference(game: Game, amount: float, reference: float) -> float:
-    """Return ``amount - reference``: relative for jobs, whose unit differs from agent to agent."""
+    """Return ``amount - reference``. Under dominant resource fairness, return the relative difference
+    instead, because amounts then count jobs, whose size differs between agents.
+    """
     if "coefficients" not in game.rules:
         return amount - reference
     return math.copysign(min(relative(amount - reference, reference), ENDLESS), amount - reference)
 
 
 def _gain(game: Game, reports: Reports) -> float:
-    """Return the largest gain from reporting one extra link. Omitting a needed link yields nothing."""
+    """Return the most that any agent gains by claiming one link that it does not need. Omitting a needed link
+    is not tried, because the agent's payoff would be 0.
+    """
     before, found, there = amounts(game, reports), 0.0, optimum.links_of(game.private)
     for i, said in reports.items():
         if not said[i] >= game.private[i]["needs"].keys():
-            continue  # the holder of a needed link is gone, so the agent cannot gain
+            continue  # a needed link's managing agent has left, so this agent cannot gain
         for link in game.private[i].get("reach", {}).keys() & there:
             after = amounts(game, {**reports, i: {**said, i: said[i] | {link}}})
             found = max(found, _difference(game, after[i], before[i]))
@@ -123,7 +129,7 @@ def laws(found: Result) -> Iterator[Check]:
 
 
 def absent() -> Iterator[Check]:
-    """Yield the checks that ``Maxmin.not_applicable`` declares."""
+    """Yield a "not applicable" entry, with its reason, for each check that does not apply to maxmin."""
     from vicinal.mechanisms.maxmin.mechanism import Maxmin
 
     yield from (inapplicable(name, why) for name, why in Maxmin.not_applicable.items())

@@ -28,7 +28,9 @@ if TYPE_CHECKING:
 
 
 class MaxminMechanism(Section):
-    """The [mechanism] section, which selects whose needs each agent reports."""
+    """The [mechanism] section, which selects whether each agent reports its own needs or those of
+    all agents.
+    """
 
     name: Literal["maxmin"] = Field(description="the name of a mechanism")
     truth: Literal["dominant", "nash"] = Field(
@@ -55,7 +57,9 @@ class Maxmin(Mechanism):
     says = "the links that the sender reports needing, or the smallest share that it has seen"
 
     def check(self, spec: Scenario) -> None:
-        """Validate the scenario. The Nash variant needs informed agents and no coefficients."""
+        """Validate the scenario. With truth = "nash", agents must know each other's needs, and needs must not
+        have per-link coefficients.
+        """
         check_stopping(spec)
         if spec.mechanism.truth == "nash" and (tables := spec.environment._coefficients()):
             expected = f'"dominant", because environment.needs.{min(tables)} has coefficients'
@@ -65,7 +69,9 @@ class Maxmin(Mechanism):
             raise Invalid(Problem("environment.informed", "got false", expected))
 
     def rules(self, spec: Scenario) -> Rules:
-        """Return the public rules. Needs with coefficients select dominant resource fairness."""
+        """Return the settings that all agents know. If any agent's needs have per-link coefficients, the
+        settings select dominant resource fairness.
+        """
         return super().rules(spec) | ({"coefficients": True} if spec.environment._coefficients() else {})
 
     judge = later("vicinal.mechanisms.maxmin.judge:judge")
@@ -79,7 +85,9 @@ class Maxmin(Mechanism):
         yield from self.checks(evidence.judged())
 
     def silent(self, rules: Mapping[str, Any]) -> bool:
-        """Return True: the protocol does not iterate, so it records no measurements."""
+        """Return True to allow runs without measurements: this protocol does not iterate, so it
+        records none.
+        """
         return True
 
     def quantities(self, found: Result) -> Iterator[Quantity]:

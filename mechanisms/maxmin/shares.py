@@ -1,4 +1,4 @@
-"""Central computation of both maxmin mechanisms from all reports.
+"""Compute the allocations of both maxmin mechanisms centrally, from the links that agents claim to need.
 
 Source: Plaut, "Optimal Nash equilibria for bandwidth allocation", section 6. A report is a set of links.
 """
@@ -24,7 +24,9 @@ def share(supplies: Mapping[str, float], reports: Collection[Links]) -> float:
 
 
 def by_dominance(supplies: Mapping[str, float], reports: Mapping[str, Links]) -> dict[str, float]:
-    """Return each agent's amount under mechanism 1, in which agents report their own links."""
+    """Return each agent's bandwidth under Plaut's mechanism 1, in which agents report only their
+    own needs.
+    """
     least = share(supplies, reports.values())
     return {i: least if report else 0.0 for i, report in reports.items()}
 
@@ -32,7 +34,8 @@ def by_dominance(supplies: Mapping[str, float], reports: Mapping[str, Links]) ->
 def by_witnesses(
     supplies: Mapping[str, float], reports: Mapping[str, Mapping[str, Links]]
 ) -> dict[str, float]:
-    """Return each agent's amount under mechanism 2, in which agents report the links of all n agents.
+    """Return each agent's bandwidth under Plaut's mechanism 2, in which every agent reports the links that
+    each of the n agents needs.
 
     An agent loses 1/n of its amount for each agent whose self-report it contradicts. It gets nothing if it
     claims that another agent needs more links than that agent reports.

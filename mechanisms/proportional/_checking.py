@@ -20,7 +20,9 @@ if TYPE_CHECKING:
 
 
 def checked(evidence: RecordedRun) -> Iterator[Check]:
-    """Compare all reported fields with recomputed values, then yield the checks of the bids."""
+    """Yield a check that the agents' results match values recomputed from their bids, followed by the
+    mechanism's usual checks.
+    """
     game, results = evidence.loaded.game(), evidence.results
     fields = _network_fields if game.rules["mechanism"] == "proportional-network" else _market_fields
     roles = [ExpectedField(i, "role", own["role"]) for i, own in game.private.items()]

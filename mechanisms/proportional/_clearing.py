@@ -1,4 +1,7 @@
-"""Compute the market's reply to a sum of bids. The resource agent does this, or else every player."""
+"""Compute the next posted price or the next bidder from the sum of a round's bids.
+
+The resource agent, which collects the bids, does this. In a market without one, every player does.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +18,8 @@ if TYPE_CHECKING:
 
 # Best-response dynamics have stalled after this many turns per player without progress.
 _PATIENCE = 200
-# False position converges superlinearly, so a price much finer than the tolerance costs about one round.
+# The price search uses this fraction of the stopping tolerance. False position converges superlinearly, so
+# the extra precision costs about one round.
 _FINER = 1e-3
 
 
@@ -51,7 +55,7 @@ class Clearing:
         self.answer, self.converged = opening, False
 
     def update(self, total: float) -> None:
-        """Process the sum of one round's bids."""
+        """Compute the next reply to the players, ``answer``, from the sum of one round's bids."""
         before, search = self.answer, self.search
         answer = before._replace(total=total, turn=self._players[self._rounds % len(self._players)])
         self._rounds += 1

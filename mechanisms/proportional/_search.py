@@ -6,18 +6,20 @@ import math
 
 from vicinal.mechanisms.proportional.posting import FREE, LOWEST, FalsePosition
 
-# False position is slow at kinks and jumps. Bisection takes over after this many prices.
+# False position is slow where excess demand has kinks or jumps, so bisection takes over after this many
+# prices have been tried.
 _FAST_STEPS = 24
-# The relative width at which a bracket counts as a single price.
+# The interval around the clearing price counts as a single price once its relative width is this small.
 _NARROW = 2.0**-46
-# Bisection exhausts any bracket long before this many prices.
+# The search gives up after trying this many prices. Bisection reaches full precision long before that.
 _MOST_STEPS = 100
-# A measure has made progress when it falls below this fraction of its best value.
+# A monitored error has made progress when it falls below this fraction of its lowest value so far.
 _PROGRESS = 0.99
 
 
 class PriceSearch:
-    """False position with a bisection fallback. The price stays fixed once it clears the market.
+    """A search for the market-clearing price by false position, with bisection as a fallback. The price stays
+    fixed once it clears the market.
 
     Excess demand jumps where the price equals the slope of a price taker's linear curve. The bracket then
     closes on the jump, and players mix their amounts at both ends in the proportion that clears the market.
@@ -73,8 +75,8 @@ class PriceSearch:
 
 
 class ProgressMonitor:
-    """A stall detector. It fires when a measure's peak per ``window`` rounds has not fallen for ``patience``
-    windows.
+    """A stall detector for an error that should decrease. It takes the largest error in each span of
+    ``window`` rounds, and reports a stall if that peak has not fallen for ``patience`` spans.
     """
 
     def __init__(self, window: int, patience: int) -> None:
@@ -82,7 +84,7 @@ class ProgressMonitor:
         self._best, self._peak, self._round, self._improved = math.inf, 0.0, 0, 0
 
     def stalled(self, measure: float) -> bool:
-        """Record one round's measure, and return whether progress has stopped."""
+        """Record ``measure``, this round's error, and return whether the error has stopped decreasing."""
         self._round, self._peak = self._round + 1, max(self._peak, measure)
         if self._round % self._window == 0:
             if 0.0 < self._peak < _PROGRESS * self._best:

@@ -1,4 +1,4 @@
-"""The market protocol with a resource agent, which replies to the players' bids with their sum.
+"""The market protocol in which one agent, the resource agent, collects all bids and replies with their sum.
 
 A bidding round takes two messages per link: a bid and a reply. The resource agent is a participant, not a
 coordinator. It posts a price or announces whose turn it is, and it sees bids but not the players' curves. All
@@ -77,7 +77,7 @@ class MarketResult:
 
 
 def proportional(part: AgentConfig, resume: Any = None, behave: Behave | None = None) -> Protocol:
-    """Return the protocol of a player or of the resource agent.
+    """Return the protocol for the agent's role: a consumer, a supplier, or the resource agent that sums bids.
 
     Args:
         part: the agent's configuration.
@@ -118,7 +118,7 @@ def _player(part: AgentConfig, behave: Behave | None) -> Generator[Say, Heard, M
         following = bidder.next(bid, answer, first=not rounds, converged=quiet)
         heard = yield Say(following, kind="bids", accepts=is_silence, report=quiet)
         if heard.decision is not None:
-            break  # this bid gets no reply, so it does not count
+            break  # the run stops before this bid gets a reply, so the previous bid stands
         bid, posted, rounds = following, answer.price, rounds + 1
     return MarketResult(
         role=own["role"],
@@ -177,7 +177,9 @@ def _resource(part: AgentConfig) -> Generator[Say, Heard, MarketResult]:
 
 
 def opening_answer(introductions: Iterable[tuple[str, float]]) -> Answer:
-    """Summarise the players' introductions. The price is the largest marginal value."""
+    """Build the first reply to the players from the roles, marginal values and capacities that they
+    announced. Its price is the largest marginal value of any consumer.
+    """
     announced = list(introductions)
     values = [number for role, number in announced if role == CONSUMER]
     capacities = [number or 1.0 for role, number in announced if role == SUPPLIER]
@@ -207,7 +209,7 @@ def is_money(body: Any, src: AgentId) -> bool:
 
 
 def is_introduction(body: Any, src: AgentId) -> bool:
-    """Return whether the message body is a role and a number.
+    """Return whether the body is a valid first message from a player: its market role and a number.
 
     The number is a consumer's largest marginal value, or a supplier's capacity (0 means one unit).
     """
