@@ -24,7 +24,8 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.result import Result as Result
     from vicinal.runner.show.figures.python import plot as plot
 
-if __name__ == "runner":  # imported by its name in the first release
+# The first release named this package `runner`, without the `vicinal.` prefix. Keep that import working.
+if __name__ == "runner":
     from vicinal._compat.unprefixed import stand_in
 
     stand_in(__name__)

@@ -14,7 +14,9 @@ T = TypeVar("T")
 
 
 def run_blocking(coroutine: Coroutine[Any, Any, T]) -> T:
-    """Return the coroutine's result. An interrupt cancels it and waits for its clean-up."""
+    """Run a coroutine and return its result. On an interrupt, cancel the coroutine and wait for its
+    clean-up.
+    """
     if not _in_event_loop():
         return asyncio.run(coroutine)
     interrupted: Future[None] = Future()
@@ -24,7 +26,8 @@ def run_blocking(coroutine: Coroutine[Any, Any, T]) -> T:
         asyncio.wrap_future(interrupted).add_done_callback(lambda _: task.cancel())
         return await task
 
-    # Event loops cannot be nested, so use another thread. The context tells Jupyter which cell gets output.
+    # Event loops cannot be nested, so run the coroutine in another thread. Copy the context variables to that
+    # thread, because Jupyter uses them to send output to the right cell.
     context = contextvars.copy_context()
     with ThreadPoolExecutor(1, "vicinal") as executor:
         try:

@@ -35,7 +35,8 @@ _COLUMNS = {
     "passed": pa.bool_(),
     "reason": pa.string(),
 }
-# Label -> the problem as that mechanism reads it, or the reason why the mechanism does not apply.
+# Maps each mechanism's label to the scenario that the mechanism will run, or to a message that explains why
+# the mechanism does not apply.
 _Problems = dict[str, LoadedScenario | str]
 
 
@@ -53,7 +54,8 @@ def compare(
     progress: bool | None = None,
     library: Library | None = None,
 ) -> Any:
-    """Run mechanisms on one problem over the virtual network, and return a frame with one row for each.
+    """Run several mechanisms on one problem over the simulated network, and return a data frame with one row
+    per mechanism.
 
     A graph with ``utilities`` and one capacity is offered to every environment that can share a capacity.
     Any other problem keeps its environment, and only the mechanism changes.
@@ -138,7 +140,9 @@ def _label_mechanisms(mechanisms: Sequence[Any] | Mapping[str, Any] | None) -> d
 
 
 def _kinds_of(entry: Any) -> tuple[str, ...] | None:
-    """Return the environments of a mechanism, or None if they are unknown until its module is loaded."""
+    """Return the kinds of environment (problem types) that a mechanism supports. Return None if the kinds are
+    unknown until the mechanism's module is loaded.
+    """
     name = _name_of(entry)
     return getattr(plugins.family(name) if name in plugins.names() else entry, "environments", None)
 
@@ -175,7 +179,9 @@ def _load(source: Any, **arguments: Any) -> LoadedScenario | str:
 
 
 def _translate(source: Any, entry: Any, given: Mapping[str, Any]) -> LoadedScenario | str:
-    """State the sharing of one capacity in the mechanism's own environment."""
+    """Build a scenario for the mechanism ``entry`` in which the agents share one resource of limited
+    capacity. If the mechanism cannot solve that problem, return a message with the reason.
+    """
     kind = _environment_of(entry)
     if kind._sharing_keys is None:
         return f'solves another kind of problem (environment.kind = "{kind.kind}")'
@@ -186,7 +192,9 @@ def _translate(source: Any, entry: Any, given: Mapping[str, Any]) -> LoadedScena
 
 
 def _refuse_dropped_bounds(problems: _Problems) -> _Problems:
-    """Return a reason for each mechanism that would ignore bounds from the table that another one obeys."""
+    """Find the mechanisms that would ignore the agents' allocation bounds (floors or ceilings) although
+    another compared mechanism obeys them. Return the reason for excluding each, by label.
+    """
     refused: _Problems = {}
     sections = {
         label: found.spec.environment for label, found in problems.items() if not isinstance(found, str)
@@ -201,7 +209,9 @@ def _refuse_dropped_bounds(problems: _Problems) -> _Problems:
 def _swap_mechanisms(
     source: Any, entries: Mapping[str, Any], given: Mapping[str, Any], *, named: bool
 ) -> tuple[LoadedScenario, _Problems]:
-    """Load the problem once, so that all mechanisms get the same inputs, then replace its mechanism."""
+    """Return the base scenario and a variant of it for each mechanism to compare. The base scenario is loaded
+    only once, so that all mechanisms get the same inputs.
+    """
     arguments = {key: value for key, value in given.items() if value is not None}
     if named and not _is_scenario(source):
         arguments["mechanism"] = next(iter(entries.values()))
@@ -241,7 +251,9 @@ def _run_one(
 
 
 def _measure(result: Result, loaded: LoadedScenario, valued: LoadedScenario) -> dict[str, Any]:
-    """Return a run's row. ``valued`` defines the welfare if the run's own environment has no utilities."""
+    """Return one run's row of the comparison table. If the run's own scenario defines no utilities, the
+    welfare is computed with the utilities of the scenario ``valued``.
+    """
     outcome, welfare = loaded.family._declared_outcome, result.numbers.get("welfare")
     row: dict[str, Any] = {}
     if outcome is not None:
@@ -250,7 +262,8 @@ def _measure(result: Result, loaded: LoadedScenario, valued: LoadedScenario) -> 
     if (amounts := result.numbers.get("allocation")) and valued is not loaded:
         welfare = valued.environment.welfare(valued.game(), amounts)
     if amounts and welfare is not None:
-        with contextlib.suppress(NotImplementedError):  # the environment defines no utility of an allocation
+        # Omit the Gini index if the environment cannot compute the agents' utilities for an allocation.
+        with contextlib.suppress(NotImplementedError):
             row["gini"] = _gini(list(valued.environment.worth(valued.game(), amounts).values()))
     return row | {
         "welfare": welfare,

@@ -29,7 +29,9 @@ async def execute(
     *,
     lockstep: bool,
 ) -> RunReports:
-    """Execute the run in the chosen mode, and record any failure or interruption in its directory."""
+    """Run the agents, in this process or in separate processes as the options specify. Any failure or
+    interruption is recorded in the run directory.
+    """
     asked = {
         "virtual": chosen.virtual,
         "lockstep": lockstep,

@@ -1,4 +1,4 @@
-"""Conversion of the tables of sweeps and comparisons to data frames."""
+"""Convert the result tables of parameter sweeps and mechanism comparisons to data frames."""
 
 from __future__ import annotations
 
@@ -11,7 +11,9 @@ from vicinal.runner.show.frame import LIBRARIES
 
 
 def choose_library(library: str | None) -> str:
-    """Validate the name of a frame library, or return the first installed one. Call this before any run."""
+    """Return the name of the data frame library to use: ``library``, or the first installed one if it is
+    None. Call this before starting any run, because it raises UserError for a missing library.
+    """
     installed = [name for name in LIBRARIES if find_spec(name) is not None]
     if library is not None and library not in installed:
         raise UserError(f"library = {library!r}: expected an installed library: {', '.join(installed)}")

@@ -1,4 +1,6 @@
-"""Progress of calls from Python: an updating line in a notebook, or the usual display on stderr."""
+"""Show the progress of runs started from Python. Notebooks get one line that updates in place; other callers
+get the command line's progress display on stderr.
+"""
 
 from __future__ import annotations
 
@@ -75,7 +77,9 @@ def watch_run(
 
 @contextlib.contextmanager
 def count_runs(total: int, *, progress: bool | None) -> Iterator[Callable[[str], None]]:
-    """Yield a function to call after each of ``total`` runs, with a remark to show."""
+    """Show a counter of finished runs out of ``total``. Yield a function that advances the counter by one and
+    shows its argument as a remark.
+    """
     if progress is not False and _in_notebook():
         counter = itertools.count(1)
         with contextlib.closing(_NotebookLine(f"0 of {total} runs")) as line:

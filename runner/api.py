@@ -37,8 +37,9 @@ if TYPE_CHECKING:
 Watch = Callable[[str, dict[str, Any]], None]
 Warn = Callable[[str], None]
 
-# Virtual runs with this many agents switch to lockstep. The virtual network takes about 300 microseconds per
-# agent and round, ten times as long as lockstep, so a round would take more than a second.
+# From this many agents on, a run on the simulated network switches to lockstep, which steps the agents in
+# turn without a network. The simulated network takes about 300 microseconds per agent and round, ten times as
+# long as lockstep, so a round would take more than a second.
 LOCKSTEP_FROM = 4096
 
 
@@ -52,7 +53,7 @@ def _log_notice(text: str) -> None:
 
 @dataclass(frozen=True, slots=True)
 class _NoticeCollector:
-    """A ``warn`` callback that keeps each notice for the result and passes it on."""
+    """A ``warn`` callback that collects warnings for the run's result and also passes each to ``forward``."""
 
     forward: Warn
     notices: list[str]
@@ -171,7 +172,8 @@ async def run_async(source: Source, **arguments: Any) -> Result:
         loaded = source
     else:
         loaded = from_python.load(source, **changes)
-        for note in loaded.notes:  # a caller that passes a loaded scenario has already seen its notes
+        # Warn only about a scenario loaded here. A caller that loaded it has already seen the warnings.
+        for note in loaded.notes:
             chosen.warn(note)
     chosen = replace(chosen, warn=_NoticeCollector(chosen.warn, list(loaded.notes)))
     if chosen.hosts is not None and not 1 <= chosen.hosts <= len(loaded.agents):
@@ -234,7 +236,8 @@ def _require_importable(loaded: LoadedScenario) -> None:
 
 
 def _check_place(chosen: Options) -> None:
-    """Refuse options for processes and brokers in a run that stays in this process.
+    """Reject the options for agent processes and brokers if the run is virtual or lockstep. Such a run stays
+    in this process and uses neither.
 
     Raises:
         UserError: naming the options that contradict each other.
@@ -244,7 +247,7 @@ def _check_place(chosen: Options) -> None:
     here = "--lockstep" if chosen.lockstep else "--virtual"
     for name in ("hosts", "broker", "ca", "cert", "key"):
         if (given := getattr(chosen, name)) is not None:
-            # The URL may hold a password.
+            # Leave the broker URL out of the error message, because it may contain a password.
             shown = f"--{name}" if name == "broker" else f"--{name} {given}"
             raise UserError(
                 f"{shown}: {here} runs in one process without a broker; expected only one of the two"
@@ -252,7 +255,7 @@ def _check_place(chosen: Options) -> None:
 
 
 def _in_lockstep(loaded: LoadedScenario, chosen: Options) -> bool:
-    """Return whether to run in lockstep.
+    """Return whether to run in lockstep, which steps all agents in turn without a network.
 
     Raises:
         UserError: if lockstep was requested for a scenario with faults or in asynchronous mode.
@@ -266,7 +269,8 @@ def _in_lockstep(loaded: LoadedScenario, chosen: Options) -> bool:
 
 
 def finish(loaded: LoadedScenario, ended: RunReports, foreseen: Mapping[str, Any], chosen: Options) -> Result:
-    """Judge a run, save its result and plot it. A missing record or a failed plot does not affect the result.
+    """Evaluate a finished run, save its result and plot it. Missing telemetry or a failed plot does not
+    affect the result.
 
     Args:
         loaded: the scenario.
@@ -284,7 +288,7 @@ def finish(loaded: LoadedScenario, ended: RunReports, foreseen: Mapping[str, Any
         collector = _NoticeCollector(collector, list(loaded.notes))
         chosen = replace(chosen, warn=collector)
     try:
-        # ``vicinal check`` judges the run again from these reports.
+        # Save the agents' final reports, from which ``vicinal check`` verifies the run later.
         accounts.write(run_dir, ended.reports)
     except OSError as error:
         chosen.warn(f"the agents' reports could not be saved: {error}")
@@ -304,7 +308,8 @@ def finish(loaded: LoadedScenario, ended: RunReports, foreseen: Mapping[str, Any
         if isinstance(error, UtilityError):
             raise RunFailed(why) from error
         raise
-    result = replace(result, notices=collector.notices)  # shares the list, so later notices appear too
+    # The result shares the collector's list, so warnings issued below also appear in the result.
+    result = replace(result, notices=collector.notices)
     finished = {"finished": time.strftime("%Y-%m-%dT%H:%M:%S%z")}
     try:
         if loaded._own_classes():
@@ -335,7 +340,7 @@ def draw(loaded: LoadedScenario, result: Result, warn: Warn) -> Path | None:
         draw_overview(Run(result.scenario, result, recorded, loaded), picture)
         return picture
     except parquet.RecordError:
-        return None  # this error was already reported when the run was judged
+        return None  # ``finish`` has already warned that the telemetry is unreadable
     except (PlotUnavailable, OSError) as error:
         warn(str(error))
     except Interrupted:

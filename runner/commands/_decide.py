@@ -72,7 +72,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def main(arguments: argparse.Namespace) -> int:
-    """Run the decision as ``vicinal run --lockstep --agents`` would, and return the exit code."""
+    """Run the vote, assignment or matching, and return the exit code. Execution and output are those of
+    ``vicinal run --lockstep --agents``.
+    """
     loaded = load(arguments)
     for note in loaded.notes:
         sys.stderr.write(f"note: {note}\n")
@@ -110,7 +112,7 @@ def load(arguments: argparse.Namespace) -> LoadedScenario:
         origin = apply(data, arguments.overrides)
         loaded = resolve(place, json.dumps(data, default=str), data, origin)
     except ScenarioError as error:
-        # The readers name scenario keys. Name this command's options instead.
+        # Errors from reading preference files mention scenario keys. Show this command's options instead.
         text = re.sub(r"environment\.columns( = \[\.\.\.\])?", "--columns", str(error))
         raise UserError(text.replace("environment.file: ", "")) from None
     loaded.graph.graph["notes"] = (*notes, *loaded.notes)

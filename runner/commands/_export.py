@@ -33,7 +33,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def main(arguments: argparse.Namespace) -> int:
-    """Write the table.
+    """Write the selected table of a run or a parameter sweep as CSV, to ``--out`` or standard output.
 
     Raises:
         UserError: if the directory has no such table, or the file cannot be written.

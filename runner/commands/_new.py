@@ -31,7 +31,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def main(arguments: argparse.Namespace) -> int:
-    """Write the scenario. Raises UserError if the file exists or the mechanism has no template."""
+    """Write a template scenario for the chosen mechanism. Raise UserError if the file already exists or the
+    mechanism has no template.
+    """
     from vicinal.interface import plugins
     from vicinal.topologies import ScenarioError
     from vicinal.topologies._template import build_template
@@ -60,7 +62,7 @@ def main(arguments: argparse.Namespace) -> int:
 
 
 def print_schema(arguments: argparse.Namespace) -> int:
-    """Print the JSON schema."""
+    """Print the JSON schema of scenario files."""
     sys.stdout.write(_format_schema())
     return 0
 

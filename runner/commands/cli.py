@@ -52,7 +52,7 @@ def main(argv: Sequence[str] | None = None) -> int:
             standard_streams.flush()  # detect a closed standard output before doing any work
             try:
                 code = _command(argv)
-            finally:  # argparse raises SystemExit after --help
+            finally:  # flush the output even when argparse raises SystemExit after --help
                 standard_streams.flush()
         except standard_streams.OutputLost as error:
             return say(f"standard output: {error}", EXIT_USER)
@@ -74,7 +74,8 @@ def _command(argv: Sequence[str] | None) -> int:
     except (Interrupted, KeyboardInterrupt) as error:
         return say(str(error) or "interrupted", EXIT_INTERRUPTED)
     finally:
-        if argv is not None:  # called from Python, so the process outlives the command
+        # When called from Python, the process outlives the command, so restore its signal handling.
+        if argv is not None:
             hear_again()
 
 
@@ -244,7 +245,9 @@ def _deploy(arguments: argparse.Namespace) -> int:
 
 
 def _newest(path: Path) -> Path:
-    """Return the newest run if the path is a folder of runs, and say which one it is."""
+    """If ``path`` is a folder of runs, return its newest run directory and name that run on stderr. Otherwise
+    return ``path`` unchanged.
+    """
     found = page.newest(path) if os.access(path, os.X_OK) else path
     if found != path:
         sys.stderr.write(f"note: using the newest run, {found}\n")

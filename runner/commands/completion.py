@@ -62,7 +62,7 @@ def main(arguments: argparse.Namespace, parser: Callable[[], argparse.ArgumentPa
     return 0
 
 
-# Quantities that most runs record. A mechanism may define others.
+# Names of recorded quantities to offer as completions. Most runs record these; a mechanism may add others.
 QUANTITIES = ("allocations", "prices", "taxes", "residuals", "loads", "estimates", "counts")
 
 
@@ -84,7 +84,9 @@ def _words() -> dict[str, Sequence[str]]:
 
 
 def _kind(action: argparse.Action, words: Mapping[str, Sequence[str]]) -> str | None:
-    """Classify an argument as a key of ``words``, ``file`` or ``folder``. Return None if unknown."""
+    """Return how to complete an argument's value: ``"file"``, ``"folder"``, or the key of a list of
+    candidates in ``words``. Return None if none of these applies.
+    """
     if action.metavar == "SCENARIO":
         return "scenario"
     if action.metavar == "KEY=VALUE":
@@ -106,7 +108,8 @@ def _actions(parser: argparse.ArgumentParser) -> Iterator[argparse.Action]:
         yield action
         if isinstance(action, argparse._SubParsersAction):
             for listed in action._choices_actions:
-                action.choices[listed.dest].description = listed.help  # zsh lists commands on one line each
+                # Use the short help as the description, because zsh lists each command on one line.
+                action.choices[listed.dest].description = listed.help
             for command in action.choices.values():
                 yield from _actions(command)
 

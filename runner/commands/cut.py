@@ -39,12 +39,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def cut(arguments: argparse.Namespace) -> int:
-    """Cut one link."""
+    """Cut the link between the two agents named on the command line, so that it carries no messages."""
     return _change(arguments.run, arguments.agents, severed=True)
 
 
 def heal(arguments: argparse.Namespace) -> int:
-    """Restore one link, or all links if no agents are given."""
+    """Restore the cut link between the two given agents, or all cut links if no agents are given."""
     return _change(arguments.run, arguments.agents, severed=False)
 
 

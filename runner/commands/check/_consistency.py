@@ -1,4 +1,6 @@
-"""Checks that apply to every mechanism: the common fields of the final reports, and ``result.json``."""
+"""Consistency checks for runs of any mechanism. They cover the common fields of the agents' final reports and
+the outcome stored in ``result.json``.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +26,8 @@ if TYPE_CHECKING:
 
 ACCOUNTS = "accounts"
 STORED_RESULT = "stored-result"
-# Exceptions that a mechanism's judge may raise on an incomplete, contradictory or ill-typed result.
+# Exceptions that a mechanism's evaluation code may raise if an agent's result is incomplete, contradictory or
+# of the wrong type.
 MALFORMED = (
     RunFailed,
     AgentError,
@@ -35,13 +38,15 @@ MALFORMED = (
     AttributeError,
     AssertionError,
 )
-# Sums such as the welfare may round differently on another machine.
+# Relative tolerance between stored and recomputed numbers. Sums such as the welfare may round differently on
+# another machine.
 _ROUNDING = 1e-9
 _COUNTS = ("agents", "diameter", "rounds", "play_rounds", "stopped_in_round", "stopped_unsatisfied")
 
 
 def check_accounts(evidence: RecordedRun, error: Exception | None = None) -> Check:
-    """Check the fields that all mechanisms report.
+    """Check that the common fields of the agents' final reports, such as the number of agents, are
+    well-formed and agree with the graph and with each other.
 
     Args:
         error: the exception, if any, that the mechanism's judge raised on these reports.
@@ -67,11 +72,13 @@ def _wrong_types(evidence: RecordedRun) -> Iterator[str]:
 
 
 def _wrong_counts(evidence: RecordedRun) -> Iterator[str]:
-    # An agent that died after the last round was counted, but has no final report.
+    # The number of agents that each agent reports may exceed the number of final reports: an agent that died
+    # after the last round was counted by the others, but left no report.
     least, most = len(evidence.agents), len(evidence.whole.agents)
     absent = {agent for account in evidence.accounts.values() for agent in account["absent"]}
     most -= len(absent - set(evidence.agents))
-    # Users' mechanisms define `diameter` and `play_rounds` themselves.
+    # Check `diameter` and `play_rounds` only for built-in mechanisms, because a user's mechanism may define
+    # these fields differently.
     bundled = type(evidence.loaded.family).__module__.startswith("vicinal.mechanisms.")
     distance = _long_distance(evidence.graph) if least == len(evidence.graph) else 0
     for agent, account in evidence.accounts.items():
@@ -95,7 +102,8 @@ def _long_distance(graph: nx.DiGraph) -> int:
 
 def _disagreements(evidence: RecordedRun) -> Iterator[str]:
     for name in ("agents", "diameter", *evidence.loaded.family.agreed):
-        # The stop-round check covers `satisfied`. In asynchronous mode, each agent counts its own ticks.
+        # Skip `satisfied`, which the stop-round check covers. In asynchronous mode, also skip the round
+        # counts, because each agent counts its own steps.
         if name == "satisfied" or (evidence.free and name in ("play_rounds", "rounds")):
             continue
         values = {agent: result[name] for agent, result in evidence.results.items()}
@@ -106,7 +114,9 @@ def _disagreements(evidence: RecordedRun) -> Iterator[str]:
 
 
 def find_unusual_fields(evidence: RecordedRun) -> Iterator[str]:
-    """Name the fields whose type differs between agents, as the likely cause of an error in the judge."""
+    """Yield a message for each result field that an agent lacks or reports with another type than most
+    agents. Such a field is the likely cause if evaluating the run raises an exception.
+    """
     results = evidence.results
     for name in sorted({name for result in results.values() for name in result}):
         types = {agent: type(result.get(name, ...)) for agent, result in results.items()}
@@ -119,7 +129,9 @@ def find_unusual_fields(evidence: RecordedRun) -> Iterator[str]:
 
 
 def check_stored_result(evidence: RecordedRun) -> Check:
-    """Compare the outcome in ``result.json``, which figures and pages show, with the final reports."""
+    """Check that the outcome stored in ``result.json`` equals the outcome recomputed from the agents' final
+    reports. Figures and the web page display the stored outcome.
+    """
     parts = evidence.components or (evidence,)
     if any(result["agents"] != len(part.agents) for part in parts for result in part.results.values()):
         return unchecked(STORED_RESULT, "some agents that took part have no final report")
@@ -135,9 +147,12 @@ def check_stored_result(evidence: RecordedRun) -> Check:
         return measured(STORED_RESULT, math.inf, 0.0, reason, "; ".join(flaws))
     names = [name for name in (*_COUNTS, *sorted(family.outcome_keys)) if name in expected]
     if evidence.loaded.spec.defaults == 1:
-        # Earlier versions wrote fewer fields and used different tolerances.
+        # Compare only the stored fields, and not the pass/fail verdict: earlier versions of vicinal wrote
+        # fewer fields and used different tolerances.
         names = [name for name in names if name in stored]
-    elif not gone:  # with missing agents, the verdict depends on why they have no result
+    # Compare the pass/fail verdict only if all agents reported. Otherwise the verdict depends on why the
+    # missing agents have no result.
+    elif not gone:
         names.append("kept_promise")
     flaws = [flaw for name in names for flaw in _differences(name, stored.get(name), expected[name])]
     if isinstance(shown := stored.get("presentation"), dict):

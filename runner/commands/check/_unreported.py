@@ -20,7 +20,9 @@ if TYPE_CHECKING:
 
 
 def verify_reported(evidence: RecordedRun) -> Iterator[Check]:
-    """Yield the mechanism's checks of one component, as far as the available reports allow."""
+    """Yield the mechanism's checks for one connected component of the graph. If a participating agent left no
+    final report, the recomputation of the agents' results is marked as not checked.
+    """
     mechanism, reports = evidence.loaded.family, evidence.accounts
     missing = {j for report in reports.values() for j in report.get("neighbours", ())} - reports.keys()
     if not missing:

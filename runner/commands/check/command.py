@@ -118,7 +118,7 @@ async def _probed(evidence: RecordedRun, arguments: argparse.Namespace) -> Line:
 
 
 def _told(path: Path) -> dict[str, Any]:
-    """Read the access file of an agent process or of the recorder.
+    """Read an ``--access`` file, which holds the broker credentials of an agent process or the recorder.
 
     Raises:
         UserError: if the file is unreadable or is not an access file.

@@ -46,9 +46,11 @@ Line = Check  # former name of Check
 STOP = "stop-round"
 DISTRIBUTED = "distributedness"
 PROBE = "probe"
-_RESULTS = "missing-results"  # listed only if it fails
+# The name of the check for agents without a result. The output includes this check only when it fails.
+_RESULTS = "missing-results"
 _NO_CODE = "this needs the run's code, and --no-code was given"
-# Check names in print order. Mechanism-specific checks are printed just before STOP.
+# The names of the checks, in the order in which they are printed. Mechanism-specific checks are printed just
+# before the stop-round check.
 NAMES = (
     EFFICIENCY,
     NASH,
@@ -63,7 +65,7 @@ NAMES = (
     STORED_RESULT,
     PROBE,
 )
-# A tolerance given under a check's former name still applies to it.
+# Maps renamed checks to their former names, which ``--tolerance`` still accepts.
 _FORMER_NAMES = {"prescribed-shares": EFFICIENCY, "welfare-guarantee": "welfare ratio"}
 
 
@@ -89,7 +91,7 @@ class Judgement:
         return tuple(line.name for line in self.lines if line.verdict == "fail")
 
     def as_dict(self) -> dict[str, Any]:
-        """Return JSON-serialisable data. Non-finite numbers become null."""
+        """Return the results of the checks as a JSON-serialisable dict. Non-finite numbers become null."""
         lines = [line.as_dict() for line in self.lines]
         verdict = "fail" if self.failed else "pass"
         return {
@@ -217,7 +219,9 @@ def stop_round(evidence: RecordedRun, satisfied: Callable[[dict[str, Any]], bool
 
 
 def _last_rows(evidence: RecordedRun) -> str | None:
-    """Describe any inconsistency in the last recorded rounds, or return None. Applies to rounds mode."""
+    """Check that all agents' telemetry ends in the same round, within the number of rounds they report.
+    Return a description of the mismatch, or None if there is none or the run was asynchronous.
+    """
     record = evidence.record
     if evidence.free or not len(record):
         return None

@@ -33,7 +33,8 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentConfig
     from vicinal.topologies import LoadedScenario
 
-# Maximum number of users to probe, spread evenly over the agent ids. Each needs one connection.
+# The maximum number of broker users to probe, chosen evenly from the agent ids. Each user needs one
+# connection.
 USERS = 40
 # Seconds to wait for a message to pass through a nearly idle broker.
 PATIENCE = 10.0
@@ -91,7 +92,7 @@ class _ProbeConnection:
     changed: asyncio.Event = field(default_factory=asyncio.Event)
 
     async def until(self, topic: str, payload: bytes) -> None:
-        """Wait for a message.
+        """Wait until this connection has received ``payload`` on ``topic``.
 
         Raises:
             BrokerError: if it does not come, or the connection is lost.
@@ -137,7 +138,7 @@ async def own(loaded: LoadedScenario, run: str) -> Check:
 
 
 async def elsewhere(loaded: LoadedScenario, address: Address, told: Sequence[Mapping[str, Any]]) -> Check:
-    """Probe a broker that is already running.
+    """Test whether a broker that is already running enforces the agents' topic permissions.
 
     Args:
         loaded: the scenario that defines the expected permissions.
@@ -166,7 +167,8 @@ async def elsewhere(loaded: LoadedScenario, address: Address, told: Sequence[Map
 
 
 async def attempts(place: ProbeTarget, loaded: LoadedScenario, what: str) -> Check:
-    """Attempt all forbidden operations and check which messages arrive.
+    """Have each broker user subscribe and publish to topics that it has no permission for. Return a check
+    that fails if the broker delivers any of the forbidden messages.
 
     Args:
         place: the broker and its users.
@@ -216,10 +218,13 @@ async def _open(
 
 
 async def _listen(voice: _ProbeConnection, place: ProbeTarget, loaded: LoadedScenario) -> None:
-    """Subscribe to the user's own status, which is permitted, and to the forbidden topics."""
+    """Subscribe as one broker user to its own status topic, which is permitted, and then to topics that the
+    user must not read.
+    """
     await voice.transport.subscribe([topics.status(place.run, _first(voice))])
     voice.tried = [*_wildcards(place.run), *_secrets(voice, place, loaded)]
-    # A broker may reject or acknowledge a forbidden subscription. Only deliveries count.
+    # A broker may reject or acknowledge a forbidden subscription, so ignore its answer. The probe fails only
+    # if a forbidden message is delivered.
     with contextlib.suppress(NotPermitted):
         await voice.transport.subscribe(voice.tried, PATIENCE)
 
@@ -271,7 +276,9 @@ def _forge(voice: _ProbeConnection, place: ProbeTarget, loaded: LoadedScenario, 
 
 
 def _speak(voice: _ProbeConnection, place: ProbeTarget, loaded: LoadedScenario, payload: bytes) -> None:
-    """Publish on each of the user's own topics, then send an end marker for the witness."""
+    """Publish on the topics that this broker user is permitted to use. Then publish an end marker, which
+    tells the monitoring connection (the witness) that the user has finished.
+    """
     assert voice.user is not None
     for agent in voice.user.agents[:2]:
         for topic in _topics_of(place.run, agent, loaded):
@@ -328,7 +335,7 @@ def _grant(run: str, part: AgentConfig) -> access.Grant:
 
 
 def _users(run: str, parts: Mapping[str, AgentConfig], message: Mapping[str, Any]) -> list[User]:
-    """Return the broker users listed in a process's start message.
+    """Return the broker users whose credentials appear in ``message``, an agent process's configuration.
 
     Raises:
         UserError: if the message is malformed or names an agent outside the scenario.

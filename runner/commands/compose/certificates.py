@@ -72,7 +72,7 @@ class Authority:
         return self._issue(names[0], [x509.oid.ExtendedKeyUsageOID.SERVER_AUTH], alternatives)
 
     def member(self, names: Sequence[str]) -> IssuedCertificate:
-        """Issue a certificate for a cluster member, which acts as both server and client."""
+        """Issue a certificate for a server in a broker cluster, which acts as both TLS server and client."""
         x509, usage = self._x509, self._x509.oid.ExtendedKeyUsageOID
         alternatives = x509.SubjectAlternativeName([self._general(name) for name in names])
         return self._issue(names[0], [usage.SERVER_AUTH, usage.CLIENT_AUTH], alternatives)

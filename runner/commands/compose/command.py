@@ -83,7 +83,7 @@ def warn(text: str) -> None:
 
 
 def compose(loaded: LoadedScenario, arguments: argparse.Namespace) -> int:
-    """Write the project and print how to start it."""
+    """Write the Docker Compose project and print how to start it."""
     from vicinal.runner.commands.compose.project import ComposeOptions, write
     from vicinal.topologies import draw
 

@@ -29,7 +29,9 @@ PROXY_PORT, LINE_PORT = 8885, 8886
 
 @dataclass(frozen=True, slots=True)
 class FaultTargets:
-    """The targets of fault injection other than the agents' processes.
+    """Flags that say whether a scenario's injected faults affect messages and whether they kill the broker.
+
+    Faults that affect the agents' processes need no flag.
 
     Attributes:
         messages: whether faults affect the agents' messages.
@@ -41,7 +43,8 @@ class FaultTargets:
 
 
 def harm_of(loaded: LoadedScenario, shares: Sequence[Sequence[str]]) -> FaultTargets | None:
-    """Validate the scenario's faults for containers and return their targets, or None without faults.
+    """Check that the scenario's faults can be injected in containers, and return whether they affect messages
+    and the broker. Return None if the scenario has no faults.
 
     Args:
         loaded: the scenario.
@@ -76,7 +79,9 @@ def reach_of(harm: FaultTargets, shares: Sequence[Sequence[str]], secrets: str) 
 
 
 def of_the_broker(harm: FaultTargets | None, config: str) -> dict[str, Any]:
-    """Return the service settings that let the recorder decide when a killed broker restarts."""
+    """Return Compose settings for the broker that let the recorder, which injects the faults, decide when a
+    killed broker restarts. The settings are empty if no fault kills the broker.
+    """
     if harm is None or not harm.broker:
         return {}
     # Escape dollar signs, which Compose would otherwise interpolate.

@@ -83,7 +83,9 @@ class DeploymentPlan:
 
     @property
     def containers(self) -> int:
-        """The number of containers, including the broker, the recorder and the optional page."""
+        """The number of containers: those of the agents, the broker, the recorder and the optional
+        web page.
+        """
         return len(self.seats) + 2 + self.page
 
 
@@ -115,14 +117,17 @@ def plan_of(
 
 
 def _secret_key(file: str) -> str:
-    """Return a name for a file that Docker and Kubernetes accept: they allow no slashes or spaces."""
+    """Return the name of the Docker or Kubernetes secret that holds a file. File names with characters that
+    secrets do not allow, such as slashes or spaces, are replaced by a hash.
+    """
     if re.fullmatch(r"[A-Za-z0-9_.-]+", file):
         return file
     return f"code-{hashlib.sha256(file.encode()).hexdigest()[:16]}"
 
 
 def secrets_of(loaded: LoadedScenario, plan: DeploymentPlan, run: str) -> dict[str, str]:
-    """Return the secret files by name, except those for TLS. Each call generates new passwords.
+    """Return the contents of the deployment's secret files by file name, except the TLS certificates and
+    keys. Each call generates new passwords.
 
     ``<service>.json`` is the complete configuration of an agent process. The recorder reads ``recorder.json``
     and ``scenario.json``. The broker reads ``broker-acl`` (permissions from the graph) and
@@ -142,7 +147,8 @@ def secrets_of(loaded: LoadedScenario, plan: DeploymentPlan, run: str) -> dict[s
     if harm is not None and harm.messages:
         agents_place = {**place, "host": RECORDER, "port": PROXY_PORT}
     client = loaded.spec.broker.client
-    # Data files may be binary. Encoding with the same error handler restores their bytes.
+    # The user's data files may be binary. Decode them with surrogateescape, so that encoding with the same
+    # error handler restores their bytes.
     files = {name: data.decode(errors="surrogateescape") for name, data in loaded._bundle.contents.items()}
     for k, seat in enumerate(plan.seats):
         start = _start(loaded, seat, parts, grants, agents_place)
@@ -157,7 +163,8 @@ def secrets_of(loaded: LoadedScenario, plan: DeploymentPlan, run: str) -> dict[s
             "judge": _credentials(judge),
             **({"patient": True} if plan.unordered else {}),
             **({"hosts": [party.seat.agent for party in parties]} if parties is not None else {}),
-            # The recorder passes these credentials to the page through the run directory.
+            # The web page uses these broker credentials. The recorder passes them on through the run
+            # directory.
             **({"observer": _credentials(observer)} if plan.page else {}),
             **({"faults": reach_of(harm, [seat.agents for seat in plan.seats], SECRETS)} if harm else {}),
         }
@@ -170,7 +177,7 @@ def secrets_of(loaded: LoadedScenario, plan: DeploymentPlan, run: str) -> dict[s
         files["broker-acl"] = access.mosquitto_acl(users)
         files["broker-passwords"] = access.mosquitto_passwords(users)
     if plan.guest is not None:
-        # The guest may use every topic except those of this run.
+        # The guest user, meant for clients outside the project, may use every topic except this run's.
         files["guest-acl"] = f"user {GUEST}\ntopic deny {run}/#\ntopic readwrite #\n"
     if plan.guest == "password":
         visitor = access.Grant(GUEST, access.new_password(), (), ())
@@ -186,9 +193,9 @@ def mosquitto_conf(plan: DeploymentPlan) -> str:
     text += certificate
     if plan.guest is None:
         return text
-    # Keep the users of the two listeners separate. A guest may open many connections, so its listener does
-    # not force client ids to equal user names. An agent connecting there could take another agent's client
-    # id.
+    # Agents and external (guest) clients use separate listeners, each with its own users. The guest listener
+    # does not force client ids to equal user names, because a guest may open many connections. An agent that
+    # could log in there could therefore take another agent's client id.
     text = "per_listener_settings true\n" + text + f"\nlistener {GUEST_PORT} 0.0.0.0\n" + certificate
     text += f"allow_anonymous false\nacl_file {SECRETS}/guest-acl\n"
     if plan.guest == "password":
@@ -251,7 +258,7 @@ def _start(
 
 
 def _credentials(grant: Grant) -> dict[str, str | None]:
-    # Mosquitto replaces the client id with the user name anyway.
+    # Use the user name as the client id, because Mosquitto replaces the id with that name anyway.
     return {"user": grant.user, "password": grant.password, "client_id": grant.user}
 
 

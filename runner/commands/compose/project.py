@@ -93,7 +93,7 @@ class Project:
 
 
 def write(loaded: LoadedScenario, wishes: ComposeOptions, warn: Warn = lambda text: None) -> Project:
-    """Write a new project, or regenerate an existing one with new secrets.
+    """Write a new Docker Compose project, or regenerate an existing one with new passwords and keys.
 
     Args:
         loaded: the scenario.
@@ -179,7 +179,8 @@ def _look(out: Path) -> None:
 def certificates(plan: DeploymentPlan, run: str, days: int) -> dict[str, bytes]:
     """Generate the TLS certificates and keys, by file name."""
     authority = Authority(f"vicinal {run}", days)
-    # Containers reach the broker by its service name. Its health check and guests use localhost.
+    # The broker's certificate must cover its service name, which other containers use, and localhost, which
+    # its health check and clients outside the project use.
     names = [BROKER, "localhost", "127.0.0.1", "::1"]
     broker = authority.member([*names, *SERVERS]) if plan.nats else authority.server(names)
     files = {"ca.pem": authority.certificate, "broker.pem": broker.certificate, "broker-key.pem": broker.key}
@@ -193,8 +194,10 @@ def certificates(plan: DeploymentPlan, run: str, days: int) -> dict[str, bytes]:
 
 
 def lay_secrets(out: Path, files: dict[str, bytes], owner: tuple[int, int]) -> None:
-    """Replace all secrets together, because a mix of old and new passwords would never connect."""
-    made = Path(tempfile.mkdtemp(prefix=".secrets-", dir=out))  # mode 0700
+    """Replace the whole ``secrets`` directory at once. With a mix of old and new password files, clients
+    could never connect to the broker.
+    """
+    made = Path(tempfile.mkdtemp(prefix=".secrets-", dir=out))  # only the owner has access (mode 0700)
     try:
         for name, content in files.items():
             for parent in reversed(Path(name).parents[:-1]):

@@ -22,23 +22,26 @@ from vicinal.runner.show.page.command import PORT as PAGE_PORT
 if TYPE_CHECKING:
     from vicinal.runner.commands.compose.plan import HostPlan
 
-# Pinned by tag and multi-platform digest. Update both manually.
+# The Mosquitto image is pinned by tag and by multi-platform digest. Update both manually.
 MOSQUITTO = "eclipse-mosquitto:2.0.22@sha256:212f89e1eaeb2c322d6441b64396e3346026674db8fa9c27beac293405c32b3c"
 PAGE = "page"
 _MOSQUITTO_CONF = "/mosquitto/config/mosquitto.conf"
-# A machine-specific image is set in .env, so that compose.yaml can be committed.
+# A custom broker image is set in .env, so that compose.yaml has no machine-specific settings and can be
+# committed.
 _BROKER_IMAGE = f"${{VICINAL_BROKER_IMAGE:-{MOSQUITTO}}}"
-# The path of ./runs to print in the result. play.sh sets it to the absolute path.
+# The path of ./runs outside the containers, which the recorder prints with the result. play.sh sets
+# VICINAL_RUNS to the absolute path.
 _RUNS_HERE = "${VICINAL_RUNS:-./runs}"
 # Containers run as the owner of the secrets, because Compose mounts them with owner and mode unchanged.
 USER = "${VICINAL_USER:?run vicinal compose first, which makes .env and secrets}"
 # Status and control files on each container's tmpfs.
 ALIVE, READY, CUTS = "/tmp/alive", "/tmp/ready", "/tmp/cuts"
-# Measured: 43 MiB for one agent, 114 MiB for 500 with a TLS connection each. Each agent may also buffer 1 MiB
-# of telemetry (`vicinal.node.driver.telemetry.LIMIT`), since a read-only recorder cannot acknowledge it.
+# An agent container's memory limit is a base amount plus an amount per agent. Measured use is 43 MiB for one
+# agent, and 114 MiB for 500 with a TLS connection each. Each agent may also buffer 1 MiB of telemetry
+# (`vicinal.node.driver.telemetry.LIMIT`), since a read-only recorder cannot acknowledge it.
 _MEMORY, _MEMORY_PER_AGENT = 128, 2  # MiB
-# Connections and stores need file descriptors. Some engines default to 1,024 and nearly all allow 4,096, so
-# request more than that only when necessary.
+# The limit on open files, which broker connections and the agents' state files need. Some container engines
+# default to 1,024 and nearly all allow 4,096, so request more than 4,096 only when necessary.
 _FILES, _FILES_PER_AGENT = 4096, 4
 # `docker compose up` shows only the recorder's output. `docker compose logs` shows the other services.
 _QUIET = {"attach": False}
@@ -148,7 +151,7 @@ def _page(image: str) -> dict[str, Any]:
         **_image(image),
         **_QUIET,
         "command": ["vicinal", "page", "/runs", "--bind", "0.0.0.0", "--port", str(PAGE_PORT)],
-        # The page needs only the CA certificate. It reads its credentials from the run directory.
+        # The web page needs only the CA certificate. It reads its broker credentials from the run directory.
         "secrets": ["ca.pem"],
         "volumes": [
             {
@@ -162,7 +165,7 @@ def _page(image: str) -> dict[str, Any]:
         "networks": ["agents", "outside"],
         "ports": [f"127.0.0.1:{PAGE_PORT}:{PAGE_PORT}"],
         "healthcheck": _health(["CMD", "python", "-c", asked], "5s"),
-        # A healthy recorder has already created the run directory.
+        # Start the web page once the recorder is healthy, because the run directory exists by then.
         "depends_on": _after(RECORDER),
         **_limits("0.5", 512, 64),
     }
@@ -181,7 +184,7 @@ def _agent(plan: DeploymentPlan, image: str) -> dict[str, Any]:
         "command": [*command, "--alive", ALIVE, "--cuts", CUTS, *lives, *faults],
         **_restart(plan),
         "tmpfs": ["/tmp:mode=1777,size=1m"],
-        # The agent process touches the ALIVE file every 2 s.
+        # The agent process touches the ALIVE file every 2 s. The check fails if the file is 15 s old.
         "healthcheck": _health(["CMD-SHELL", f'test -n "$$(find {ALIVE} -mmin -0.25)"'], "15s"),
         # Wait for the recorder so that the first round is recorded.
         "depends_on": _after(BROKER, RECORDER),
@@ -246,7 +249,9 @@ def _recorder_secrets(plan: DeploymentPlan) -> list[str]:
 
 
 def _mount_code(plan: DeploymentPlan) -> list[str | dict[str, str]]:
-    """Return the secrets that place the user's files at their relative paths."""
+    """Return the Compose secrets that mount the user's modules and data files in a container. Each file keeps
+    its relative path under the secrets directory.
+    """
     return [
         name if _secret_key(name) == name else {"source": _secret_key(name), "target": f"{SECRETS}/{name}"}
         for name in plan.modules

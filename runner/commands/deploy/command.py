@@ -45,7 +45,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def deploy(loaded: LoadedScenario, arguments: argparse.Namespace) -> int:
-    """Write the deployment and print how to start it."""
+    """Write the Kubernetes manifests and print how to start the deployment."""
     from vicinal.runner.commands.deploy.project import DeployOptions, write
 
     made = write(

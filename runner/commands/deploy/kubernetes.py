@@ -27,9 +27,11 @@ if TYPE_CHECKING:
     from vicinal.runner.commands.compose.plan import DeploymentPlan
 
 AGENTS, RECORDER, RUNS = "agents", "recorder", "runs"
-# A Secret's values are limited to 1 MiB, and an etcd request, which holds them in base64, to 1.5 MiB.
+# The maximum number of bytes to put in one Secret. Kubernetes limits a Secret's values to 1 MiB, and etcd
+# limits a request, which holds the values in base64, to 1.5 MiB.
 SECRET_LIMIT = 900_000
-# Plain `kubectl apply` copies an object into its annotations, which hold 256 KiB.
+# Secrets with more bytes than this need `kubectl apply --server-side`. Plain `kubectl apply` copies an object
+# into its annotations, which hold only 256 KiB.
 APPLY_LIMIT = 180_000
 # Environment variables from Job annotations: the pod's index, and how many pods with that index have failed.
 _TOLD = {"SEAT": "job-completion-index", "LOST": "job-index-failure-count"}
@@ -45,7 +47,8 @@ for _ in `seq {MOST_RESTARTS}`; do
     [ $code -gt 128 ] || break
 done
 exit $code"""
-# The recorder's name resolves only once it has subscribed. Wait for that so that the first round is recorded.
+# This script delays the agents until the recorder's DNS name resolves, so that the first round is recorded.
+# The name resolves only once the recorder has subscribed at the broker.
 _WAIT = f"""import signal, socket, sys, time
 signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
 while True:
@@ -93,7 +96,7 @@ def kustomization(
         "resources": list(resources),
         "labels": [{"pairs": {**OURS, "app.kubernetes.io/instance": plan.name}}],
         "configMapGenerator": [] if plan.nats else [{"name": BROKER, "files": ["mosquitto.conf"]}],
-        # The Helm chart refers to Secrets by name, without kustomize's hash suffix.
+        # With NATS, disable kustomize's hash suffix, because the Helm chart refers to Secrets by plain name.
         "generatorOptions": {"disableNameSuffixHash": plan.nats},
         "secretGenerator": [
             {"name": name, "files": [f"{key}=secrets/{file}" for key, file in files.items()]}
@@ -166,7 +169,7 @@ def _agents(plan: DeploymentPlan, image: str, shares: int) -> Object:
             "projected": {"sources": [{"secret": {"name": f"parts-{k}"}} for k in range(shares)]},
         },
         {"name": "public", "secret": {"secretName": "public"}},
-        # The store survives a process restart, but the agent loses its state if the pod is replaced.
+        # The agents' saved state survives a process restart, but is lost if the pod is replaced.
         empty("store"),
         empty("tmp"),
     ]
@@ -223,7 +226,7 @@ def _broker(image: str) -> list[Object]:
 
 def _recorder(plan: DeploymentPlan, image: str) -> list[Object]:
     files = f"{SECRETS}/scenario.json --access {SECRETS}/recorder.json".split()
-    # The stall timeout is long because nodes may have to pull images first.
+    # The recorder waits long for progress (--patience), because cluster nodes may have to pull images first.
     command = ["vicinal", "record", *files, "--runs", "/runs", "--ready", READY, "--patience", "900"]
     container = {
         "name": RECORDER,

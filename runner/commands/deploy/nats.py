@@ -13,7 +13,8 @@ COMPONENT, ROUTES = "nats", 6222
 
 
 def values(image: str | None) -> Object:
-    """Return chart values for three servers with MQTT over TLS and certificate-authenticated routes.
+    """Return the Helm chart values for a cluster of three NATS servers. Clients connect with MQTT over TLS,
+    and the servers authenticate each other with certificates.
 
     Args:
         image: a nats-server image to use instead of the chart's default.
@@ -25,7 +26,7 @@ def values(image: str | None) -> Object:
         "key": "broker-key.pem",
         "merge": {"timeout": PATIENCE},
     }
-    # Retained messages are not needed after the run, so the store uses no persistent volume.
+    # Retained MQTT messages are not needed after the run, so NATS stores them on a temporary volume.
     store = {"name": "store", "mountPath": "/data"}
     return {
         "nameOverride": "vicinal",
@@ -40,7 +41,8 @@ def values(image: str | None) -> Object:
                 "tls": tls,
                 "merge": {"stream_replicas": len(SERVERS), "js_api_timeout": f"{ASK_AGAIN}s"},
             },
-            # The chart's configuration is a ConfigMap; passwords stay in the Secret that it mounts for TLS.
+            # The chart puts this configuration in a ConfigMap, which must not hold passwords. Include the
+            # list of users from the Secret that the chart mounts for TLS.
             "merge": {"max_payload": PAYLOAD_LIMIT, "$include": f"../nats-certs/mqtt/{NATS_USERS}"},
         },
         "container": {

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 Object = dict[str, Any]
 
-# The user id in the images. Volumes belong to the group with the same id.
+# The id of the user that the container images run as. Volumes belong to the group with the same id.
 USER = 10001
 # Every selector includes this label, because an existing namespace may contain unrelated pods or brokers.
 OURS = {"app.kubernetes.io/name": "vicinal"}
@@ -32,7 +32,7 @@ UNPRIVILEGED = {
 
 
 def labels(component: str) -> dict[str, str]:
-    """Return the labels that select the pods of one component."""
+    """Return the labels that select the pods of one part of the deployment, such as the broker."""
     return {**OURS, COMPONENT: component}
 
 
