@@ -1,4 +1,7 @@
-"""Stall detection from a proved contraction bound, and stall detection in asynchronous mode."""
+"""Detection of repeated play that has stalled, so that the agents stop instead of running for ever.
+
+A proved contraction bound gives a limit on the rounds. This module also detects stalls in asynchronous mode.
+"""
 
 from __future__ import annotations
 
@@ -43,12 +46,15 @@ def sufficient_rounds(rules: Mapping[str, Any], bound: float, diameter: int) -> 
 
 
 def mark_stalled(played: PlayResult, limit: int | None) -> PlayResult:
-    """Mark the result as stalled if play ended at the limit from ``sufficient_rounds``."""
+    """Mark the result as stalled if play ran until the round limit from ``sufficient_rounds``. Otherwise
+    return it unchanged.
+    """
     return replace(played, satisfied=False, stalled=_REASON) if played.rounds == limit else played
 
 
 class AsynchronousStalls:
-    """Wrappers that end stalled asynchronous play in the same round of the stopping rule at all agents.
+    """Stall detection for asynchronous play. It wraps an agent's play and its stopping rule, so that after a
+    stall all agents give up in the same round of the stopping rule.
 
     A proved contraction makes at least one step per round of the stopping rule, so ``sufficient_rounds``
     applies. Without a proof, a ``ProgressMonitor`` follows the demands.
@@ -60,7 +66,9 @@ class AsynchronousStalls:
         self._reason: str | None = None
 
     def watch_rule(self, counters: Factory, bound: float, diameter: int, resume: Any) -> Protocol:
-        """Extend stop counters so that they also decide to stop on a stall."""
+        """Return the stopping rule ``counters``, extended so that it also stops the agents when
+        play stalls.
+        """
         if not bound < 1.0:
             return self._monitor.watch(counters, diameter, resume)
         return self._limit(counters(resume), sufficient_rounds(self._rules, bound, diameter))

@@ -1,4 +1,6 @@
-"""Repeated play with snapshots of the set-up and stall detection."""
+"""Supervision of an agent's repeated play: detect stalls, and add the results of the set-up phase to the
+snapshots from which the agent recovers after a crash.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +19,8 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.game.play import PlayResult
     from vicinal.node.protocol import Heard, Protocol, Say
 
-# The largest residual must fall by this factor from one window of rounds to the next.
+# Stall detection divides play into periods of equal length. Play has stalled if a period's largest residual
+# exceeds this fraction of the previous period's.
 PROGRESS = 0.999
 
 
@@ -30,7 +33,7 @@ def supervise(
     setup: tuple[Any, ...],
     resume: Any,
 ) -> Generator[Say, Heard, PlayResult]:
-    """Run ``repeated_play`` beside its stopping rule.
+    """Run ``repeated_play`` and its stopping rule in the same rounds, and return the result of play.
 
     With ``rules["detect_stall"]`` the agents pause after every window of rounds and flood the window's
     largest residual. If it has not fallen, all of them stop in the next round.
@@ -72,8 +75,8 @@ def supervise(
             if peak > PROGRESS * previous:
                 break
             peak, previous = 0.0, peak
-    # Replace the stopping rule with a protocol that sends no data. It takes no snapshots, so this last round
-    # is never saved.
+    # Play has stalled, so run one last round to get a result. A protocol that sends no data replaces the
+    # stopping rule. That protocol takes no snapshots, so the last round is never saved.
     played = yield from together(lambda _: play(rounds + 1, state), lambda _: maximum((), 2))
     reason = f'best responses made no progress in {window} rounds; try mechanism.solver = "auto"'
     return replace(played, satisfied=False, stalled=reason)

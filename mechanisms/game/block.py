@@ -37,33 +37,34 @@ Counted = tuple[int, int]
 
 
 class ContractBatch(Interface[View]):
-    """The contracts of n members. Each method is the vectorised form of a ``Contract`` method.
+    """The contracts (allocation and tax rules) of a group of n agents, called members. Each method is the
+    vectorised form of a ``Contract`` method.
 
     The argument ``said`` holds all members' messages in one array, whose shape the mechanism chooses.
     """
 
     def opening(self) -> Matrix:
-        """Return the members' initial messages."""
+        """Return the initial messages of all agents in the group, as one array."""
         ...
 
     def of(self, said: Matrix, k: int) -> Matrix:
-        """Return the message of member k."""
+        """Extract the message of the group's k-th agent from ``said``, the array of all messages."""
         ...
 
     def accepts(self, k: int) -> Accepts:
-        """Return the validator for messages that member k receives."""
+        """Return the validator for messages that the group's k-th agent receives."""
         ...
 
     def view(self, said: Matrix, outside: Mapping[AgentId, Matrix]) -> View:
-        """Decode the neighbours' messages for every member."""
+        """Decode, for every agent in the group, the messages of that agent's neighbours."""
         ...
 
     def best_response(self, view: View) -> Matrix:
-        """Return every member's best response."""
+        """Return the best response of every agent in the group to its neighbours' messages."""
         ...
 
     def residual(self, reply: Matrix, said: Matrix, view: View) -> Vector:
-        """Return each member's distance from its best response, shape (n,)."""
+        """Return the distance between each agent's message and its best response, shape (n,)."""
         ...
 
     def size(self, said: Matrix) -> Vector:
@@ -76,10 +77,12 @@ class ContractBatch(Interface[View]):
 
 
 class StopCounters(Interface):
-    """The stop counters of all members; see ``vicinal.node.consensus.counter_arrays``."""
+    """The counters by which a group of agents detects that the whole network has converged. See
+    ``vicinal.node.consensus.counter_arrays``.
+    """
 
     def word(self, k: int) -> Counted:
-        """Return the counter message that member k sends."""
+        """Return the stopping rule's message that the group's k-th agent sends in this round."""
         ...
 
     def hear(self, quiet: NDArray[np.bool_], said: Mapping[AgentId, Counted], round_: int) -> bool:
@@ -89,7 +92,8 @@ class StopCounters(Interface):
 
 @dataclass(frozen=True, slots=True)
 class BlockSetup:
-    """The settings of vectorised play, known once the members have finished their set-up.
+    """The settings for the vectorised play of a group of agents, called members. They are known once the
+    agents have finished their set-up phase.
 
     Attributes:
         members: agent ids in ascending order.
@@ -116,7 +120,8 @@ class BlockSetup:
 def play_together(
     setting: BlockSetup, crowd: ContractBatch[Any], counters: StopCounters
 ) -> Generator[BlockMessages, Outside, dict[AgentId, PlayResult]]:
-    """Play best responses until the stop counters show that all agents converged in the same round.
+    """Play best responses for a group of agents at once, and return each agent's result. Play ends when the
+    stop counters show that all agents converged in the same round, or at the round limit.
 
     Raises:
         Diverged: if messages grow without bound; a note names an agent.
@@ -156,14 +161,14 @@ def play_together(
 
 
 class _Measurements(Generic[View]):
-    """The members' outcomes in one round, computed on first use."""
+    """The allocations, prices and taxes of a group of agents in one round, computed on first use."""
 
     def __init__(self, crowd: ContractBatch[View], said: Matrix, view: View, residual: Vector) -> None:
         self.residual = residual
         self._crowd, self._said, self._view = crowd, said, view
 
     def outcome(self, k: int) -> Outcome:
-        """Return the outcome of member k."""
+        """Return the allocation, price and tax of the group's k-th agent."""
         allocation, price, tax = self._all
         return Outcome(allocation[k], price[k], float(tax[k]))
 
@@ -180,7 +185,7 @@ def _say(
     measured: _Measurements[Any] | None,
     k: int,
 ) -> Say:
-    """Build the message and record of member k for this round."""
+    """Build the message that the group's k-th agent sends in this round, with the values that it records."""
     if measured is None:
         record = setting.facts
     elif setting.members[k] in setting.measured:
@@ -192,7 +197,8 @@ def _say(
 
 
 def bytes_of(part: AgentConfig, others: int) -> int:
-    """Estimate the largest size in bytes of a message with data on ``others`` agents.
+    """Estimate the largest size of a message in bytes. ``others`` is the number of agents about which the
+    message holds data.
 
     The constants are twice the measured sizes.
     """

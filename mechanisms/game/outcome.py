@@ -1,4 +1,4 @@
-"""The result type of the goods mechanisms, and the scale that its accuracy refers to."""
+"""The result type of the goods mechanisms, and the amount that their error tolerance is relative to."""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Repeated play of a contract: one best response per round until the agents agree to stop."""
+"""Repeated play of a game: in each round an agent sends its best response to its neighbours' messages, until
+the agents agree to stop.
+"""
 
 from __future__ import annotations
 
@@ -21,9 +23,10 @@ if TYPE_CHECKING:
     from vicinal.interface.learning import Learning
 
 Snapshot = tuple[Matrix, float, bool, int, Any]
-# Maps the round of play (from 1) and the agent's view of its neighbours to its next message.
+# A function that computes an agent's next message from the round of play (counted from 1) and the decoded
+# messages of its neighbours.
 Answer = Callable[[int, Any], Matrix]
-# Creates an agent's ``Answer`` from its contract.
+# A factory that takes an agent's contract and returns the function that computes the agent's messages.
 Answering = Callable[["Contract[Any]"], Answer]
 
 # The rounding error of a message, relative to its largest entry. Residuals below it count as converged,
@@ -36,7 +39,7 @@ DIVERGED = 1e100
 
 @dataclass(frozen=True, slots=True)
 class ConvergenceTest:
-    """The limits within which an agent counts as converged. They are the same at every agent.
+    """The error limits within which an agent counts as converged. They are the same at every agent.
 
     Attributes:
         threshold: the limit on the residual |beta_i(m) - m_i| in the contract's norm; > 0.
@@ -50,7 +53,9 @@ class ConvergenceTest:
 
 @dataclass(frozen=True, slots=True)
 class LocalGame:
-    """One agent's contract, its convergence test, and the values to record when play begins."""
+    """The inputs of one agent's repeated play: its contract (allocation and tax rule), its convergence test,
+    and the values to record when play begins.
+    """
 
     contract: Contract[Any]
     rest: ConvergenceTest
@@ -90,7 +95,8 @@ def repeated_play(
     measure: bool = True,
     answer: Answer | None = None,
 ) -> Generator[Say, Heard, PlayResult]:
-    """Play the contract until the stopping rule that runs alongside decides to stop.
+    """Send this agent's best response to its neighbours in every round, and return its final outcome. A
+    separate stopping rule, which runs in the same rounds, decides when play ends.
 
     Each round reports whether this agent has converged. Under Cournot dynamics that means |beta_i(m) - m_i|
     <= threshold, where beta is the best response and m the latest profile. If this holds for all agents in
@@ -148,13 +154,13 @@ def repeated_play(
             reply = respond(rounds, view)
             residual = largest = contract.residual(reply, message, view)
         else:
-            # The contract gets only the beliefs about neighbours, not those about this agent.
+            # ``beliefs`` also has an entry for this agent's own message. Decode only the neighbours' entries.
             reply = respond(rounds, contract.view({j: beliefs[j] for j in heard.messages}))
             residual = contract.residual(respond(rounds, view), message, view)
             largest = 2.0 * residual
         if not largest < DIVERGED:
             raise Diverged(f"the residual has grown to {largest:g}")
-        # To save time, the norm of the reply is computed only when a test needs it.
+        # To save time, the norm of the best response is computed only if the convergence test needs it.
         quiet = largest <= rest.threshold or largest <= ROUNDING * contract.size(reply)
         if quiet and beliefs is not profile:
             spread = 2.0 * contract.spread(learning.spread)

@@ -1,4 +1,7 @@
-"""Mechanisms for private and public goods in which each message holds a full table of all agents' demands."""
+"""Mechanisms for private and public goods in which each message relays the demands of all agents.
+
+The code calls such a message a full table, in contrast to the sums that the summary mechanism relays.
+"""
 
 FAMILIES = {
     "private-goods": "mechanism:PrivateGoodsMechanism",

@@ -1,4 +1,6 @@
-"""The interface that the price search and the strategies need from a contract over goods."""
+"""The interface of a contract (allocation and tax rule) for goods, as the price search and the deviating
+strategies use it.
+"""
 
 from __future__ import annotations
 
@@ -14,13 +16,15 @@ if TYPE_CHECKING:
 
 
 class GoodsContract(Contract[Any], Protocol):
-    """A contract whose message holds the agent's demand in row 0 and relayed demands in the other rows."""
+    """An allocation and tax rule whose messages are matrices. Row 0 holds the sender's demand, and the other
+    rows relay demands.
+    """
 
     utility: Utility  # writable, unlike in ``Contract``
 
     @property
     def delta(self) -> Vector | float:
-        """The price scale."""
+        """The price scale: the constant that converts between the agents' demands and prices."""
 
     @property
     def slope(self) -> Vector:

@@ -10,18 +10,22 @@ if TYPE_CHECKING:
 
 
 def capacity_use(game: Game, results: Results) -> dict[str, tuple[float, float]]:
-    """Return good -> (the sum of these agents' shares, its capacity)."""
+    """Return, for each good, the total allocated to the agents in ``results`` and the good's capacity."""
     use = {}
     for k, capacity in enumerate(game.rules.get("capacities", ())):
         total = math.fsum(result["allocation"][k] for result in results.values())
-        # A negative capacity is a demand that the agents supply, and must not supply twice.
+        # A negative capacity is an amount that the agents must supply. Flip the signs, so that supplying it
+        # twice counts as exceeding the capacity.
         demand = capacity < 0 and not game.rules.get("at_most")
         use[f"good {k}"] = (-total, -capacity) if demand else (total, capacity)
     return use
 
 
 def why_indivisible(game: Game) -> str | None:
-    """Require each agent's bounds to admit an equal share, which makes every component feasible."""
+    """Return why the capacities cannot be divided among the components of a split network, or None.
+
+    Each agent's floor and ceiling must admit an equal share, which makes every component feasible.
+    """
     if "capacities" not in game.rules:
         return "a public good has no capacity"
     bounds = {"floor": 1} if game.rules.get("at_most") else {"floor": 1, "ceiling": -1}

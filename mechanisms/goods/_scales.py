@@ -1,4 +1,5 @@
-"""The typical amount and price of a problem, from which all defaults with a unit are derived.
+"""The typical amount and price of an allocation problem. Defaults that are measured in goods or money are
+derived from these two scales.
 
 Every agent contributes a few numbers per good. Their maxima travel with the messages that explore the
 network, so agreeing on them takes no extra round.
@@ -23,18 +24,20 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Vector
     from vicinal.node.utilities import Utility
 
-# Best response with full tables has one step size for all agents and goods. It becomes too slow when the
-# largest curvature exceeds the smallest by more than this factor.
+# When messages relay every agent's demand, best-response play has one step size for all agents and goods.
+# Play becomes too slow when the largest curvature of a utility exceeds the smallest by more than this factor.
 MAX_SPREAD = 1000.0
-# Outcomes below this fraction of the problem's scale are compared with that fraction, not with themselves.
+# An optimal amount or price below this fraction of the problem's typical value counts as negligible. Errors
+# are then measured against a reference derived from the typical value, to avoid dividing by almost 0.
 NEGLIGIBLE = 1e-4
-# Stands for a missing floor, because messages hold only finite numbers.
+# This number replaces infinity for a share without a lower bound, because messages hold only finite numbers.
 _UNLIMITED = 1e300
 
 
 @dataclass(frozen=True, slots=True)
 class Scales:
-    """Scales that are identical at all agents. Arrays have one entry per good.
+    """The typical magnitudes of an allocation problem, identical at all agents. Arrays have one entry per
+    good.
 
     Attributes:
         amount, price: a typical share and marginal value, both positive.
@@ -54,30 +57,34 @@ class Scales:
 
     @property
     def least_price(self) -> Vector:
-        """The reference for price errors when the optimal price is about zero."""
+        """The price that price errors are measured relative to when the optimal price is about zero."""
         return np.asarray(np.maximum(self.curvature * self.amount, NEGLIGIBLE * self.price))
 
     @property
     def least_payment(self) -> float:
-        """The reference for tax errors when almost no money changes hands."""
+        """The payment that tax errors are measured relative to when almost no money changes hands."""
         return float((self.least_price * self.amount).sum())
 
     def complete(self, rules: Mapping[str, Any]) -> Mapping[str, Any]:
-        """Return the rules with ``stopping.scale`` filled in, if it is to be derived."""
+        """Return the rules with a missing ``stopping.scale`` set to the largest typical amount. Rules that
+        already have a scale, or that have no ``solver`` key, are returned unchanged.
+        """
         if "solver" not in rules or rules["stopping"].get("scale") is not None:
             return rules
         return {**rules, "stopping": {**rules["stopping"], "scale": float(self.amount.max())}}
 
 
 def bounds_of(utility: Utility) -> tuple[Vector, Vector]:
-    """Return floor and ceiling, infinite where there is none."""
+    """Return the lower and upper bounds on an agent's share of each good. A missing bound is infinite."""
     if isinstance(utility, BoundedUtility):
         return utility.low, utility.high
     return np.full(utility.goods, -np.inf), np.full(utility.goods, np.inf)
 
 
 def contribute(utility: Utility) -> Numbers:
-    """Return the non-negative numbers whose maxima over all agents ``derive`` needs."""
+    """Summarise one agent's slopes, curvatures and bounds as non-negative numbers. ``derive`` computes the
+    problem's scales from the maxima of these numbers over all agents.
+    """
     low, high = bounds_of(utility)
     smallest = np.clip(0.0, low, high)
     flattest, steepest = utility.curvature
@@ -93,18 +100,22 @@ def contribute(utility: Utility) -> Numbers:
 
 
 def derive(maxima: Numbers, rules: Mapping[str, Any], agents: int) -> Scales:
-    """Compute the scales and choose the solver from the maxima of all contributions."""
+    """Compute the problem's typical amount and price, and choose between best response and the price search.
+    ``maxima`` is the element-wise maximum of ``contribute`` over all agents.
+    """
     coupled, linear = maxima[:2]
     slope, steepest, response, forced, supply, bound = np.reshape(maxima[2:], (6, -1))
     flattest = 1.0 / np.where(response > 0.0, response, np.inf)
     wanted = slope / np.where(steepest > 0.0, steepest, np.inf)
     share = np.abs(rules.get("capacities", 0.0)) / agents
-    if rules.get("at_most"):  # a generous limit does not indicate the size of the shares
+    # A capacity that is only an upper limit may be far larger than the shares that the agents want.
+    if rules.get("at_most"):
         satiation = slope * response * (not linear)
         share = np.minimum(share, _first_positive(np.minimum(bound, satiation), bound, satiation, share))
-    # Where agents can trade, a capacity such as 0.1 + 0.2 - 0.3 is far below their shares.
+    # A capacity can be almost 0, such as 0.1 + 0.2 - 0.3, while agents trade large amounts with each other.
+    # Keep the typical share from becoming that small.
     share = np.where(share > 0.0, np.maximum(share, 1e-6 * np.minimum(wanted, supply)), 0.0)
-    # The constant 1 is reached only if all data are 0. The answer is then 0 in every unit.
+    # The last fallback, 1, applies only if all data are 0. The optimum is then 0, whatever the unit.
     amount = _first_positive(np.maximum(share, forced), np.minimum(wanted, bound), wanted, bound, 1.0)
     price = _first_positive(np.maximum(slope, flattest * amount), 1.0)
     tables = "variant" not in rules
@@ -126,7 +137,7 @@ def may_search(rules: Mapping[str, Any]) -> bool:
 
 
 def foresee(rules: Mapping[str, Any], own: Collection[Mapping[str, Any]]) -> Scales:
-    """Compute centrally the scales on which agents with these utilities will agree."""
+    """Compute centrally the typical amount and price on which agents with these utilities will agree."""
     maxima = np.max([contribute(build(spec)) for spec in own], axis=0)
     return derive(tuple(maxima.tolist()), rules, len(own))
 
@@ -137,7 +148,11 @@ def search_reason(rules: Mapping[str, Any], own: Collection[Mapping[str, Any]]) 
 
 
 def with_maxima(main: Protocol, values: Numbers) -> Generator[Say, Heard, tuple[Any, Numbers]]:
-    """Run ``main``, which must last as many rounds as the diameter, and flood maxima in its messages."""
+    """Run the protocol ``main`` while flooding ``values`` in the same messages. Return the protocol's result
+    and the network-wide maxima of the values.
+
+    ``main`` must last as many rounds as the graph's diameter, so that the values reach every agent.
+    """
     accepts = many(AMOUNT, len(values), len(values))
 
     def flood(resume: None) -> Protocol:

@@ -14,15 +14,17 @@ if TYPE_CHECKING:
     from vicinal.interface.game import PrivateInput
     from vicinal.topologies.model import Scenario
 
-# An eta up to this value declares that curvatures are near 1 in the scenario's units, as the constants of the
-# thesis assume. A larger eta does not indicate the scale.
+# Curvatures of utilities lie between 1/eta and eta. An eta up to this value is taken to mean that they are
+# near 1 in the scenario's units, as the thesis assumes. A larger eta does not indicate their magnitude.
 INFORMATIVE_ETA = 1000.0
 
 
 def solver_of(spec: Scenario) -> str | None:
-    """Return the solver, or None for best response with the constants of the thesis."""
+    """Return the scenario's solver: "auto", "best-response" or "price-search". None means best response with
+    the fixed constants of the thesis, instead of scales derived from the problem.
+    """
     mechanism, environment = spec.mechanism, spec.environment
-    if not hasattr(mechanism, "solver"):  # a user's mechanism in one of these environments
+    if not hasattr(mechanism, "solver"):  # A user-defined mechanism for goods may have no solver setting.
         return None
     if mechanism.solver is not None:
         return str(mechanism.solver)
@@ -35,7 +37,9 @@ def solver_of(spec: Scenario) -> str | None:
 
 
 def eta_of(spec: Scenario) -> float | None:
-    """Return the public bound on curvatures, or None if the agents need none."""
+    """Return eta, the public bound that puts all curvatures of utilities between 1/eta and eta. Return None
+    if the scenario sets none and the agents need none.
+    """
     eta: float | None = spec.environment.eta
     if eta is None and (solver_of(spec) is None or spec.mechanism.parameters in ("eta", "proof")):
         return _THESIS_ETA
@@ -99,7 +103,9 @@ def _check_finite_optimum(spec: Scenario, linear: Mapping[str, PrivateInput], ag
 
 
 def _best_response_setting(spec: Scenario) -> str | None:
-    """If a setting applies to best response only, return the value that would allow the price search."""
+    """Find a setting that rules out the price search, and return its correction as the text ``key = value``.
+    Return None if there is no such setting.
+    """
     for key, value, default in (
         ("learning.dynamics", spec.learning.dynamics, "cournot"),
         ("synchrony.mode", spec.synchrony.mode, "rounds"),

@@ -1,4 +1,6 @@
-"""The agent's protocol for goods with full tables: discover the network, agree on parameters, play, stop."""
+"""One agent's protocol in the goods mechanisms whose messages relay every agent's demand. The agent discovers
+the network, agrees on parameters with the others, and plays until all stop.
+"""
 
 from __future__ import annotations
 
@@ -33,13 +35,17 @@ Snapshot = tuple[Any, ...]
 
 # The contraction factor assumed for the stopping threshold when no bound below 1 is proved.
 SUPPOSED = 0.99
-# The price search needs no contraction and chooses its own parameters.
+# A placeholder for runs of the price search, which needs no contraction bound and chooses its own parameters.
 _NO_CERTIFICATE = ContractionCertificate(0.0, 0.0, 1.0, 0.0, seats.NORM, guaranteed=False)
 
 
 @dataclass(frozen=True, slots=True)
 class GoodsSetup:
-    """The routes and agreed parameters from the set-up. ``maxima`` is empty unless scales are derived."""
+    """The routes and agreed parameters that an agent learns before play begins.
+
+    ``maxima`` holds the network-wide maxima from which the typical amount and price are derived. It is empty
+    if the rules do not ask for derived scales.
+    """
 
     routes: Routes
     certificate: ContractionCertificate
@@ -54,7 +60,7 @@ class GoodsSetup:
         return seats.at_table(part, utility, self.routes, scales) if scales and scales.search else None
 
     def pack(self) -> tuple[Any, ...]:
-        """Convert to plain values for a snapshot."""
+        """Convert the routes and parameters to plain values for a crash-recovery snapshot."""
         return (self.routes.pack(), astuple(self.certificate), *self.maxima)
 
     @classmethod
@@ -63,7 +69,9 @@ class GoodsSetup:
         return cls(Routes.unpack(values[0]), ContractionCertificate(*values[1]), tuple(values[2:]))
 
     def result(self, played: PlayResult, stopped: int | None = None) -> AllocationResult:
-        """Combine the set-up and the result of play into the agent's final result."""
+        """Build the agent's final result from its outcome of play, the network's size and the agreed
+        parameters.
+        """
         return AllocationResult(
             allocation=tuple(played.outcome.allocation.tolist()),
             price=tuple(played.outcome.price.tolist()),
@@ -125,8 +133,8 @@ def allocate(
         table.pack(),
         inner,
     )
-    # No `yield from` here: a snapshot is valid only if the outermost generator yields it and it includes that
-    # generator's state.
+    # Forward the messages by hand instead of with `yield from`. A crash-recovery snapshot is valid only if
+    # the outermost generator yields it and it includes that generator's state.
     say = next(play)
     while True:
         heard = yield say
@@ -184,7 +192,8 @@ def game_of(part: AgentConfig, utility: Utility, table: GoodsSetup) -> LocalGame
     # This factor converts an error in the messages into a bound on the allocation error.
     amplification = condition_of(rules["mechanism"]).amplification(n, certificate.weight_sum)
     factor = certificate.bound if certificate.guaranteed else SUPPOSED
-    # Agents test single entries, but the block norm uses the Euclidean length of K entries: hence sqrt(K).
+    # The convergence test looks at single message entries, but the block norm takes the Euclidean length over
+    # K goods. In that norm the threshold must therefore be divided by sqrt(K).
     lengths = 1.0 if certificate.norm == MAXIMUM_NORM else math.sqrt(utility.goods)
     accuracy = (stopping["tolerance"], scale_of(rules, n))
     rest = ConvergenceTest(

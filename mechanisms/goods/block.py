@@ -37,12 +37,12 @@ def fits(part: AgentConfig) -> bool:
 
 
 def longest(part: AgentConfig, agents: int) -> int:
-    """Return an upper bound on the bytes of a message, which has one row per agent."""
+    """Return an upper bound on the size in bytes of one agent's message in a network of this many agents."""
     return bytes_of(part, agents) + agents * reply_bytes(part)
 
 
 def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
-    """Run a group of agents with the same results as ``allocate``.
+    """Run a group of agents (the members) in vectorised form. Each gets the same result as from ``allocate``.
 
     Args:
         parts: member -> its configuration, which must satisfy ``fits``.
@@ -79,7 +79,8 @@ def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
 
 
 class _Tables:
-    """All members' contracts; their messages have the shape (n, N+1, K).
+    """The vectorised allocation and tax rules of a group of n agents. The group's messages form one array of
+    shape (n, N+1, K), for N agents in the network and K goods.
 
     See ``vicinal.mechanisms.game.block.ContractBatch``.
     """
@@ -92,7 +93,8 @@ class _Tables:
         contracts: Sequence[Proxies],
         utilities: Mapping[AgentId, Utility],
     ) -> None:
-        # One contract serves all members. Only the arrays stacked below differ between agents.
+        # One contract object serves all agents in the group. Only the arrays stacked below differ between
+        # them.
         self._rules = copy.copy(contracts[0])
         self._rules.utility = cast("Utility", UtilityBatch(utilities))
         rows, goods = contracts[0].shape
@@ -113,15 +115,18 @@ class _Tables:
         return np.zeros(self._shape)
 
     def of(self, said: Matrix, k: int) -> Matrix:
-        """Return the message of member k."""
+        """Extract the message of the group's k-th agent from ``said``, the array of all messages."""
         return np.asarray(said[k])
 
     def accepts(self, k: int) -> Accepts:
-        """Return the message validator, which is the same for all members."""
+        """Return the message validator, which is the same for all agents in the group."""
         return self._rules.accepts
 
     def view(self, said: Matrix, outside: Mapping[AgentId, Matrix]) -> ProxyView:
-        """Compute ``Proxies.view`` for all members. Targets have shape (n, N, K), the other fields (n, K)."""
+        """Decode the neighbours' messages for all n agents in the group, as ``Proxies.view`` does for one.
+
+        In the result, ``targets`` has shape (n, N, K) and the other fields have shape (n, K).
+        """
         messages = said.reshape(-1, self._shape[2])
         if self._outside:
             messages = np.concatenate([messages, *(outside[j] for j in self._outside)])
@@ -133,7 +138,7 @@ class _Tables:
         )
 
     def best_response(self, view: ProxyView) -> Matrix:
-        """Return every member's best response; see ``Proxies.repeating``."""
+        """Return the best-response message of every agent in the group; see ``Proxies.repeating``."""
         demand = self._rules.demand(view)
         reply = np.empty(self._shape)
         reply[:, 0] = demand
@@ -142,15 +147,17 @@ class _Tables:
         return reply
 
     def residual(self, reply: Matrix, said: Matrix, view: ProxyView) -> Vector:
-        """Return max |reply - message| for each member."""
+        """Return, for each agent, the largest absolute difference between its best response and its
+        message.
+        """
         return self.size(reply - said)
 
     def size(self, said: Matrix) -> Vector:
-        """Return max |message| for each member."""
+        """Return the largest absolute entry of each agent's message."""
         return np.asarray(np.abs(said).max(axis=(1, 2)))
 
     def outcomes(self, said: Matrix, view: ProxyView) -> tuple[Matrix, Matrix, Vector]:
-        """Return all members' allocations, prices and taxes; see ``Proxies.outcome``."""
+        """Return the allocations, prices and taxes of all agents in the group; see ``Proxies.outcome``."""
         rules, demand = self._rules, said[:, 0]
         allocation, price = rules.allocation(demand, view), rules.price(view)
         off = said[:, 1:] - view.targets

@@ -57,7 +57,9 @@ class PrivateGoodsEnvironment(Environment):
         return own
 
     def shared(self, capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, Any]:
-        """Return the capacities, and the names of the goods if the user gave any."""
+        """Return the ``[environment]`` settings for sharing these capacities. They include the names of the
+        goods if the user gave any.
+        """
         names = [str(name) for name in capacities]
         named = "names" in self.section.model_fields and names != [f"good-{k}" for k in range(len(names))]
         return {**super().shared(capacities, agents), **({"names": names} if named else {})}
@@ -67,7 +69,9 @@ class PrivateGoodsEnvironment(Environment):
         return {"good": list(names)} if names else {}
 
     def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
-        """Return the utilities agent by agent, and the environment with the eta that applies."""
+        """Return the scenario's sections in explicit form: ``utilities`` lists every agent's utility, and
+        ``environment`` includes the curvature bound eta that applies.
+        """
         environment = spec.environment.model_copy(update={"eta": _settings.eta_of(spec)})
         return {
             "environment": environment.model_dump(mode="json", exclude_none=True),

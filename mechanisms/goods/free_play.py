@@ -1,5 +1,5 @@
-"""Allocation in asynchronous mode: best responses to the newest messages, with the same accuracy
-guarantee.
+"""Allocation of goods in asynchronous mode, where each agent responds to its neighbours' newest messages. The
+accuracy guarantee is the same as with synchronous rounds.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ def allocate_freely(part: AgentConfig, resume: Any = None) -> Protocol:
     """
     rules = part.rules
     if rules["learning"] != "cournot":
-        # Beliefs averaged over ticks would depend on the agents' tick rates.
+        # Other dynamics average past messages, and such an average would depend on how often each agent runs.
         raise ValueError(f"learning dynamics {rules['learning']!r}: free mode supports only 'cournot'")
     utility = utility_of(part)
 
@@ -52,7 +52,7 @@ def allocate_freely(part: AgentConfig, resume: Any = None) -> Protocol:
     stalls = AsynchronousStalls(rules)
     plan = AsynchronousPlan(
         set_up=partial(prepare, part, utility),
-        # The proof in ``free_play`` needs counters for D + 1 hops.
+        # The accuracy proof in ``free_play`` needs stop counters that cover one hop more than the diameter.
         rule=lambda table, state: stalls.watch_rule(
             partial(counters, table.routes.diameter + 1),
             table.certificate.bound,

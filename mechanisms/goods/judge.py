@@ -172,9 +172,10 @@ def _shares(found: Result) -> Iterator[Check]:
 
 
 def inside(own: Mapping[str, Mapping[str, Any]], allocation: Mapping[str, Vector]) -> list[int]:
-    """Count, for each good, the shares that are strictly between their bounds."""
+    """Count, for each good, the agents whose share is strictly between their floor and their ceiling."""
     held = dict(_bounded(own))
-    near = 1e-12 * np.abs(list(allocation.values())).max(axis=0)  # rounding in the planner's price
+    # A share this close to a bound counts as at the bound, to allow for rounding in the optimal price.
+    near = 1e-12 * np.abs(list(allocation.values())).max(axis=0)
     free = [
         ~(held[i].bound(x - near) | held[i].bound(x + near)) if i in held else np.ones(x.size, dtype=bool)
         for i, x in allocation.items()
@@ -209,7 +210,8 @@ def _certificate(found: Result) -> Iterator[Check]:
         text = "no bound on the rounds, as shares have floors or ceilings; the final accuracy is proved"
         yield shown(CONTRACTION, bound, text, group=group)
     elif found.guaranteed:
-        # No verdict: the bound is computed before the run. `vicinal check` tests it against the record.
+        # Show the contraction bound without a pass or fail, because it is computed before the run. `vicinal
+        # check` tests it against the recorded residuals.
         yield shown(CONTRACTION, bound, f"bound on the factor per round, {found.norm}", group=group)
     else:
         yield shown(CONTRACTION, bound, f"not below 1, {found.norm}: no guarantee", group=group)
@@ -287,7 +289,7 @@ def _hold(
 
 
 def _accuracy(rules: Mapping[str, Any], agents: int, largest: float) -> tuple[float, float]:
-    """Return the amount that errors are reported relative to, and the limit on such a relative error.
+    """Return the amount that allocation errors are divided by, and the largest relative error allowed.
 
     The agents promise an accuracy relative to ``stopping.scale``. Errors are reported relative to the largest
     optimal share, unless that is negligible.
@@ -299,7 +301,7 @@ def _accuracy(rules: Mapping[str, Any], agents: int, largest: float) -> tuple[fl
 
 
 def environment_of(rules: Mapping[str, Any], utilities: Mapping[str, Mapping[str, Any]]) -> GoodsProblem:
-    """What is to be shared or decided, by the public rules, among agents with these utilities."""
+    """Build the welfare maximisation problem for these public rules and the agents' utilities."""
     built = {agent: build(utility) for agent, utility in utilities.items()}
     if may_search(rules) and (scales := foresee(rules, utilities.values())).search:
         return SearchedGoods(rules, built, scales)

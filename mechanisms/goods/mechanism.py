@@ -1,4 +1,4 @@
-"""The mechanism classes for private and public goods with full tables."""
+"""The mechanism classes for private and public goods in which each message relays every agent's demand."""
 
 from __future__ import annotations
 
@@ -22,7 +22,8 @@ if TYPE_CHECKING:
     from vicinal.topologies.model import Scenario
 
 
-# The smallest tolerance. It repeats ``vicinal.mechanisms.game.play.ROUNDING`` to avoid importing that module.
+# The smallest ``stopping.tolerance`` that a scenario may set. It repeats
+# ``vicinal.mechanisms.game.play.ROUNDING`` to avoid importing that module.
 FINEST = 16 * sys.float_info.epsilon
 
 
@@ -53,7 +54,7 @@ def shared_rules(spec: Scenario) -> Rules:
 
 
 class GoodsMechanism(Mechanism):
-    """Base class of the goods mechanisms, with full tables or on a spanning tree."""
+    """Base class of the private-goods, public-goods and summary mechanisms."""
 
     outcome = OutcomeSpec(payment=Column("tax", "taxes"), extra=(Column("price", "prices"),))
     agreed = ("parameters", "bound", "norm", "guaranteed", "play_rounds")
@@ -122,7 +123,9 @@ class GoodsMechanism(Mechanism):
         yield Quantity("residual", "residuals", "Residuals", "units of demand", log=True)
 
     def target(self, game: Game) -> Quantity | None:
-        """Return the optimal allocation, or None if a custom utility fails. The run reports that error."""
+        """Return the optimal allocation, to which the run should converge. Return None if a user-defined
+        utility raises an error, which the run itself will report.
+        """
         from vicinal.node.utilities import UtilityError
 
         private = "features" not in game.rules
@@ -158,7 +161,9 @@ class PrivateGoodsMechanism(GoodsMechanism):
     says = "its sender's demand, and damped copies of all other demands that have reached it"
 
     def rules(self, spec: Scenario) -> Rules:
-        """Return the public rules. They contain ``xi``, ``delta`` and ``unguaranteed`` only if set."""
+        """Return the public rules that all agents receive. The keys ``xi``, ``delta`` and ``unguaranteed``
+        are present only if the scenario sets them.
+        """
         mechanism = spec.mechanism
         explicit = {"xi": mechanism.xi, "delta": mechanism.delta}
         return {

@@ -70,7 +70,7 @@ class GoodsProblem(abc.ABC):
         """
 
     def welfare(self, allocation: Mapping[AgentId, Vector]) -> float:
-        """Return the correctly rounded sum of v_i(x_i).
+        """Return the sum of all agents' utilities for this allocation, correctly rounded.
 
         Raises:
             UtilityError: naming the agent whose utility has no finite value there.
@@ -92,13 +92,13 @@ class GoodsProblem(abc.ABC):
     def _solve(
         self, total: Callable[[Vector], Vector], wanted: Vector, slopes: tuple[Vector, Vector], start: Vector
     ) -> Vector:
-        """Solve total(z) = wanted, where total is a concave function's gradient with curvature in
-        ``slopes``.
+        """Solve total(z) = wanted for z. ``total`` is the gradient of a concave function, and ``slopes``
+        holds the lower and upper bounds on that function's curvature.
         """
         ridge = np.zeros(self.goods)
-        # A sum is at best accurate to one unit in the last place of the magnitude of its terms.
+        # Rounding limits the accuracy of a sum to about machine epsilon times the size of its terms.
         accuracy = EPS * (np.abs(wanted) + np.abs(total(start)))
-        # Each agent's term may be wrong by the tolerance of its gradient inversion.
+        # An agent's demand is found by inverting its gradient numerically, which adds noise to the sum.
         noise = TOLERANCE * (1.0 + float(np.abs(start).max())) * float(slopes[1].max())
         if all(utility.separable for utility in self.utilities.values()):
             return invert_separable(total, wanted, ridge, slopes, start, accuracy, noise)
@@ -125,7 +125,8 @@ class PrivateGoodsProblem(GoodsProblem):
         super().__init__(self.capacities.size, utilities)
 
     def optimum(self) -> Optimum:
-        """Solve grad v_i(x_i) = lambda for all i, sum x_i = c.
+        """Return the optimal allocation, at which every agent's marginal value equals one common price and
+        the shares add up to the capacities: grad v_i(x_i) = lambda and sum x_i = c.
 
         Raises:
             UtilityError: naming the agent, if a utility violates its interface.
@@ -166,7 +167,7 @@ class PrivateGoodsProblem(GoodsProblem):
             weights = [-0.5 / u.theta for u in diagonals]
             intercepts = [a * u.sigma for a, u in zip(weights, diagonals, strict=True)]
             return (_exact_sum(intercepts) - self.capacities) / _exact_sum(weights)
-        if forms is not None:  # as above, with the matrices a_i = (-Hess v_i)^-1
+        if forms is not None:  # Demand is x_i = a_i (sigma_i - lambda), with the matrix a_i = (-Hess v_i)^-1.
             inverses = [np.asarray(np.linalg.inv(h)) for h, _ in forms]
             intercepts = [a @ sigma for a, (_, sigma) in zip(inverses, forms, strict=True)]
             return _linear(_exact_sum(inverses), _exact_sum(intercepts) - self.capacities)
@@ -181,7 +182,8 @@ class PrivateGoodsProblem(GoodsProblem):
 
 
 class PublicGoodsProblem(GoodsProblem):
-    """P public features, the same for all: max over x in R^P of sum v_i(x) (thesis section 4.2.2, (4.6)).
+    """The problem of choosing one public good x with P features that maximises the sum of the agents'
+    utilities v_i(x) (thesis section 4.2.2, (4.6)).
 
     Args:
         features: P >= 1.
@@ -196,7 +198,7 @@ class PublicGoodsProblem(GoodsProblem):
         super().__init__(features, utilities)
 
     def optimum(self) -> Optimum:
-        """Solve sum of grad v_i(x) = 0.
+        """Return the optimal level of the public good, at which the agents' marginal values sum to zero.
 
         Raises:
             UtilityError: naming the agent, if a utility violates its interface.
@@ -230,7 +232,8 @@ class PublicGoodsProblem(GoodsProblem):
 def _quadratics(
     utilities: Iterable[Utility],
 ) -> tuple[list[Quadratic] | None, list[tuple[Matrix, Vector]] | None]:
-    """Return the utilities as separable quadratics and as pairs (-Hess v, grad v(0)).
+    """Return two lists that describe quadratic utilities, for the closed-form optimum. The first holds them
+    as separable ``Quadratic`` objects, and the second as pairs (-Hess v, grad v(0)).
 
     Each list is None unless every utility has that form.
     """

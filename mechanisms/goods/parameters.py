@@ -1,4 +1,5 @@
-"""Agreement on the parameters (xi, delta) before play, with a certificate that best response contracts.
+"""The agents' agreement on the damping factor xi and the price scale delta before play. It also yields a
+bound that shows whether repeated best response is a contraction.
 
 Each agent contributes numbers computed from its routes and curvature bounds. Their minima and maxima are
 flooded, so all agents get identical values. In the default mode this reveals an agent's curvature to its
@@ -26,7 +27,8 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import Heard, Routes, Say
     from vicinal.node.utilities import Utility
 
-# The limit on xi^-D, so that decoded proxies and their squares in the tax do not overflow.
+# A relayed demand is damped by xi at each hop, so decoding multiplies it by up to xi^-diameter. This limit on
+# that factor keeps decoded demands and their squares in the tax from overflowing.
 _LARGEST_DECODING = 1e100
 
 
@@ -62,7 +64,7 @@ class ExtremumQuery:
 
 
 def condition_of(mechanism: str) -> Condition:
-    """Return the contraction condition of a mechanism.
+    """Return the module that holds the named mechanism's formulas for the contraction bound.
 
     Raises:
         ValueError: for an unknown mechanism.
@@ -79,7 +81,8 @@ def condition_of(mechanism: str) -> Condition:
 def agree(
     routes: Routes, rules: Mapping[str, Any], utility: Utility
 ) -> Generator[Say, Heard, ContractionCertificate]:
-    """Find the parameters of the contract together with all other agents.
+    """Agree with all other agents on the damping factor xi and the price scale delta, and return them with
+    their contraction bound.
 
     All agents enter and leave in the same round with the same certificate, or raise the same NoGuarantee in
     the same round. See ``choose`` for arguments and errors.
@@ -97,7 +100,7 @@ def agree(
 
 
 def foreseen(everybody: Iterable[tuple[Routes, Utility]], rules: Mapping[str, Any]) -> ContractionCertificate:
-    """Compute centrally the certificate that ``agree`` returns, bit for bit.
+    """Compute centrally the parameters and contraction bound that the agents get from ``agree``, bit for bit.
 
     Raises:
         NoGuarantee, ValueError: as the agents would.
@@ -122,7 +125,8 @@ def foreseen(everybody: Iterable[tuple[Routes, Utility]], rules: Mapping[str, An
 def choose(
     routes: Routes, rules: Mapping[str, Any], utility: Utility
 ) -> Generator[ExtremumQuery, Numbers, ContractionCertificate]:
-    """Choose xi and delta by the method that ``rules["parameters"]`` names.
+    """Choose the damping factor xi and the price scale delta by the method that ``rules["parameters"]``
+    names.
 
     - "tuned": delta follows from the largest curvature. This converges fastest but reveals that number.
     - "eta": the same formula, with the public bound eta as the curvature.
@@ -201,7 +205,8 @@ def choose(
 def _best_eps(
     condition: Condition, routes: Routes, delta: float, span: tuple[float, float], block: bool
 ) -> Generator[ExtremumQuery, Numbers, float]:
-    """Return the minimum over all agents of the best eps = 1 - xi.
+    """Return eps = 1 - xi for the damping xi that minimises the network's contraction bound. Each agent
+    proposes the eps that minimises its own bound, and the smallest proposal is used.
 
     If some agent has no such eps in the block norm, use the maximum norm as if goods did not interact,
     because a run without a guarantee still needs a xi.

@@ -1,4 +1,6 @@
-"""The pre-run check for goods with full tables: predict the parameters and whether convergence is proved."""
+"""The pre-run check of the private-goods and public-goods mechanisms. It predicts the parameters that the
+agents will agree on, and whether convergence is proved.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +27,8 @@ if TYPE_CHECKING:
     from vicinal.node.utilities import Utility
 
 
-# The certificate is computed for display only up to this many agents, because it takes seconds for more.
+# If the contraction bound is needed only for display, it is skipped above this many agents, where computing
+# it takes seconds.
 CERTIFIED = 200
 
 
@@ -84,7 +87,9 @@ def outlook(game: Game) -> ContractionEstimate:
 
 
 def forecast(game: Game, *, thorough: bool = False) -> Precheck | None:
-    """Check that best response contracts. Skip settings where it always does, unless ``thorough`` is set."""
+    """Check before a run that repeated best response is a contraction. For settings in which it always is,
+    return None unless ``thorough`` asks for the bound anyway.
+    """
     if reason := search_reason(game.rules, game.private.values()):
         return Precheck(facts={"solver": f"price-search, because {reason}"})
     always = game.rules["parameters"] in ("tuned", "eta") and all(
@@ -110,7 +115,7 @@ def forecast(game: Game, *, thorough: bool = False) -> Precheck | None:
     return Precheck(facts=facts, kept={"spectral_radius": radius}, doubt=doubt)
 
 
-# The largest matrix whose eigenvalues are computed. This size takes a few seconds.
+# The spectral radius is computed only for matrices with at most this many rows, which take a few seconds.
 LARGEST = 1500
 
 
@@ -172,7 +177,9 @@ def _hessian(utility: Utility) -> Matrix:
 def _coefficients(
     mechanism: str, curvature: Matrix, n: int, xi: float, delta: float
 ) -> tuple[Matrix, Matrix]:
-    """Return the matrices (C_i, E_i) defined in ``spectral_radius``, for H_i = ``curvature``."""
+    """Return the derivatives of an agent's best-response demand with respect to another agent's demand (C_i)
+    and its own earlier demand (E_i). See ``spectral_radius``, where H_i is ``curvature``.
+    """
     one = np.eye(len(curvature))
     if mechanism == "private-goods":
         slope = np.asarray(np.linalg.inv(curvature) / delta)

@@ -1,4 +1,5 @@
-"""Contraction bounds for repeated best response, and the choice of (xi, delta) (thesis chapter 4).
+"""Contraction bounds for repeated best response, and the choice of the damping factor xi and the price scale
+delta (thesis chapter 4).
 
 Each function computes one agent's term of the condition from its routes and curvature bounds. The agents
 flood the minima and maxima of these terms. Both contracts share S_i, the norms and the search for xi. The
@@ -39,8 +40,9 @@ if TYPE_CHECKING:
 
     Ratio = Callable[[Routes, float], float]
 
-# delta = (1 + MARGIN) N a_hi / 2. Above N a_hi / 2 the dynamics contract; two per cent above keeps the
-# bound clear of 1 and costs two per cent of the speed.
+# Best response contracts if the price scale delta exceeds N a_hi / 2, where a_hi is the largest -1/v''. The
+# tuned delta is larger by this fraction, which keeps the bound clear of 1 and costs two per cent of the
+# speed.
 MARGIN = 0.02
 
 MAXIMUM_NORM = "maximum norm over all messages"
@@ -54,7 +56,8 @@ class NoGuarantee(ValueError):
 
 
 class Condition(Protocol):
-    """The contraction formulas of one contract. This module and ``public_contraction`` implement them.
+    """The formulas that bound how fast best response converges. This module implements them for private
+    goods, and ``public_contraction`` for public goods.
 
     "Curvature" means a = -1/v'' for private goods and h = -v'' for public goods.
     """
@@ -67,45 +70,64 @@ class Condition(Protocol):
     def row_bound(
         self, routes: Routes, eps: float, delta: float, low: float, high: float, block: bool = False
     ) -> float:
-        """Return the largest Jacobian row sum of y_i for curvatures in [low, high], at xi = 1 - eps."""
+        """Return this agent's contraction bound at the damping xi = 1 - eps. It is the largest Jacobian row
+        sum of its best-response demand over all curvatures in [low, high].
+        """
 
     def tuned_delta(self, agents: int, high: float) -> float:
         """Return a small price scale at which the dynamics contract for every curvature <= high."""
 
     def best_eps(self, routes: Routes, delta: float, low: float, high: float, block: bool = False) -> float:
-        """Return the largest eps at which the row sum of y_i is at most 1 - eps, or 0 if there is none."""
+        """Return the largest eps = 1 - xi at which this agent's ``row_bound`` is at most the damping xi.
+        Return 0 if there is none.
+        """
 
     def proof_eps(self, agents: int, halvings: int) -> float:
-        """Return the convergence proof's eps = 1 - xi after the given number of halvings."""
+        """Return the convergence proof's initial eps, halved ``halvings`` times. The damping is xi
+        = 1 - eps.
+        """
 
     def proof_halvings(self, routes: Routes, eta: float) -> int:
-        """Return how often eps must be halved to meet the proof's condition at this agent."""
+        """Return how often eps (1 minus the damping xi) must be halved until this agent meets the condition
+        of the convergence proof.
+        """
 
     def proof_ratio(self, routes: Routes, eps: float) -> float:
-        """Return the ratio R_i of the convergence proof."""
+        """Return this agent's ratio R_i. The convergence proof requires eta^2 < R_i (1 - eps), where eta
+        bounds the curvatures, and derives the price scale from the smallest R_i.
+        """
 
     def proof_delta(self, agents: int, ratio: float) -> float:
-        """Return the convergence proof's delta, given the smallest R_i."""
+        """Return the convergence proof's price scale delta, given the smallest ``proof_ratio`` of
+        any agent.
+        """
 
     def amplification(self, agents: int, weight: float) -> float:
-        """Return the largest allocation error per unit of message error. ``weight`` is the largest S_i."""
+        """Return the largest allocation error per unit of message error. ``weight`` is the largest
+        ``weight_sum`` of any agent.
+        """
 
 
 # -- shared ----------------------------------------------------------------------------------------------
 
 
 def excess(routes: Routes, eps: float) -> float:
-    """Return S_i - (N-1) at xi = 1 - eps. The result is of order eps, so cancellation must be avoided."""
+    """Return the amount by which ``weight_sum`` exceeds N-1, its value without damping. The result is of
+    order eps, so it is computed directly to avoid cancellation.
+    """
     return math.fsum(np.expm1(-routes.exponents() * math.log1p(-eps)).tolist())
 
 
 def weight_sum(routes: Routes, eps: float) -> float:
-    """Return S_i = sum over r != i of xi^(-e(i,r)) at xi = 1 - eps. It is at least N-1 for 0 <= eps < 1."""
+    """Return S_i, the sum of the factors by which agent i undoes the damping of the other agents' demands.
+
+    S_i = sum over r != i of xi^(-e(i,r)) at xi = 1 - eps. It is at least N-1 for 0 <= eps < 1.
+    """
     return len(routes.agents) - 1 + excess(routes, eps)
 
 
 def largest_eps(bound: Callable[[float], float]) -> float:
-    """Solve bound(eps) = 1 - eps for an increasing ``bound``. Return 0 if the bound is always larger.
+    """Solve bound(eps) = 1 - eps for an increasing function ``bound``. Return 0 if it always exceeds 1 - eps.
 
     max(1 - eps, bound) is smallest there, so the minimum of these eps over all agents minimises the bound of
     the whole network, which then equals xi.
@@ -127,7 +149,8 @@ def largest_eps(bound: Callable[[float], float]) -> float:
 
 
 def first_halving(routes: Routes, eta: float, eps_after: Callable[[int], float], ratio: Ratio) -> int:
-    """Return the fewest halvings of eps after which eta^2 < R_i (1 - eps), but at most 60.
+    """Return how often eps must be halved until the convergence proof's condition eta^2 < R_i (1 - eps)
+    holds, but at most 60. The function ``ratio`` computes R_i.
 
     R_i (1 - eps) falls in eps, so the network's number is the largest of these. After 60 halvings 1 - eps is
     1 in double precision, and so is the bound: there is no guarantee then.
@@ -151,7 +174,9 @@ def curvature_range(curvature: tuple[Vector, Vector]) -> tuple[float, float]:
 
 
 def row_sum(routes: Routes, eps: float, delta: float, a: float) -> float:
-    """Return L_i(a), the Jacobian row sum of y_i, for a = -1/v'' > 0, delta > 0 and xi = 1 - eps."""
+    """Return L_i(a), the absolute row sum of the Jacobian of agent i's best-response demand. Here a = -1/v''
+    > 0 is its inverse curvature, delta > 0 the price scale, and xi = 1 - eps the damping.
+    """
     n = len(routes.agents)
     echo = math.exp(-routes.echo * math.log1p(-eps))
     return weight_sum(routes, eps) * abs(1.0 / (n - 1) - a / delta) + echo * a / delta
@@ -160,7 +185,8 @@ def row_sum(routes: Routes, eps: float, delta: float, a: float) -> float:
 def row_bound(
     routes: Routes, eps: float, delta: float, low: float, high: float, block: bool = False
 ) -> float:
-    """Return the largest row sum L_i for a in [low, high]. The network contracts by max(xi, max_i L_i).
+    """Return this agent's contraction bound L_i: the largest Jacobian row sum of its demand for inverse
+    curvatures in [low, high]. The network contracts by max(xi, max_i L_i).
 
     Args:
         block: whether to use the block norm instead of the maximum norm.
@@ -174,7 +200,8 @@ def row_bound(
 
 
 def tuned_delta(agents: int, high: float) -> float:
-    """Return the smallest price scale, plus a margin, at which the dynamics contract for every a <= high.
+    """Return the smallest price scale, plus a margin, at which best response contracts for all utilities
+    whose inverse curvature a = -1/v'' is at most ``high``.
 
     In the variables q / xi^d the best response does not contain xi: delta alone sets the speed, and
     N a_high / 2 is where contraction begins.
@@ -183,33 +210,48 @@ def tuned_delta(agents: int, high: float) -> float:
 
 
 def best_eps(routes: Routes, delta: float, low: float, high: float, block: bool = False) -> float:
-    """Return the eps at which this agent's bound equals xi, or 0 if no xi < 1 brings the bound below 1."""
+    """Return the eps at which this agent's contraction bound equals the damping xi = 1 - eps. Return 0 if no
+    xi < 1 brings the bound below 1.
+    """
     return largest_eps(lambda eps: row_bound(routes, eps, delta, low, high, block))
 
 
 def proof_ratio(routes: Routes, eps: float) -> float:
-    """Return R_i = |xi^(-g_i) - S_i| / |N - 1 - S_i| from the proof of Theorem 5.4 (thesis (4.70))."""
+    """Return this agent's ratio R_i, from which the convergence proof derives the damping and price scale.
+
+    R_i = |xi^(-g_i) - S_i| / |N - 1 - S_i|; see the proof of Theorem 5.4 (thesis (4.70)).
+    """
     echo = math.exp(-routes.echo * math.log1p(-eps))
     return abs(echo - weight_sum(routes, eps)) / abs(excess(routes, eps))
 
 
 def proof_eps(agents: int, halvings: int) -> float:
-    """Return the proof's initial eps of 0.75, halved ``halvings`` times. It does not depend on N."""
+    """Return the convergence proof's initial eps of 0.75, halved ``halvings`` times. The damping is xi = 1 -
+    eps, and does not depend on ``agents`` here.
+    """
     return math.ldexp(0.75, -halvings)
 
 
 def proof_halvings(routes: Routes, eta: float) -> int:
-    """Return how often the proof's eps must be halved until eta^2 < R_i (1 - eps) at this agent."""
+    """Return how often eps (1 minus the damping) must be halved until this agent meets the convergence
+    proof's condition eta^2 < R_i (1 - eps). R_i is its ``proof_ratio``.
+    """
     return first_halving(routes, eta, lambda halvings: proof_eps(0, halvings), proof_ratio)
 
 
 def proof_delta(agents: int, ratio: float) -> float:
-    """Return delta = (N-1) sqrt(R), where R is the smallest R_i."""
+    """Return the convergence proof's price scale (N-1) sqrt(R). R is the smallest ``proof_ratio`` of any
+    agent.
+    """
     return (agents - 1) * math.sqrt(ratio)
 
 
 def amplification(agents: int, weight: float) -> float:
-    """Return 1 + S/(N-1), the largest error of x_i = y_i - S_i/(N-1) + c/N per unit of message error."""
+    """Return the largest allocation error per unit of message error.
+
+    For the rule x_i = y_i - S_i/(N-1) + c/N it is 1 + weight/(N-1), with the largest ``weight_sum`` as
+    weight.
+    """
     return 1.0 + weight / (agents - 1)
 
 

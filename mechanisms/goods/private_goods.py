@@ -1,4 +1,5 @@
-"""Private goods: the contract of thesis section 3.3, K goods, on any strongly connected graph.
+"""The contract (allocation and tax rule) for K private goods from thesis section 3.3. It works on any
+strongly connected graph.
 
 Messages, proxies, Z_i and S_i are those of ``vicinal.mechanisms.goods.proxies``. With them
 
@@ -29,7 +30,7 @@ __all__ = ["PrivateGoods", "ProxyView", "equilibrium_demands"]
 
 
 class PrivateGoods(Proxies):
-    """One agent's contract for private goods.
+    """One agent's allocation rule, tax rule and best response for private goods.
 
     Args:
         routes: distances and next hops.
@@ -59,19 +60,26 @@ class PrivateGoods(Proxies):
                 f"agent {routes.me}: utility of {utility.goods} goods, {len(capacities)} capacities"
             )
         self._others = self.agents - 1
-        self.slope = np.ones(utility.goods)  # derivative of x_i with respect to y_i
+        self.slope = np.ones(utility.goods)  # derivative of the allocation with respect to the demand
         self._share = np.asarray(capacities, dtype=np.float64) / self.agents
 
     def price(self, view: ProxyView) -> Vector:
-        """Return the price p_i, shape (K,)."""
+        """Return this agent's price for each good: its estimate of total demand, divided by the
+        price scale.
+        """
         return (view.own + view.demands) / self.delta
 
     def demand(self, view: ProxyView) -> Vector:
-        """Return the best-response demand y_i = S_i/(N-1) - c/N + (grad v_i)^{-1}(p_i)."""
+        """Return the demand y_i that gets this agent its preferred amount at its current price p_i.
+
+        The formula is y_i = S_i/(N-1) - c/N + (grad v_i)^{-1}(p_i).
+        """
         return view.demands / self._others - self._share + self.utility.demand(self.price(view))
 
     def allocation(self, demand: Vector, view: ProxyView) -> Vector:
-        """Return the allocation x_i = y_i - S_i/(N-1) + c/N."""
+        """Return the agent's allocation: its demand, minus the others' mean demand, plus an equal share of
+        the capacity. In symbols, x_i = y_i - S_i/(N-1) + c/N.
+        """
         return demand - view.demands / self._others + self._share
 
     def bill(self, allocation: Vector, price: Vector) -> Vector:
@@ -82,7 +90,8 @@ class PrivateGoods(Proxies):
 def equilibrium_demands(
     allocation: Matrix, multiplier: Vector, capacities: Sequence[float], delta: float
 ) -> Matrix:
-    """Return the equilibrium demands y_i = (N-1)/N (x_i* - c/N) + delta lambda*/N ((4.48), corrected).
+    """Return all agents' equilibrium demands, given the optimal allocation x* and the clearing price lambda*.
+    They are y_i = (N-1)/N (x_i* - c/N) + delta lambda*/N (thesis (4.48), corrected).
 
     ``vicinal.mechanisms.goods.proxies.equilibrium_message`` converts them to messages, for tests and checks.
 

@@ -52,7 +52,8 @@ class ProxyView:
 
 
 def reads(routes: Routes, start: Mapping[AgentId, int]) -> tuple[NDArray[np.intp], NDArray[np.intp]]:
-    """Return two arrays of row indices into the neighbours' stacked messages.
+    """Return the rows that an agent reads from the concatenation of its neighbours' messages, as two arrays
+    of indices.
 
     For each agent r, the first gives the proxy from which r's demand is decoded. The second gives the row
     that this agent's proxy of r must relay.
@@ -65,12 +66,14 @@ def reads(routes: Routes, start: Mapping[AgentId, int]) -> tuple[NDArray[np.intp
     repeated = proxies.copy()
     for k, r in enumerate(routes.agents):
         if r in start:
-            repeated[k] = start[r]  # a neighbour's demand itself rather than a proxy of it
+            # For a neighbour, relay the demand that it announced instead of a copy of that demand.
+            repeated[k] = start[r]
     return proxies, repeated
 
 
 class Proxies(ABC):
-    """Base class of the contracts in which an agent decodes and relays a proxy of every agent's demand.
+    """Base class of the allocation and tax rules in which each message holds a proxy (a damped copy) of every
+    agent's demand.
 
     Args:
         routes: distances and next hops.
@@ -82,7 +85,8 @@ class Proxies(ABC):
         ValueError: for fewer than three agents or a parameter out of range.
     """
 
-    # The weight of the squared terms of the tax, in money per squared amount; the thesis has 1.
+    # The weight of the squared penalties in the tax, in money per squared amount. The thesis uses a weight of
+    # 1.
     penalty: Vector | float = 1.0
     slope: Vector
     _least_agents = 3
@@ -110,7 +114,8 @@ class Proxies(ABC):
         # The neighbours' messages are read as one stacked array; these are the rows to take from it.
         self._neighbours = tuple(neighbours)
         self._proxies, self._repeated = reads(routes, {j: k * (n + 1) for k, j in enumerate(neighbours)})
-        scale = np.insert(xi ** -routes.exponents(), self._me, 0.0)  # S_i excludes this agent's demand
+        # Give this agent's own demand the weight 0, so that only the other agents' demands are summed.
+        scale = np.insert(xi ** -routes.exponents(), self._me, 0.0)
         self.scale: Matrix = scale[:, None]
         self.echo = xi**-routes.echo
 
@@ -133,7 +138,9 @@ class Proxies(ABC):
         )
 
     def best_response(self, view: ProxyView) -> Matrix:
-        """Return the unique message that maximises v_i(x_i) - t_i given the view, shape (N+1, K)."""
+        """Return the unique message, shape (N+1, K), that maximises the agent's utility minus its tax, given
+        its neighbours' decoded messages.
+        """
         return self.repeating(self.demand(view), view)
 
     def outcome(self, message: Matrix, view: ProxyView) -> Outcome:
@@ -162,11 +169,15 @@ class Proxies(ABC):
         """Return the cost of the allocation, summed over goods."""
 
     def anchor(self, demand: Vector, view: ProxyView) -> Vector | float:
-        """Return any tax term besides the bill and the proxy penalties. By default there is none."""
+        """Return the part of the tax that is neither the cost of the allocation nor a penalty for relaying
+        demands wrongly. By default it is 0.
+        """
         return 0.0
 
     def repeating(self, demand: Vector, view: ProxyView) -> Matrix:
-        """Return the message with this demand whose proxies incur no penalty, shape (N+1, K)."""
+        """Return the message, shape (N+1, K), that announces this demand and relays all demands accurately,
+        so that it incurs no penalty.
+        """
         message = np.empty(self.shape)
         message[0] = demand
         message[1:] = view.targets
@@ -174,7 +185,9 @@ class Proxies(ABC):
         return message
 
     def squares(self, message: Matrix, view: ProxyView) -> float:
-        """Return the penalty for inaccurate proxies: the tax's three sums of squares, in money."""
+        """Return the tax penalty for relaying demands inaccurately: the weighted sum of the squared
+        errors.
+        """
         off = message[1:] - view.targets
         off[self._me] = message[1 + self._me] - self.xi * message[0]
         return float((self.penalty * np.square(off)).sum())
@@ -188,7 +201,9 @@ class Proxies(ABC):
         return float(np.abs(message).max())
 
     def spread(self, remembered: Callable[[AgentId], float]) -> float:
-        """Return the distance between this agent's remembered messages and its newest one."""
+        """Return how far this agent's past messages, as kept by the learning dynamics, are from its newest
+        one.
+        """
         return remembered(OWN)
 
 

@@ -1,4 +1,5 @@
-"""Contraction bounds for public goods, in terms of h = -v''. See also ``private_contraction``.
+"""Contraction bounds of best response for public goods, in terms of the utility's curvature h = -v''. See
+also ``private_contraction``.
 
 For P > 1 features h are the eigenvalues of -Hess v. Rows of q sum to xi, the row of y_i to (thesis
 (4.75)-(4.77), exponents corrected for directed graphs)
@@ -45,7 +46,9 @@ def curvature_range(curvature: tuple[Vector, Vector]) -> tuple[float, float]:
 
 
 def _echo(routes: Routes, eps: float, delta: float) -> float:
-    """Return E, the weight of the agent's echoed demand in its best response."""
+    """Return E, the weight that the agent's best response gives to a neighbour's copy of the agent's own
+    demand.
+    """
     n, log_xi = len(routes.agents), math.log1p(-eps)
     apart = abs((n - 1) / n * math.exp(-log_xi) - math.exp(log_xi))
     return delta * math.exp((1 - routes.echo) * log_xi) * apart
@@ -57,7 +60,9 @@ def _stiffness(routes: Routes, eps: float, delta: float, h: float) -> float:
 
 
 def row_sum(routes: Routes, eps: float, delta: float, h: float) -> float:
-    """Return L_i(h), the Jacobian row sum of y_i, for h = -v'' > 0, delta > 0 and xi = 1 - eps."""
+    """Return L_i(h), the absolute row sum of the Jacobian of agent i's best-response demand. Here h = -v'' >
+    0 is its curvature, delta > 0 the price scale, and xi = 1 - eps the damping.
+    """
     n = len(routes.agents)
     passed_on = abs(delta / n - h / n**2) * weight_sum(routes, eps)
     return (_echo(routes, eps, delta) + passed_on) / _stiffness(routes, eps, delta, h)
@@ -66,7 +71,8 @@ def row_sum(routes: Routes, eps: float, delta: float, h: float) -> float:
 def row_bound(
     routes: Routes, eps: float, delta: float, low: float, high: float, block: bool = False
 ) -> float:
-    """Return the largest row sum L_i for h in [low, high]. The network contracts by max(xi, max_i L_i).
+    """Return this agent's contraction bound L_i: the largest Jacobian row sum of its demand for curvatures in
+    [low, high]. The network contracts by max(xi, max_i L_i).
 
     Args:
         block: whether to use the block norm instead of the maximum norm.
@@ -80,17 +86,23 @@ def row_bound(
 
 
 def tuned_delta(agents: int, high: float) -> float:
-    """Return h_high / (2N) plus a margin, a price scale at which the dynamics contract for all h <= high."""
+    """Return a price scale at which best response contracts for all curvatures up to ``high``. It is high /
+    (2N) plus a margin.
+    """
     return (1.0 + MARGIN) * high / (2.0 * agents)
 
 
 def best_eps(routes: Routes, delta: float, low: float, high: float, block: bool = False) -> float:
-    """Return the eps at which this agent's bound equals xi, or 0 if no xi < 1 brings the bound below 1."""
+    """Return the eps at which this agent's contraction bound equals the damping xi = 1 - eps. Return 0 if no
+    xi < 1 brings the bound below 1.
+    """
     return largest_eps(lambda eps: row_bound(routes, eps, delta, low, high, block))
 
 
 def proof_ratio(routes: Routes, eps: float) -> float:
-    """Return R_i = C_i / D_i from the proof of Theorem 5.5 (thesis (4.80), (4.82)), or 0 if D_i <= 0.
+    """Return this agent's ratio R_i, from which the convergence proof derives the damping and price scale.
+
+    R_i = C_i / D_i, or 0 if D_i <= 0; see the proof of Theorem 5.5 (thesis (4.80), (4.82)).
 
     C_i = 1 + S_i and D_i = S_i + N xi^(1-g_i) (xi - (N-1)/(N xi)) - N xi^2. D_i is of order eps, so each
     term's value at xi = 1 is subtracted to avoid cancellation. The proof needs D_i > 0, which holds for small
@@ -109,21 +121,31 @@ def proof_ratio(routes: Routes, eps: float) -> float:
 
 
 def proof_eps(agents: int, halvings: int) -> float:
-    """Return 0.99 (1 - sqrt((N-1)/N)), which satisfies thesis (4.78), halved ``halvings`` times."""
+    """Return the convergence proof's initial eps, halved ``halvings`` times. The damping is xi = 1 - eps.
+
+    The initial value is 0.99 (1 - sqrt((N-1)/N)), which satisfies thesis (4.78).
+    """
     return math.ldexp(0.99 * (1.0 - math.sqrt((agents - 1) / agents)), -halvings)
 
 
 def proof_halvings(routes: Routes, eta: float) -> int:
-    """Return how often the proof's eps must be halved until eta^2 < R_i (1 - eps) at this agent."""
+    """Return how often eps (1 minus the damping) must be halved until this agent meets the convergence
+    proof's condition eta^2 < R_i (1 - eps). R_i is its ``proof_ratio``.
+    """
     n = len(routes.agents)
     return first_halving(routes, eta, lambda halvings: proof_eps(n, halvings), proof_ratio)
 
 
 def proof_delta(agents: int, ratio: float) -> float:
-    """Return delta = sqrt(R) / N, where R is the smallest R_i."""
+    """Return the convergence proof's price scale sqrt(R) / N. R is the smallest ``proof_ratio`` of
+    any agent.
+    """
     return math.sqrt(ratio) / agents
 
 
 def amplification(agents: int, weight: float) -> float:
-    """Return (1 + S)/N, the largest error of x_i = (y_i + S_i)/N per unit of message error."""
+    """Return the largest allocation error per unit of message error.
+
+    For the rule x_i = (y_i + S_i)/N it is (1 + weight)/N, with the largest ``weight_sum`` as weight.
+    """
     return (1.0 + weight) / agents

@@ -1,4 +1,5 @@
-"""A public good with P features: the contract of thesis section 4, on any strongly connected graph.
+"""The contract (allocation and tax rule) for a public good with P features, from thesis section 4. It works
+on any strongly connected graph.
 
 All agents get the same x, and each pays a personal price for it. Messages, proxies, Z_i and S_i
 are those of ``vicinal.mechanisms.goods.proxies``. With them
@@ -40,7 +41,7 @@ __all__ = ["ProxyView", "PublicGoods", "equilibrium_demands"]
 
 
 class PublicGoods(Proxies):
-    """One agent's contract for a public good.
+    """One agent's allocation rule, tax rule and best response for a public good.
 
     Args:
         routes: distances and next hops.
@@ -68,7 +69,8 @@ class PublicGoods(Proxies):
         if utility.goods != features:
             raise ValueError(f"agent {routes.me}: utility of {utility.goods} features, expected {features}")
         self.slope = np.full(features, 1.0 / self.agents)  # derivative of x_i with respect to y_i
-        # The marginal cost, per unit of allocation, of a unit gap between the demand and its echo.
+        # The tax penalises a gap between the agent's demand and a neighbour's copy of it. This is the
+        # marginal cost of a unit gap, per unit of allocation.
         self._anchor = self.agents * delta * xi**2
 
     def price(self, view: ProxyView) -> Vector:
@@ -76,21 +78,27 @@ class PublicGoods(Proxies):
         return self.delta * ((self.agents - 1) * view.own - view.demands)
 
     def demand(self, view: ProxyView) -> Vector:
-        """Return the best-response demand y_i = N x_i - S_i. The module docstring defines x_i."""
+        """Return the best-response demand y_i = N x_i - S_i. S_i is the sum of the others' demands, and x_i
+        is the level that maximises this agent's payoff (see the module docstring).
+        """
         price = self.price(view) - self._anchor * (view.own + view.demands)
         wanted = self.utility.demand(price, self.agents * self._anchor)
         return self.agents * wanted - view.demands
 
     def allocation(self, demand: Vector, view: ProxyView) -> Vector:
-        """Return the allocation x_i = (y_i + S_i) / N."""
+        """Return the level of the public good: the mean of this agent's demand and all other
+        agents' demands.
+        """
         return (demand + view.demands) / self.agents
 
     def bill(self, allocation: Vector, price: Vector) -> Vector:
-        """Return the payment p_i.x_i."""
+        """Return the agent's payment: its personal price times the good's level, summed over features."""
         return np.asarray((price * allocation).sum(axis=-1))
 
     def anchor(self, demand: Vector, view: ProxyView) -> Vector | float:
-        """Return the tax on the gap between the demand and its echo, (delta/2) |xi Z_i^i - xi y_i|^2."""
+        """Return the tax on the gap between the agent's demand y_i and a neighbour's copy of it, Z_i^i. The
+        tax is (delta/2) |xi Z_i^i - xi y_i|^2.
+        """
         unechoed = np.square(self.xi * (view.own - demand))
         if np.ndim(self.delta):  # the price search has one delta per feature
             return np.asarray((self.delta / 2.0 * unechoed).sum(axis=-1))
@@ -98,7 +106,8 @@ class PublicGoods(Proxies):
 
 
 def equilibrium_demands(allocation: Vector, prices: Matrix, delta: float) -> Matrix:
-    """Return the equilibrium demands y_i = x* + mu_i*/(delta N) (thesis (4.59)).
+    """Return all agents' equilibrium demands, given the optimal level x* and their personal prices mu_i*.
+    They are y_i = x* + mu_i*/(delta N) (thesis (4.59)).
 
     ``vicinal.mechanisms.goods.proxies.equilibrium_message`` converts them to messages, for tests and checks.
 

@@ -65,7 +65,9 @@ class PublicGoodsSection(Section):
 
 
 class GoodsMechanismSection(Section):
-    """The ``[mechanism]`` section. Unless xi and delta are given, the agents derive them from the network."""
+    """The ``[mechanism]`` section of a scenario for private or public goods. Unless it gives the damping xi
+    and the price scale delta, the agents derive them from the network.
+    """
 
     name: Literal["private-goods", "public-goods"] = Field(
         default="private-goods", description="the name of a mechanism"

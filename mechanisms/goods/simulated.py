@@ -36,8 +36,8 @@ def _stopping(agents: int, rng: random.Random) -> Rules:
     """Sample stopping settings that suit this number of agents."""
     stopping: Rules = {"rule": "counters", "tolerance": rng.choice((0.3, 0.5)), "scale": None}
     if agents > 31:
-        # A ring of 100 has a contraction bound of 0.998 and needs hundreds of rounds. A few rounds of play
-        # exercise the driver just as well, so only small graphs run to convergence.
+        # A ring of 100 agents has a contraction bound of 0.998 and needs hundreds of rounds. A few rounds
+        # test the message handling just as well, so only small graphs run to convergence.
         stopping["max_rounds"] = rng.randint(5, 30)
     elif agents <= 10:
         stopping["tolerance"] = rng.choice((1e-1, 1e-2, 1e-3))
@@ -115,7 +115,9 @@ def freely(draw: Draw) -> Draw:
 def allocation(
     parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
 ) -> Iterator[str]:
-    """Yield a message for each violation: an inaccurate allocation, an early stop or unsettled taxes."""
+    """Check a simulated run, and describe each problem found: an inaccurate allocation, an early stop or
+    taxes that cannot be settled.
+    """
     rules, first = next(iter(parts.values())).contract, next(iter(results.values()))
     if (first.agents, first.diameter) != (len(parts), diameter(parts)):
         yield f"N = {first.agents} and D = {first.diameter}, expected {len(parts)} and {diameter(parts)}"
@@ -149,8 +151,8 @@ def accurate(
 def free_allocation(
     parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
 ) -> Iterator[str]:
-    """Yield the violations of an asynchronous run. Agents must stop in the same round of the
-    stopping rule.
+    """Check a simulated asynchronous run, and describe each problem found. The allocation must be accurate,
+    and all agents must stop in the same round of the stopping rule.
     """
     first = next(iter(results.values()))
     if (first.agents, first.diameter) != (len(parts), diameter(parts)):
@@ -159,12 +161,15 @@ def free_allocation(
 
 
 def share_of(rules: Mapping[str, Any]) -> float:
-    """Return the fraction of the threshold that residuals must reach: one half for dynamics with memory."""
+    """Return the fraction of the stopping threshold that residuals must reach: 1 for Cournot dynamics, and
+    one half for dynamics that remember earlier rounds.
+    """
     return 1.0 if rules["learning"] == "cournot" else 0.5
 
 
 def nobody_early(play_rounds: int, hops: int, records: Records, share: float) -> Iterator[str]:
-    """Yield a violation unless all agents had converged 2D rounds before they stopped.
+    """Yield an error message if the agents stopped too early. All must have converged 2D rounds before the
+    stop, where D (``hops``) is the network's diameter.
 
     Detecting convergence takes D rounds, and announcing the stop takes D more. On a tree, D is its depth.
     """

@@ -24,12 +24,16 @@ if TYPE_CHECKING:
 
 
 def answering(agent: AgentId, strategy: Strategy) -> Answering:
-    """Convert an agent's strategy into the ``answering`` argument of ``allocate`` or ``scalable``."""
+    """Wrap a deviating strategy so that it replaces an agent's best responses. Pass the result as
+    ``answering`` to the protocol ``allocate`` or ``scalable``.
+    """
     return _Deviation(agent, strategy)
 
 
 class _Deviation(Conduct):
-    """A strategy in best-response play and in the price search."""
+    """An adapter that makes an agent follow a deviating strategy, in best-response play or the
+    price search.
+    """
 
     def __init__(self, agent: AgentId, strategy: Strategy) -> None:
         self.agent, self.strategy = agent, strategy
@@ -58,7 +62,9 @@ class _Deviation(Conduct):
 
 
 def allocating(part: AgentConfig, resume: Any, strategy: Strategy) -> Protocol:
-    """Return the protocol of an agent that follows ``strategy`` in a mechanism with full tables."""
+    """Return the protocol of an agent that follows ``strategy`` in the private-goods or public-goods
+    mechanism.
+    """
     from vicinal.mechanisms.goods.agent import allocate
 
     return allocate(part, resume, answering(part.agent, strategy))
@@ -110,7 +116,8 @@ def message(
     seen = StrategyContext(agent, round_, outcome.price, contract.utility, is_public(contract))
     asked = checked(strategy.ask(outcome.allocation.copy(), seen), outcome.allocation, "ask")
     if not np.array_equal(asked, outcome.allocation):
-        asked = np.clip(asked, *bounds_of(contract.utility))  # a share beyond its bounds has no value
+        # The utility is undefined outside the agent's floor and ceiling, so keep the request between them.
+        asked = np.clip(asked, *bounds_of(contract.utility))
         demand = reply[0] + (asked - outcome.allocation) / side.slope
         reply = _with_demand(side, reply, demand, view)
     owed = reply[side.repeated]

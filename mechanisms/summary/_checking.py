@@ -1,4 +1,6 @@
-"""Reconstruction of the summary contracts from the scenario, for ``check`` and ``deviate``."""
+"""Reconstruction of the agents' allocation and tax rules in the summary mechanism, for ``vicinal check`` and
+``vicinal deviate``.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +22,7 @@ if TYPE_CHECKING:
 
 
 def rebuild_contracts(parts: Mapping[str, AgentConfig], utilities: Mapping[str, Utility]) -> RebuiltContracts:
-    """Rebuild the contracts of the summary mechanism."""
+    """Rebuild every agent's contract (allocation and tax rule) by repeating the set-up phase in lockstep."""
     hears = {i: part.in_neighbours for i, part in parts.items()}
     ground = lockstep.run({i: scalable.prepare(parts[i], utilities[i]) for i in parts}, hears).results
     first = next(iter(parts))
@@ -38,8 +40,9 @@ def rebuild_contracts(parts: Mapping[str, AgentConfig], utilities: Mapping[str, 
             if "features" in rules:
                 message[0] = side.weight * optimum.allocation[i] + optimum.prices[i] / side.delta
             else:
-                # Solve x = own y - other A + c/N for y, with A = delta lambda - y. Except in the plain
-                # variant, own + other = 1.
+                # Solve the allocation rule x = own * y - other * A + c/N for the demand y. At equilibrium the
+                # others' total demand is A = delta * lambda - y. Except in the plain variant, own + other =
+                # 1.
                 stretch = agreed.stretch if isinstance(side, EchoContract) else 1.0
                 own, other = stretch * side.rest, stretch * side.weight
                 gained = optimum.allocation[i] - side.share
@@ -48,7 +51,9 @@ def rebuild_contracts(parts: Mapping[str, AgentConfig], utilities: Mapping[str, 
         return _passed_on(ground[first].tree.root, {i: one.place for i, one in ground.items()}, profile)
 
     def size(profile: Profile) -> float:
-        """Return the weighted norm. A row q that echoes agent j's demand has j's weight."""
+        """Return the weighted maximum norm of all agents' messages. A neighbour's copy of agent j's demand
+        has the same weight as that demand.
+        """
         sizes: list[float] = [sides[i].size(message) for i, message in profile.items()]
         for i, message in profile.items():
             own = ground[i].place.own
@@ -68,8 +73,9 @@ def rebuild_contracts(parts: Mapping[str, AgentConfig], utilities: Mapping[str, 
         guaranteed=agreed.guaranteed,
         threshold=rest.threshold,
         reach=agreed.distance * rest.threshold,
-        # Residuals are recorded in the norm at kappa = 1, which is within a factor of kappa^D = 1/L of the
-        # one in which a round contracts by L^(1/D).
+        # Each round contracts by L^(1/D), where L is ``limit`` and D the diameter, but in another norm than
+        # that of the recorded residuals (kappa = 1 in ``weights``). The norms differ by at most kappa^D =
+        # 1/L.
         constant=1.0 / limit if 0.0 < limit < 1.0 else 1.0,
         factor=agreed.bound(diameter),
         diameter=diameter,
@@ -80,7 +86,8 @@ def rebuild_contracts(parts: Mapping[str, AgentConfig], utilities: Mapping[str, 
 
 
 def _passed_on(root: str, places: Mapping[str, TreePosition], profile: Profile) -> Profile:
-    """Complete a profile of demands: set n_i^j to the sum of the demands behind j, and q_i^j to y_j.
+    """Fill in the relayed values of messages that so far hold only their sender's demand. Row n_i^j gets the
+    total demand in the subtree of i's neighbour j, and row q_i^j gets a copy of j's demand.
 
     Subtree sums are accumulated from the leaves to the root.
     """

@@ -1,4 +1,6 @@
-"""The summary contract as the price search uses it."""
+"""The set-up of an agent in the summary mechanism for runs that use the price search instead of best
+response.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +29,9 @@ class _LimitedSummary(_UpperLimit, AnchoredContract):
 def on_tree(
     part: AgentConfig, utility: Utility, tree: ConvergecastResult, place: TreePosition, scales: Scales
 ) -> Seat:
-    """Prepare one agent for the price search under the anchored summary contract with equal weights."""
+    """Prepare one agent for the price search on a spanning tree. The outcome follows the "anchored" variant
+    of the summary mechanism, with the same weight for every agent.
+    """
     rules, n = part.rules, tree.agents
     public, weight = "features" in rules, np.full(utility.goods, 1.0 / n)
     terms = SummaryParameters(

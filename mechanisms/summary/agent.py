@@ -1,4 +1,5 @@
-"""The agent's protocol in the summary mechanism: build a spanning tree, exchange layouts, play, stop.
+"""One agent's protocol in the summary mechanism. The agents build a spanning tree, tell their neighbours the
+layout of their messages, and play best responses until all stop.
 
 Agents do not discover the whole network, so their memory and work per round do not grow with its size.
 """
@@ -50,13 +51,13 @@ if TYPE_CHECKING:
 
 Snapshot = tuple[Any, ...]
 
-# The norm is defined in ``vicinal.mechanisms.summary.weights``.
+# The display name of the norm of the contraction bound, which ``vicinal.mechanisms.summary.weights`` defines.
 NORM = "maximum norm weighted along the tree"
 
 
 @dataclass(frozen=True, slots=True)
 class SummarySetup:
-    """The result of one agent's set-up.
+    """The spanning tree and network-wide values that one agent learns before play begins.
 
     Attributes:
         tree: the spanning tree and the values aggregated over it.
@@ -72,7 +73,9 @@ class SummarySetup:
         return derive(self.maxima, rules, self.tree.agents) if self.maxima else None
 
     def _completed(self, rules: Mapping[str, Any]) -> Mapping[str, Any]:
-        """Return the rules with the derived ``stopping.scale``."""
+        """Return the rules with a missing ``stopping.scale`` set to the problem's typical amount. If the
+        agents derived no such amount, return the rules unchanged.
+        """
         scales = self._scales(rules)
         return scales.complete(rules) if scales else rules
 
@@ -82,7 +85,7 @@ class SummarySetup:
         return on_tree(part, utility, self.tree, self.place, scales) if scales and scales.search else None
 
     def pack(self) -> tuple[Any, ...]:
-        """Convert to plain values for a snapshot."""
+        """Convert the results of the set-up phase to plain values for a crash-recovery snapshot."""
         return (self.tree.pack(), self.place.pack(), *self.maxima)
 
     @classmethod
@@ -93,7 +96,9 @@ class SummarySetup:
     def result(
         self, agreed: SummaryParameters, played: PlayResult, stopped: int | None = None
     ) -> AllocationResult:
-        """Combine the set-up and the result of play into the agent's final result."""
+        """Build the agent's final result from its outcome of play, the tree's size and the agreed
+        parameters.
+        """
         return AllocationResult(
             allocation=tuple(played.outcome.allocation.tolist()),
             price=tuple(played.outcome.price.tolist()),
@@ -169,8 +174,8 @@ def scalable(
         ground.pack(),
         inner,
     )
-    # No `yield from` here: a snapshot is valid only if the outermost generator yields it and it includes that
-    # generator's state.
+    # Forward the messages by hand instead of with `yield from`. A crash-recovery snapshot is valid only if
+    # the outermost generator yields it and it includes that generator's state.
     say = next(play)
     while True:
         heard = yield say
@@ -196,7 +201,7 @@ def scalable_freely(part: AgentConfig, resume: Any = None) -> Protocol:
     """
     rules = part.rules
     if rules["learning"] != "cournot":
-        # Beliefs averaged over ticks would depend on the agents' tick rates.
+        # Other dynamics average past messages, and such an average would depend on how often each agent runs.
         raise ValueError(f"learning dynamics {rules['learning']!r}: free mode supports only 'cournot'")
     utility = utility_of(part)
     stalls = AsynchronousStalls(rules)
@@ -231,7 +236,8 @@ def scalable_freely(part: AgentConfig, resume: Any = None) -> Protocol:
 
 
 def prepare(part: AgentConfig, utility: Utility) -> Generator[Say, Heard, SummarySetup]:
-    """Build the tree, aggregate curvatures and exchange layouts. All agents return in the same round.
+    """Build the spanning tree, aggregate the utilities' curvatures over it, and exchange message layouts with
+    the neighbours. All agents return in the same round.
 
     Raises:
         ValueError: for an unknown choice of parameters or stopping rule, a curvature out of range, or a
@@ -245,7 +251,8 @@ def prepare(part: AgentConfig, utility: Utility) -> Generator[Say, Heard, Summar
     extra = contribute(utility) if "solver" in rules else ()
     try:
         if may_search(rules) and not utility.curvature[0].all():
-            # A linear utility makes all agents use the price search, which ignores these numbers.
+            # Contribute placeholder curvatures. A linear utility makes all agents use the price search, which
+            # ignores them.
             own = contribution(np.ones(utility.goods), np.ones(utility.goods), utility.separable)
         else:
             own = contribution_of(utility, rules)
@@ -264,7 +271,8 @@ def prepare(part: AgentConfig, utility: Utility) -> Generator[Say, Heard, Summar
 
 
 def agree(tree: ConvergecastResult, utility: Utility, rules: Mapping[str, Any]) -> SummaryParameters:
-    """Compute the weights, price scale and contraction certificate.
+    """Compute this agent's weight, the price scale and the contraction bound from the curvatures that were
+    aggregated over the spanning tree.
 
     Raises:
         NoGuarantee: at every agent, if the certificate is not below 1 and ``unguaranteed`` is not set.
@@ -280,7 +288,9 @@ def agree(tree: ConvergecastResult, utility: Utility, rules: Mapping[str, Any]) 
 
 
 def rest_of(agreed: SummaryParameters, rules: Mapping[str, Any], agents: int) -> ConvergenceTest:
-    """Return the convergence test for synchronous rounds, which ``scalable`` explains."""
+    """Return the error limits within which an agent counts as converged in synchronous mode. The docstring of
+    ``scalable`` explains them.
+    """
     accuracy = rules["stopping"]["tolerance"] * scale_of(rules, agents)
     if agreed.bounded:
         return ConvergenceTest(accuracy / agreed.amplification)

@@ -1,4 +1,5 @@
-"""The vectorised form of ``scalable``, which keeps the messages of many agents in one array.
+"""The vectorised form of the summary mechanism's protocol ``scalable``. It keeps the messages of many agents
+in one array.
 
 Messages and results are bit-identical to those of ``scalable``, so sums must be taken in the same order. The
 tree is still built by one protocol per agent.
@@ -42,7 +43,7 @@ def longest(part: AgentConfig, agents: int) -> int:
 
 
 def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
-    """Run a group of agents with the same results as ``scalable``.
+    """Run a group of agents (the members) in vectorised form. Each gets the same result as from ``scalable``.
 
     Args:
         parts: member -> its configuration, which must satisfy ``fits``.
@@ -65,7 +66,8 @@ def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
     try:
         agreed = {i: agree(ground[i].tree, utilities[i], rules) for i in members}
     except Exception as error:
-        error.add_note(f"agent {members[0]}, round {tree.rounds} (roles)")  # all members fail alike
+        # Every agent in the group would raise the same error, so name the first one.
+        error.add_note(f"agent {members[0]}, round {tree.rounds} (roles)")
         raise
     terms = list(agreed.values())
     rest = rest_of(terms[0], rules, tree.agents)
@@ -89,7 +91,9 @@ def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
 
 
 class _Summaries:
-    """All members' summary contracts. See ``vicinal.mechanisms.game.block.ContractBatch``."""
+    """The vectorised allocation and tax rules of a group of agents in the summary mechanism. See
+    ``vicinal.mechanisms.game.block.ContractBatch``.
+    """
 
     def __init__(self, rows: Rows, rules: SummaryContract) -> None:
         self._rows, self._rules = rows, rules
@@ -101,13 +105,15 @@ class _Summaries:
         return np.zeros(self._rows.shape)
 
     def best_response(self, view: SummaryView) -> Matrix:
-        """Return every member's best response; see ``SummaryContract.best_response``."""
+        """Return the best response of every agent in the group; see ``SummaryContract.best_response``."""
         reply = view.targets.copy()
         reply[self._rows.own] = self._rules.demand(view)
         return reply
 
     def outcomes(self, said: Matrix, view: SummaryView) -> tuple[Matrix, Matrix, Vector]:
-        """Return all members' allocations, prices and taxes; see ``SummaryContract.outcome``."""
+        """Return the allocation, price and tax of each agent in the group; see
+        ``SummaryContract.outcome``.
+        """
         rules, demand = self._rules, said[self._rows.own]
         allocation, price = rules.allocation(demand, view), rules.price(view)
         squares = self._rows.squares(said, view.targets, rules.penalty) + rules.anchor(demand, view)

@@ -1,4 +1,5 @@
-"""The summary contracts, whose messages hold O(degree) numbers on a spanning tree (docs/summary.md).
+"""The contracts (allocation and tax rules) of the summary mechanism. The size of an agent's message is
+proportional to its degree in a spanning tree (docs/summary.md).
 
 N(i) are the neighbours of agent i on the tree, phi(i) in N(i) echoes its demand, I_i = {k : phi(k) = i}.
 An agent's message is one array of shape (1 + |N(i)| + |I_i|, K): row 0 is its demand y_i, then n_i^j for
@@ -65,7 +66,7 @@ class SummaryView:
 
 
 class SummaryContract(ABC):
-    """Base class for one agent's summary contract.
+    """Base class for one agent's allocation rule, tax rule and best response in the summary mechanism.
 
     Subclasses define the allocation, the price and ``slope``, the derivative of the allocation with respect
     to the agent's demand, shape (K,).
@@ -79,7 +80,8 @@ class SummaryContract(ABC):
         ValueError: for a utility with a different number of goods.
     """
 
-    # The weight of the squared terms of the tax, in money per squared amount; the thesis has 1.
+    # The weight of the squared penalties in the tax, in money per squared amount. The thesis uses a weight of
+    # 1.
     penalty: Vector | float = 1.0
 
     def __init__(
@@ -97,7 +99,9 @@ class SummaryContract(ABC):
         self.repeated = np.arange(1, place.own.rows)
         self._shapes = {j: (layout.rows, goods) for j, layout in place.layouts.items()}
         self._neighbours, self._echo = place.own.neighbours, place.echo
-        self._last = 1 + len(self._neighbours)  # the index after the rows y and n
+        # The message rows before this index hold the agent's demand and one sum of demands per tree
+        # neighbour.
+        self._last = 1 + len(self._neighbours)
 
         # The neighbours' messages are read as one stacked array; these are the rows to take from it.
         start, rows = {}, 0
@@ -108,7 +112,8 @@ class SummaryContract(ABC):
         self._added = len(read.added)
         self._taken = np.array([*read.added, *read.repeated, read.echo])
         self._segments = np.array(read.segments)
-        # The reciprocal norm weights of the rows y and n and of the echo, shape (2 + |N(i)|, K).
+        # The norm divides each value by a weight. Store the reciprocal weights of the agent's demand, its sum
+        # for each tree neighbour, and a neighbour's copy of its demand, shape (2 + |N(i)|, K).
         y, n = terms.norm
         self._inverse: Matrix = 1.0 / np.stack([y, *(n[j] for j in self._neighbours), y])
         self._scratch = np.empty_like(self._inverse)
@@ -116,7 +121,7 @@ class SummaryContract(ABC):
 
     @classmethod
     def of_many(cls, utilities: UtilityBatch, terms: SummaryParameters, share: Vector) -> Self:
-        """Create a vectorised contract for n agents from ``terms`` with arrays of shape (n, K).
+        """Create one contract that computes for n agents at once. The weights in ``terms`` have shape (n, K).
 
         Only ``demand``, ``allocation``, ``price`` and ``anchor`` may be called, with arrays of that shape.
         ``vicinal.mechanisms.summary.rows`` decodes the messages.
@@ -136,11 +141,13 @@ class SummaryContract(ABC):
         return np.zeros(self.shape)
 
     def accepts(self, body: Any, src: AgentId) -> bool:
-        """Return whether a message body is a float64 array with the shape of the sender's layout."""
+        """Return whether a message body is a float64 array with the shape that its sender announced."""
         return type(body) is np.ndarray and body.shape == self._shapes.get(src) and body.dtype == np.float64
 
     def view(self, said: Mapping[AgentId, Matrix]) -> SummaryView:
-        """Decode the sums B and A and the echo. The result does not depend on this agent's message."""
+        """Decode the neighbours' messages into the demand in each neighbour's subtree (B), the total of these
+        (A), and the copy of this agent's demand. The result does not depend on this agent's message.
+        """
         taken = np.concatenate([said[j] for j in self._neighbours])[self._taken]
         targets = np.zeros(self.shape)
         behind = targets[1 : self._last]
@@ -149,7 +156,9 @@ class SummaryContract(ABC):
         return SummaryView(np.add.reduce(behind, axis=0), taken[-1], targets)
 
     def best_response(self, view: SummaryView) -> Matrix:
-        """Return the unique message that maximises v_i(x_i) - t_i given the view."""
+        """Return the unique message that maximises the agent's utility minus its tax, given its neighbours'
+        decoded messages.
+        """
         reply = view.targets.copy()
         reply[0] = self.demand(view)
         return reply
@@ -175,12 +184,15 @@ class SummaryContract(ABC):
         return self._norm(off, self._inverse)
 
     def size(self, message: Matrix) -> float:
-        """Return the weighted norm of a message's rows y and n."""
+        """Return the weighted norm of a message's demand and subtree sums, without its copies of other
+        demands.
+        """
         rows = message[: self._last]
         return self._norm(rows, self._inverse[: len(rows)])
 
     def spread(self, remembered: Callable[[AgentId], float]) -> float:
-        """Bound the distance of the remembered rows y and n, and the echo, from their newest values.
+        """Return a bound on how far the past messages kept by the learning dynamics are from the newest ones.
+        It covers this agent's demand, its subtree sums, and a neighbour's copy of its demand.
 
         The learning dynamics report one maximum per message, so the smallest row weight is applied to it.
         """
@@ -207,12 +219,14 @@ class SummaryContract(ABC):
         """Return the price p_i, shape (K,)."""
 
     def anchor(self, demand: Vector, view: SummaryView) -> Vector | float:
-        """Return the tax on the gap between the demand and its echo. Only anchored contracts have one."""
+        """Return the tax on the gap between the agent's demand and a neighbour's copy of it. This tax is 0
+        except in the "anchored" variant.
+        """
         return 0.0
 
 
 class EchoContract(SummaryContract):
-    """The plain or weighted contract for private goods.
+    """The allocation and tax rule for private goods in the variants "plain" and "weighted".
 
     The price depends on the echo of the agent's demand, which returns two rounds later.
 
@@ -228,21 +242,26 @@ class EchoContract(SummaryContract):
         self.slope = self._own
 
     def demand(self, view: SummaryView) -> Vector:
-        """Return the best-response demand by the formula in the class docstring."""
+        """Return the demand that gets this agent its preferred amount at its current price."""
         wanted = self.utility.demand(self.price(view))
         return (wanted - self.share + self._other * view.others) / self._own
 
     def allocation(self, demand: Vector, view: SummaryView) -> Vector:
-        """Return the allocation x_i = (1 - w_i) y_i - w_i A_i + c/N."""
+        """Return the allocation x_i = (1 - w_i) y_i - w_i A_i + c/N, for the agent's weight w_i, its demand
+        y_i, the others' total demand A_i and the equal share c/N.
+        """
         return self._own * demand - self._other * view.others + self.share
 
     def price(self, view: SummaryView) -> Vector:
-        """Return the price p_i = (q_i + A_i) / delta."""
+        """Return the price p_i = (q_i + A_i) / delta: the relayed total demand, divided by the
+        price scale.
+        """
         return (view.own + view.others) / self.delta
 
 
 class AnchoredContract(SummaryContract):
-    """The anchored contract for private goods.
+    """The allocation and tax rule for private goods in the "anchored" variant, which ties an agent's demand
+    to a neighbour's copy of it (the echo).
 
     A tax on the gap between the demand and its echo makes the best response independent of the echo: x_i =
     argmax v_i(x) - |x|^2 / (2 D) - x.(A_i - c/N) / D, with D = D_i. At the maximum, D grad v_i(x_i) = x_i +
@@ -253,37 +272,45 @@ class AnchoredContract(SummaryContract):
     def settle(self, utility: Utility, terms: SummaryParameters, share: Vector) -> None:
         """Store the parameters and precompute the coefficients of the best response."""
         super().settle(utility, terms, share)
-        self._span = self.delta * self.rest  # D_i
+        self._span = self.delta * self.rest  # D_i = delta (1 - w_i) in the class docstring
         self._ridge = 1.0 / self._span
         self.slope = self.rest
         self._slope = self.weight * self.delta
 
     def demand(self, view: SummaryView) -> Vector:
-        """Return the best-response demand by the formula in the class docstring."""
+        """Return the demand that maximises this agent's payoff. The class docstring derives the formula."""
         x = self.utility.demand((view.others - self.share) / self._span, self._ridge)
         slope = self.utility.gradient(x)
         if isinstance(self.utility, BoundedUtility):
-            # At a bound, use the gradient plus the bound's multiplier, from the first-order condition.
+            # If the share is at its floor or ceiling, add that constraint's Lagrange multiplier to the
+            # gradient. The first-order condition gives the sum directly.
             needed = (x + view.others - self.share) / self._span
             slope = np.where(self.utility.bound(x), needed, slope)
         return x - self.share + self._slope * slope
 
     def allocation(self, demand: Vector, view: SummaryView) -> Vector:
-        """Return the allocation x_i = (1 - w_i) y_i - w_i A_i + c/N."""
+        """Return the allocation x_i = (1 - w_i) y_i - w_i A_i + c/N, for the agent's weight w_i, its demand
+        y_i, the others' total demand A_i and the equal share c/N.
+        """
         return self.rest * demand - self.weight * view.others + self.share
 
     def price(self, view: SummaryView) -> Vector:
-        """Return the price p_i = (q_i + A_i) / delta."""
+        """Return the price p_i = (q_i + A_i) / delta: the relayed total demand, divided by the
+        price scale.
+        """
         return (view.own + view.others) / self.delta
 
     def anchor(self, demand: Vector, view: SummaryView) -> Vector | float:
-        """Return the anchor tax (1 - w_i) / (2 delta) |q_i - y_i|^2."""
+        """Return the tax on the gap between the agent's demand y_i and a neighbour's copy q_i of it. The tax
+        is (1 - w_i) / (2 delta) |q_i - y_i|^2.
+        """
         off = view.own - demand
         return np.asarray(0.5 * ((self.rest / self.delta) * (off * off)).sum(axis=-1))
 
 
 class AnchoredPublicContract(SummaryContract):
-    """The anchored contract for a public good. All agents get the same x, and their prices sum to zero.
+    """The summary mechanism's allocation and tax rule for a public good. At equilibrium all agents get the
+    same level x, and their personal prices sum to zero.
 
     x_i = argmax v_i(x) - D/2 |x|^2 + delta A_i.x with D = D_i, and y_i = x_i - A_i. There
     grad v_i(x_i) = D x_i - delta A_i, so y_i = w_i x_i + grad v_i(x_i) / delta, without the cancellation.
@@ -295,23 +322,27 @@ class AnchoredPublicContract(SummaryContract):
     def settle(self, utility: Utility, terms: SummaryParameters, share: Vector) -> None:
         """Store the parameters and precompute the coefficients of the best response."""
         super().settle(utility, terms, share)
-        self._span = self.delta * self.rest  # D_i
+        self._span = self.delta * self.rest  # D_i = delta (1 - w_i) in the class docstring
         self.slope = np.ones_like(self.rest)
 
     def demand(self, view: SummaryView) -> Vector:
-        """Return the best-response demand by the formula in the class docstring."""
+        """Return the demand that maximises this agent's payoff. The class docstring derives the formula."""
         x = self.utility.demand(-self.delta * view.others, self._span)
         return self.weight * x + self.utility.gradient(x) / self.delta
 
     def allocation(self, demand: Vector, view: SummaryView) -> Vector:
-        """Return the allocation x_i = y_i + A_i."""
+        """Return the level of the public good: this agent's demand plus the others' total demand."""
         return demand + view.others
 
     def price(self, view: SummaryView) -> Vector:
-        """Return the personal price p_i = delta ((1 - w_i) q_i - w_i A_i)."""
+        """Return the personal price p_i = delta ((1 - w_i) q_i - w_i A_i). Here w_i is the agent's weight,
+        q_i a neighbour's copy of its demand, and A_i the others' total demand.
+        """
         return self.delta * (self.rest * view.own - self.weight * view.others)
 
     def anchor(self, demand: Vector, view: SummaryView) -> Vector | float:
-        """Return the anchor tax D_i/2 |q_i - y_i|^2."""
+        """Return the tax on the gap between the agent's demand y_i and a neighbour's copy q_i of it. The tax
+        is delta (1 - w_i)/2 |q_i - y_i|^2.
+        """
         off = view.own - demand
         return np.asarray(0.5 * (self._span * (off * off)).sum(axis=-1))

@@ -84,7 +84,9 @@ class TreeSummary(GoodsMechanism):
         super().check(spec)
 
     def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
-        """Raise Invalid if the graph is directed, or too small for the capped weights to sum to 1."""
+        """Raise Invalid if the graph is directed, or if it has so few agents that their weights, each at most
+        ``mechanism.cap``, cannot sum to 1.
+        """
         cap = spec.mechanism.cap
         if directed:
             expected = "an undirected graph; the spanning tree carries sums both ways on every edge"
@@ -95,7 +97,9 @@ class TreeSummary(GoodsMechanism):
             raise invalid("mechanism.cap", got, expected)
 
     def rules(self, spec: Scenario) -> Rules:
-        """Return the public rules. Only the weighted variant has ``cap``; unset options are omitted."""
+        """Return the public rules that all agents receive, omitting unset options. ``cap``, the limit on an
+        agent's weight, is present only for the "weighted" variant.
+        """
         mechanism = spec.mechanism
         cap = {"cap": CAP if mechanism.cap is None else mechanism.cap}
         return {
@@ -109,7 +113,9 @@ class TreeSummary(GoodsMechanism):
         }
 
     def forecast(self, game: Game, *, thorough: bool = False) -> Precheck:
-        """Predict the price scale and certificate, which depend on the utilities and not on the graph."""
+        """Predict the price scale and whether convergence is proved. Both depend on the utilities and not on
+        the graph.
+        """
         if reason := search_reason(game.rules, game.private.values()):
             return Precheck(facts={"solver": f"price-search, because {reason}"})
         try:
@@ -140,7 +146,8 @@ class TreeSummary(GoodsMechanism):
 
 
 def foreseen_terms(game: Game) -> SummaryParameters:
-    """Compute centrally the parameters that the agents will agree on. Weights are the first agent's.
+    """Compute centrally the parameters that the agents will agree on. The weight, which differs between
+    agents, is that of the first agent in ``game.private``.
 
     Raises:
         ValueError: if a parameter is invalid.

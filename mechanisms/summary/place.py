@@ -17,7 +17,8 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Layout:
-    """The rows of agent j's message: its demand y, one sum n per tree neighbour, then the echoes q.
+    """The layout of the rows in agent j's message. Its demand y comes first, then one sum of demands n per
+    tree neighbour, then the copies q of neighbours' demands that it echoes back.
 
     Attributes:
         neighbours: N(j), its tree neighbours in ascending order.
@@ -29,11 +30,13 @@ class Layout:
 
     @property
     def rows(self) -> int:
-        """The number of rows, 1 + |N(j)| + |I_j|."""
+        """The number of message rows: one for the demand, one per tree neighbour, and one per
+        copied demand.
+        """
         return 1 + len(self.neighbours) + len(self.carried)
 
     def q(self, k: AgentId) -> int:
-        """Return the index of the row that echoes agent k's demand."""
+        """Return the index of the message row that holds the copy of neighbour k's demand."""
         return 1 + len(self.neighbours) + self.carried.index(k)
 
 
@@ -71,7 +74,8 @@ class TreePosition:
     layouts: Mapping[AgentId, Layout]
 
     def reads(self, start: Mapping[AgentId, int]) -> RowSelection:
-        """Return the rows to read from the neighbours' stacked messages.
+        """Return the indices of the rows that this agent reads from the concatenation of its neighbours'
+        messages.
 
         Args:
             start: neighbour on the tree -> the first row of its message.
@@ -88,7 +92,7 @@ class TreePosition:
         return RowSelection(added, segments, [start[j] for j in self.own.carried], echo)
 
     def pack(self) -> tuple[Any, ...]:
-        """Convert to plain values for a snapshot."""
+        """Convert the tree position to plain values for a crash-recovery snapshot."""
         theirs = tuple((j, one.neighbours, one.carried) for j, one in self.layouts.items())
         return (self.me, self.echo, self.own.neighbours, self.own.carried, theirs)
 
@@ -100,13 +104,15 @@ class TreePosition:
 
 
 def echo_of(tree: ConvergecastResult) -> AgentId:
-    """Return the neighbour that echoes this agent's demand: its parent, or the root's smallest child."""
+    """Return the neighbour that sends this agent's demand back to it. That is the agent's parent in the tree;
+    the root uses its child with the smallest id.
+    """
     return tree.parent if tree.parent is not None else tree.first
 
 
 def layout_of(me: AgentId, tree: ConvergecastResult) -> Layout:
-    """Return an agent's message layout. It echoes its children, and the root's smallest child also echoes the
-    root.
+    """Return the layout of an agent's messages. Every agent sends copies of its children's demands. The
+    root's child with the smallest id also sends a copy of the root's demand.
     """
     carried = tree.children
     if me == tree.first:
@@ -115,7 +121,8 @@ def layout_of(me: AgentId, tree: ConvergecastResult) -> Layout:
 
 
 def roles(me: AgentId, tree: ConvergecastResult) -> Generator[Say, Heard, TreePosition]:
-    """Exchange message layouts (N(i), I_i) with all neighbours in one round.
+    """Exchange message layouts with all neighbours in one round, and return this agent's tree position. A
+    layout lists an agent's tree neighbours and those whose demands it copies.
 
     A layout that contradicts the spanning tree is rejected. Exactly the tree neighbours must list this agent
     as a neighbour, and only the neighbour chosen by ``echo_of`` must list it as echoed.

@@ -20,7 +20,8 @@ if TYPE_CHECKING:
 
 
 class Rows:
-    """The positions of the members' messages in one array, and the rows that each member reads.
+    """Row indices into one array that stacks the messages of a group of agents, called members. They locate
+    each agent's message and the rows that it reads from its neighbours.
 
     The rows of tree neighbours outside the group follow the members' rows.
     """
@@ -34,7 +35,8 @@ class Rows:
         for i, place in zip(members, places, strict=True):
             start[i], row = row, row + place.own.rows
         self.count = row
-        self._outside: list[AgentId] = []  # in the order of their rows
+        # The tree neighbours outside the group, in the order in which their messages are stacked.
+        self._outside: list[AgentId] = []
         for place in places:
             for j in place.own.neighbours:
                 if j not in start:
@@ -53,15 +55,16 @@ class Rows:
             echoes.append(read.echo)
         self._added, self._segments = np.array(added), np.array(segments)
         self._repeated, self._echoes = np.array(repeated), np.array(echoes)
-        self.own = np.array([start[i] for i in members])  # rows y
+        self.own = np.array([start[i] for i in members])  # the row of each agent's demand
         degree = np.array([len(place.own.neighbours) for place in places])
-        self._behind = _ranges(self.own + 1, degree)  # rows n
+        self._behind = _ranges(self.own + 1, degree)  # the rows that hold sums of demands over subtrees
         carried = np.array([len(place.own.carried) for place in places])
-        self._carried = _ranges(self.own + 1 + degree, carried)  # rows q
-        # Segments for summing each member's rows n. Each starts at row y, which holds 0, because
-        # ``np.add.reduce`` also starts from 0 and the bits must agree.
+        self._carried = _ranges(self.own + 1 + degree, carried)  # the rows that copy neighbours' demands
+        # The row ranges over which each agent's subtree sums are added. Each range starts at the demand's
+        # row, which holds 0. A single agent's ``np.add.reduce`` also starts from 0, and the bits must agree.
         self._sums = np.stack([self.own, self.own + 1 + degree], axis=1).ravel()
-        # Segments for summing all of a member's entries after row y. The last entry of y is the initial 0.
+        # The ranges over which ``squares`` adds each agent's penalties: all message entries after the demand.
+        # The demand's last entry is set to 0 there and serves as the sum's initial value.
         ends = np.append(self.own[1:], self.count)
         self._flat = np.stack([self.own + 1, ends], axis=1).ravel()
         self._order = np.argsort(-degree, kind="stable")
@@ -74,22 +77,23 @@ class Rows:
                 for one, place in zip(agreed, places, strict=True)
             ]
         )
-        # The reciprocal norm weights. They are 0 for the rows q, which the echoed agents measure.
+        # The reciprocal of each row's weight in the norm. It is 0 for a copy of a neighbour's demand, because
+        # that neighbour counts the copy in its own residual.
         self._inverse = np.zeros((self.count, weights.shape[1]))
         self._inverse[np.sort(np.concatenate([self.own, self._behind]))] = 1.0 / weights
 
     def of(self, said: Matrix, k: int) -> Matrix:
-        """Return the message of member k."""
+        """Extract the message of the group's k-th agent from ``said``, the array of all messages."""
         first = int(self.own[k])
         return said[first : first + self._places[k].own.rows]
 
     @property
     def shape(self) -> tuple[int, int]:
-        """The shape of the array that holds all members' messages."""
+        """The shape of the array that holds the messages of all agents in the group."""
         return self._inverse.shape[0], self._inverse.shape[1]
 
     def accepts(self, k: int) -> Accepts:
-        """Return the validator for messages that member k receives; see ``SummaryContract.accepts``."""
+        """Return the validator for messages to the group's k-th agent; see ``SummaryContract.accepts``."""
         layouts, goods = self._places[k].layouts, self._inverse.shape[1]
 
         def accepts(body: Any, src: AgentId) -> bool:
@@ -99,18 +103,23 @@ class Rows:
         return accepts
 
     def view(self, said: Matrix, outside: Mapping[AgentId, Matrix]) -> SummaryView:
-        """Compute all members' views. Targets are laid out like the messages; other fields are (n, K)."""
+        """Decode the neighbours' messages for all n agents in the group. In the result, ``targets`` has the
+        shape of ``said``, and the other fields have shape (n, K).
+        """
         messages = said
         if self._outside:
             messages = np.concatenate([said, *(outside[j] for j in self._outside)])
-        targets = np.zeros((self.count + 1, said.shape[1]))  # an extra row ends the last segment
+        # Add a spare row, so that the end of the last agent's range is a valid index for ``reduceat``.
+        targets = np.zeros((self.count + 1, said.shape[1]))
         targets[self._behind] = np.add.reduceat(messages[self._added], self._segments, axis=0)
         others = self._total(targets)
         targets[self._carried] = messages[self._repeated]
         return SummaryView(others, messages[self._echoes], targets[:-1])
 
     def _total(self, targets: Matrix) -> Matrix:
-        """Sum each member's rows n in the same order as ``np.add.reduce`` does for a single agent."""
+        """Return, for each agent, the others' total demand by adding up its subtree sums. The order of
+        addition is that of ``np.add.reduce`` for a single agent, so the bits agree.
+        """
         if targets.shape[1] == 1:
             return np.asarray(np.add.reduceat(targets, self._sums, axis=0)[::2])
         total = np.zeros((len(self.own), targets.shape[1]))
@@ -120,7 +129,9 @@ class Rows:
         return total
 
     def squares(self, said: Matrix, targets: Matrix, penalty: Vector | float = 1.0) -> Vector:
-        """Return each member's penalty for rows n and q that differ from their targets, shape (n,)."""
+        """Return each agent's tax penalty, shape (n,), for relaying sums and copies of demands that differ
+        from the correct values in ``targets``.
+        """
         goods = said.shape[1]
         off = np.append(penalty * np.square(said - targets), np.zeros((1, goods)), axis=0)
         off[self.own] = 0.0
@@ -129,12 +140,14 @@ class Rows:
         return np.asarray(np.add.reduceat(off.ravel(), places)[::2])
 
     def residual(self, reply: Matrix, said: Matrix, view: SummaryView) -> Vector:
-        """Compute ``SummaryContract.residual`` for every member, shape (n,)."""
+        """Return each agent's distance from its best response, shape (n,); see
+        ``SummaryContract.residual``.
+        """
         echoes = (view.own - said[self.own]) * self._inverse[self.own]
         return np.asarray(np.maximum(self._norm((reply - said) * self._inverse), self._lengths(echoes)))
 
     def size(self, message: Matrix) -> Vector:
-        """Compute ``SummaryContract.size`` for every member, shape (n,)."""
+        """Return the weighted norm of each agent's message, shape (n,); see ``SummaryContract.size``."""
         return self._norm(message * self._inverse)
 
     def _norm(self, scaled: Matrix) -> Vector:

@@ -41,8 +41,8 @@ def _summary(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Pr
             "rule": "counters",
             "tolerance": rng.choice((1e-1, 1e-2)) if n > 10 else rng.choice((1e-1, 1e-2, 1e-4)),
             "scale": 1.0 if public else None,
-            # The plain variant takes a thousand rounds with 31 agents, and a ring of 100 takes two hundred to
-            # stop. A few dozen rounds exercise the driver just as well.
+            # Limit the rounds of slow runs. The plain variant takes a thousand rounds with 31 agents, and a
+            # ring of 100 takes two hundred to stop. A few dozen test the message handling just as well.
             **({"max_rounds": rng.randint(5, 30)} if n > 31 or (variant == "plain" and n > 10) else {}),
         },
     }
@@ -59,7 +59,9 @@ def _summary(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Pr
 def summary(
     parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
 ) -> Iterator[str]:
-    """Yield a message for each violation: a wrong tree size, an inaccurate allocation or an early stop."""
+    """Check a simulated run, and describe each problem found: a wrong size of the spanning tree, an
+    inaccurate allocation or an early stop.
+    """
     rules, first = next(iter(parts.values())).contract, next(iter(results.values()))
     depth = tree_depth(parts)
     if not depth <= first.diameter <= 2 * depth:
@@ -74,7 +76,9 @@ def summary(
 def free_summary(
     parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
 ) -> Iterator[str]:
-    """Yield the violations of an asynchronous run: a wrong tree size or an inaccurate allocation."""
+    """Check a simulated asynchronous run, and describe each problem found: a wrong size of the spanning tree
+    or an inaccurate allocation.
+    """
     first, depth = next(iter(results.values())), tree_depth(parts)
     if first.agents != len(parts) or not depth <= first.diameter <= 2 * depth:
         yield f"N = {first.agents} and D = {first.diameter}, expected {len(parts)} on a tree of depth {depth}"

@@ -1,4 +1,6 @@
-"""The weights and price scale of each summary variant. The module ``weights`` derives the formulas."""
+"""The choice of the agents' weights and the price scale in each variant of the summary mechanism. The module
+``weights`` derives the formulas.
+"""
 
 from __future__ import annotations
 
@@ -13,13 +15,15 @@ if TYPE_CHECKING:
 
     from vicinal.node.protocol.part import AgentId
 
-# The default cap on weights. With 0.49 a dominant agent makes a run three to five times as long, and with
-# 0.40 the other agents' weights are too large.
+# The default limit on an agent's weight in the "weighted" variant. With 0.49, one dominant agent makes a run
+# three to five times as long. With 0.40, the other agents' weights are too large.
 CAP = 0.45
 
 
 def most_capped(cap: float) -> int:
-    """Return how many of the largest curvature midpoints are needed: one more than can be capped."""
+    """Return one more than the number of agents whose weights can reach ``cap``, given that weights sum to 1.
+    The agents collect this many of the largest curvature midpoints to compute the weights.
+    """
     return math.floor(1.0 / cap) + 1
 
 
@@ -33,10 +37,11 @@ class GoodStatistics:
     mid_sum: float
     high_max: float
     low_min: float
-    ratio: float  # the largest (hi_i - lo_i) / (hi_i + lo_i)
-    top: tuple[float, ...]  # the largest midpoints, descending
-    others: float  # the sum of the other agents' midpoints
-    # The sum, count and largest values of the midpoints behind each tree neighbour.
+    ratio: float  # the largest (high - low) / (high + low) of any agent's curvature range
+    top: tuple[float, ...]  # the largest midpoints of the agents' curvature ranges, in descending order
+    others: float  # the sum of the midpoints of the other agents' curvature ranges
+    # For the subtree of each tree neighbour: the sum of its agents' curvature midpoints, the number of its
+    # agents, and its largest midpoints.
     behind: Mapping[AgentId, tuple[float, int, tuple[float, ...]]]
 
 
@@ -47,22 +52,26 @@ class VariantParameters:
     weight: float
     rest: float
     delta: float
-    spread: float  # m = max |1-G| over all agents
+    spread: float  # the largest |1 - G| of any agent, where G = curvature / (weight * delta)
     limit: float
     largest: float  # the largest weight of any agent
-    behind: Mapping[AgentId, float]  # the total weight behind each tree neighbour
+    behind: Mapping[AgentId, float]  # the total weight of the agents in each tree neighbour's subtree
     stretch: float = 1.0
 
 
 def anchored(column: GoodStatistics, contract: Mapping[str, Any], scalar: bool) -> VariantParameters:
-    """Choose w_i = mid_i / sum of mid_j and, by default, delta = sum of mid_j. Then L <= max |1-G|."""
+    """Choose the parameters of the "anchored" variant. An agent's weight is proportional to the midpoint of
+    its curvature range, and the default price scale is the sum of all midpoints.
+
+    The contraction bound is then L <= max |1-G|, in the notation of ``weights``.
+    """
     total = column.mid_sum
     delta = float(contract.get("delta", total))
     ends = [total / delta * (1.0 - column.ratio), total / delta * (1.0 + column.ratio)]
     spread = max(abs(1.0 - g) for g in ends)
     return VariantParameters(
         weight=column.mid / total,
-        # Computing 1 - w_i would lose precision when w_i is close to 1.
+        # This is 1 minus the agent's weight. Subtracting would lose precision for a weight close to 1.
         rest=column.others / total,
         delta=delta,
         spread=spread,
@@ -73,7 +82,9 @@ def anchored(column: GoodStatistics, contract: Mapping[str, Any], scalar: bool) 
 
 
 def plain(column: GoodStatistics, contract: Mapping[str, Any], scalar: bool) -> VariantParameters:
-    """Choose w_i = 1/N and, by default, delta = 1.02 N max hi / 2. Demands are rescaled by N/(N-1).
+    """Choose the parameters of the "plain" variant, in which each of the N agents has the weight 1/N.
+
+    The default price scale is delta = 1.02 N max hi / 2. Demands are rescaled by N/(N-1).
 
     Raises:
         ValueError: for fewer than three agents.
@@ -97,7 +108,10 @@ def plain(column: GoodStatistics, contract: Mapping[str, Any], scalar: bool) -> 
 
 
 def weighted(column: GoodStatistics, contract: Mapping[str, Any], scalar: bool) -> VariantParameters:
-    """Choose w_i = min(cap, s mid_i) and, by default, delta = max hi_i/w_i.
+    """Choose the parameters of the "weighted" variant. An agent's weight is proportional to the midpoint of
+    its curvature range, up to a cap.
+
+    In symbols, w_i = min(cap, s mid_i). The default price scale is delta = max hi_i/w_i.
 
     Raises:
         ValueError: for a cap that is not below 1/2, or with which the weights cannot sum to 1.
@@ -110,9 +124,11 @@ def weighted(column: GoodStatistics, contract: Mapping[str, Any], scalar: bool) 
         )
     scale, capped = water_level(column.mid_sum, column.top, cap)
     low, high = 1.0 - column.ratio, 1.0 + column.ratio
-    # The default is the largest hi_i/w_i over capped and uncapped agents.
+    # The default price scale is the largest ratio of an agent's upper curvature bound to its weight, over
+    # both capped and uncapped agents.
     delta = float(contract.get("delta", high * max(1.0 / scale, column.top[0] / cap)))
-    # Pairs (G at the midpoint, weight): one per capped agent, and one for all uncapped agents.
+    # Collect pairs (G, weight), where G = curvature midpoint / (weight * delta). Each agent at the weight cap
+    # gets a pair. The other agents all have the same G and share one pair.
     groups = [(mid / (cap * delta), cap) for mid in column.top[:capped]]
     if capped < len(column.top):
         groups.append((1.0 / (scale * delta), min(cap, scale * column.top[capped])))
@@ -133,7 +149,8 @@ def weighted(column: GoodStatistics, contract: Mapping[str, Any], scalar: bool) 
 
 
 def water_level(total: float, top: tuple[float, ...], cap: float) -> tuple[float, int]:
-    """Solve sum of min(cap, s mid_i) = 1, and return s and the number of capped agents.
+    """Find the factor s at which the weights min(cap, s mid_i) sum to 1, where mid_i is the midpoint of agent
+    i's curvature range. Return s and the number of agents at the cap.
 
     Args:
         total: the sum of all midpoints.
@@ -150,12 +167,17 @@ def water_level(total: float, top: tuple[float, ...], cap: float) -> tuple[float
 
 
 def echoed(ends: tuple[float, float], weight: float, scalar: bool) -> float:
-    """Return the maximum of |1-G| + G w/(1-w). For matrices the two terms are maximised separately."""
+    """Return the contraction bound of an agent with weight w in the "plain" and "weighted" variants.
+
+    It is the maximum of |1-G| + G w/(1-w) over G in ``ends``. If the curvature is a matrix, the two terms are
+    maximised separately.
+    """
     echo = weight / (1.0 - weight)
     if scalar:
         return max(abs(1.0 - g) + g * echo for g in ends)
     return max(abs(1.0 - g) for g in ends) + ends[1] * echo
 
 
-# Each function takes the statistics, the public rules, and whether curvature is a scalar or a matrix.
+# The function that chooses each variant's parameters. It takes a good's curvature statistics, the public
+# rules, and a flag that is true if the curvature is a scalar and false if it is a matrix.
 VARIANTS = {"anchored": anchored, "weighted": weighted, "plain": plain}

@@ -1,4 +1,5 @@
-"""The weights, price scale and certificate of a summary contract, computed from one convergecast.
+"""The agents' weights, the price scale and the contraction bound of the summary mechanism. They are computed
+from curvatures that are aggregated once over the spanning tree.
 
 Let k range over the eigenvalues of (-Hess v_i)^{-1} for private goods, or of -Hess v_i for public goods. They
 lie in [lo_i, hi_i], with midpoint mid_i. Let c_i = (hi_i - lo_i) / (hi_i + lo_i) and G = k / (w_i delta).
@@ -92,12 +93,14 @@ class Contribution:
 
     @property
     def sums(self) -> tuple[float, ...]:
-        """The values to sum over all agents: the lower and upper bounds."""
+        """The values to sum over all agents: this agent's lower and upper curvature bounds."""
         return (*self.low.tolist(), *self.high.tolist())
 
     @property
     def maxima(self) -> tuple[float, ...]:
-        """The values to maximise over all agents: a flag for non-separable utilities, hi, -lo and c."""
+        """The values whose maxima over all agents are needed. They are a flag for a non-separable utility,
+        the upper curvature bounds, the negated lower bounds, and (high - low) / (high + low).
+        """
         ratio = (self.high - self.low) / (self.high + self.low)
         return (
             float(not self.separable),
@@ -108,12 +111,15 @@ class Contribution:
 
     @property
     def middles(self) -> tuple[float, ...]:
-        """The midpoints of the ranges. The convergecast collects the largest ones."""
+        """The midpoints of this agent's curvature ranges. The agents collect the largest ones in
+        the network.
+        """
         return tuple((0.5 * (self.low + self.high)).tolist())
 
 
 def contribution_of(utility: Utility, rules: Mapping[str, Any]) -> Contribution:
-    """Return an agent's eigenvalue ranges: of -Hess v for public goods, of its inverse for private goods.
+    """Return the curvature ranges that an agent contributes to the choice of parameters. They bound the
+    eigenvalues of its utility's negated Hessian (public goods) or of that matrix's inverse (private goods).
 
     Raises:
         ValueError: for a curvature outside (1/eta, eta), or an unknown choice of parameters.
@@ -136,7 +142,7 @@ def contribution_of(utility: Utility, rules: Mapping[str, Any]) -> Contribution:
 
 
 def contribution(low: Vector, high: Vector, separable: bool) -> Contribution:
-    """Build a ``Contribution`` from bounds per good.
+    """Build an agent's ``Contribution`` from its lower and upper curvature bounds for each good.
 
     Args:
         low, high: bounds on k for each good, shape (K,), with 0 < low <= high.
@@ -184,14 +190,17 @@ class SummaryParameters:
         return self.limit < 1.0 or (self.bounded and self.limit == 1.0)
 
     def bound(self, diameter: int) -> float:
-        """Return the contraction factor per round, L^(1/D). If L >= 1 there is none, and L is returned."""
+        """Return the contraction factor per round, ``limit ** (1 / diameter)``. If ``limit`` is at least 1,
+        no contraction is proved and ``limit`` itself is returned.
+        """
         return self.limit ** (1.0 / diameter) if self.limit < 1.0 else self.limit
 
 
 def terms(
     tree: ConvergecastResult, own: Contribution, contract: Mapping[str, Any], public: bool
 ) -> SummaryParameters:
-    """Compute the weights, price scale and certificate. Shared values are bit-identical at every agent.
+    """Compute this agent's weight, the price scale and the contraction bound. The values that all agents
+    share are bit-identical at every agent.
 
     Args:
         tree: the result of a convergecast of all agents' contributions.
@@ -246,7 +255,9 @@ def terms(
 
 
 def stacked(agreed: Sequence[SummaryParameters]) -> SummaryParameters:
-    """Stack the parameters of n agents into one instance, with weights of shape (n, K) and no norm."""
+    """Combine the parameters of n agents for vectorised play. The weights get the shape (n, K), and the field
+    ``norm`` is left empty.
+    """
     weight, rest = np.stack([one.weight for one in agreed]), np.stack([one.rest for one in agreed])
     return replace(agreed[0], weight=weight, rest=rest, norm=(np.empty(0), {}))
 
@@ -254,7 +265,8 @@ def stacked(agreed: Sequence[SummaryParameters]) -> SummaryParameters:
 def foreseen(
     everybody: Sequence[Contribution], contract: Mapping[str, Any], public: bool
 ) -> SummaryParameters:
-    """Compute ``terms`` centrally from all contributions. Only the values that all agents share are valid.
+    """Compute the mechanism's parameters centrally from all agents' curvature ranges. Only the values that
+    all agents share, such as the price scale, are valid in the result.
 
     Raises:
         ValueError: see ``terms``.
@@ -267,7 +279,8 @@ def foreseen(
             tuple(sorted(column, reverse=True)[: most_capped(contract.get("cap", CAP))]) for column in middles
         ),
         agents=len(everybody),
-        # Placeholders: the tree's shape does not affect the price scale or the certificate.
+        # The remaining fields are placeholders. The tree's shape affects neither the price scale nor the
+        # bound L.
         depth=1,
         diameter=2,
         root="",
@@ -306,9 +319,13 @@ def _column(tree: ConvergecastResult, own: Contribution, k: int) -> GoodStatisti
 def _reach(
     column: GoodStatistics, chosen: VariantParameters, diameter: int, public: bool
 ) -> tuple[float, float]:
-    """Return the amplification and distance that the module docstring derives."""
+    """Return the largest allocation error and the largest message error, each per unit of residual. The
+    module docstring derives them as ``amplification`` and ``distance``.
+    """
     delta, spread = chosen.delta * chosen.stretch, chosen.spread
-    demands = (spread * diameter + 1.0) / (column.low_sum / delta) + diameter - 1  # (|U| + |E_i|) / r
+    # The error in an agent's estimate of total demand per unit of residual: (|U| + |E_i|) / r in the module
+    # docstring.
+    demands = (spread * diameter + 1.0) / (column.low_sum / delta) + diameter - 1
     distance = spread * demands + 1.0 + spread + diameter
     if public:
         return demands, distance
@@ -318,7 +335,9 @@ def _reach(
 def _bounded_reach(
     column: GoodStatistics, chosen: VariantParameters, diameter: int, public: bool
 ) -> tuple[float, float]:
-    """Return the amplification and distance when shares have floors or ceilings."""
+    """Return the largest allocation error and message error per unit of residual when shares have floors or
+    ceilings. The message error has no bound then, and is returned as infinity.
+    """
     delta, spread = chosen.delta * chosen.stretch, max(1.0, chosen.spread)
     amplification = (
         spread * diameter + 1.0 + column.high_max / delta * (diameter - 1) + chosen.largest * (1.0 + spread)

@@ -23,21 +23,24 @@ if TYPE_CHECKING:
     from vicinal.node.utilities import Utility
 
 CANDIDATES = 25
-# A reply has three rows: its finite part, the sign of its infinite part, and the size of the finite part.
+# An agent replies to each candidate price or level with three numbers: the finite part of its answer, the
+# answer's sign if it is infinite (otherwise 0), and the absolute value of the finite part.
 ROWS = 3
 _RESOLUTION = 16 * sys.float_info.epsilon
-# Roots are searched between these multiples of the problem's scale.
+# The search considers roots whose magnitude lies between these multiples of the typical price or amount.
 _SMALLEST, _LARGEST = 2.0**-70, 2.0**60
 
 
 class _Point(NamedTuple):
     position: float
     total: Vector  # shape (ROWS,)
-    own: Matrix  # shape (ROWS,), or (ROWS, N) for a judge that replies for all agents
+    # This agent's reply, shape (ROWS,). A central search stores all N agents' replies, shape (ROWS, N).
+    own: Matrix
 
 
 class _Bracket:
-    """The search for one good. Of several roots it finds the one nearest to zero.
+    """A shrinking interval around the clearing price of one private good, or the optimal level of one public
+    feature. If there are several roots, it finds the one nearest to zero.
 
     The root lies beyond ``near`` and not beyond ``far``, seen from zero.
     """
@@ -88,8 +91,8 @@ class _Bracket:
             self.done = not width > max(_RESOLUTION * abs(self.far.position), _SMALLEST * self.unit)
 
     def estimate(self) -> tuple[float, Any]:
-        """Return the root and this agent's reply there, interpolated so that the replies sum to the
-        target.
+        """Return the estimated root and this agent's demand or marginal value at that root. Both are
+        interpolated between the bracket's ends, so that all agents' values sum to the target.
         """
         assert self.near is not None
         near, far = self.near, self.far or self.near
@@ -97,7 +100,8 @@ class _Bracket:
         own = near.own[0] + fraction * (far.own[0] - near.own[0])
         missing = self.target - (near.total[0] + fraction * (far.total[0] - near.total[0]))
         for end in (near, far):
-            if end.total[1] * missing > 0.0:  # agents with unlimited demand share the rest equally
+            # Agents with unlimited demand share the unallocated capacity equally.
+            if end.total[1] * missing > 0.0:
                 own = own + missing * end.own[1] / end.total[1]
                 break
         if self.done and near.position == 0.0:
@@ -105,7 +109,9 @@ class _Bracket:
         return near.position + fraction * (far.position - near.position), own
 
     def _side(self, point: _Point) -> float:
-        """Return the sign of the excess over the target, or 0 if rounding explains it."""
+        """Return 1 if the sum of the agents' replies at this point exceeds the target, and -1 if it falls
+        short. Return 0 if the difference is within rounding error.
+        """
         finite, infinite, size = point.total
         if infinite:
             return math.copysign(1.0, infinite)
@@ -119,7 +125,7 @@ class _Bracket:
 
 
 class RootSearch:
-    """One bracket per good, advanced together."""
+    """A simultaneous search for the equilibrium prices or levels of all goods, with one bracket per good."""
 
     def __init__(self, rules: Mapping[str, Any], scales: Scales) -> None:
         self._public = "features" in rules
@@ -144,19 +150,21 @@ class RootSearch:
         return None
 
     def candidates(self) -> Matrix:
-        """Return the positions to try next, shape (CANDIDATES, K)."""
+        """Return the prices, or levels of a public good, to try next, shape (CANDIDATES, K)."""
         return np.column_stack([bracket.candidates() for bracket in self._brackets])
 
     def narrow(self, candidates: Matrix, total: Matrix, own: Matrix) -> None:
-        """Update the brackets from the sum of all replies and this agent's reply, both shaped as by
-        ``reply``.
+        """Shrink each good's bracket, given the agents' replies to the candidate prices or levels. ``total``
+        is the sum of all replies and ``own`` is this agent's. Both have the shape that ``reply`` returns.
         """
         for k, bracket in enumerate(self._brackets):
             if not bracket.done:
                 bracket.narrow(list(map(_Point, candidates[:, k].tolist(), total[k], own[k])))
 
     def estimate(self) -> tuple[Vector, Matrix]:
-        """Return the current roots and this agent's replies there."""
+        """Return each good's estimated price and this agent's demand at that price. For a public good, return
+        the estimated levels and this agent's marginal values.
+        """
         roots, replies = zip(*(bracket.estimate() for bracket in self._brackets), strict=True)
         return np.array(roots), np.array(replies)
 
@@ -165,14 +173,18 @@ class RootSearch:
         return np.array([b.near.total[0] if b.near and not b.direction else b.target for b in self._brackets])
 
     def uncertainty(self) -> float:
-        """Return how much this agent's allocation differs between the ends of a bracket."""
+        """Return the largest difference, over all goods, between this agent's allocations at the two ends of
+        the search interval.
+        """
         ends = [(b.near, b.far) for b in self._brackets if b.near and b.far]
         gaps = (a.position - b.position if self._public else a.own[0] - b.own[0] for a, b in ends)
         return max((abs(float(gap)) for gap in gaps), default=0.0)
 
 
 def reply(utility: Utility, respond: Callable[[Vector], Vector], candidates: Matrix) -> Matrix:
-    """Evaluate ``respond`` at all candidates. The result has shape (K, CANDIDATES, ROWS) and is finite."""
+    """Evaluate an agent's demand or marginal value (``respond``) at all candidate prices or levels. The
+    result has shape (K, CANDIDATES, ROWS) and encodes infinite answers as finite numbers.
+    """
     values = np.array([respond(candidate) for candidate in candidates])
     low, high = bounds_of(utility)
     base = np.where(np.isfinite(low), low, np.where(np.isfinite(high), high, 0.0))

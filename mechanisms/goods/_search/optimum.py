@@ -1,4 +1,4 @@
-"""The judge's optimum for problems that the price search solves, and an independent test of optimality."""
+"""The centrally computed optimum for runs that use the price search, and an independent optimality test."""
 
 from __future__ import annotations
 
@@ -22,14 +22,16 @@ if TYPE_CHECKING:
 
 
 class SearchedGoods(GoodsProblem):
-    """Separable goods whose optimal shares or prices need not be unique."""
+    """An allocation problem that the price search solves. Utilities are separable across goods, and the
+    optimal shares or prices need not be unique.
+    """
 
     def __init__(self, rules: Mapping[str, Any], utilities: Mapping[str, Utility], scales: Scales) -> None:
         super().__init__(scales.amount.size, utilities)
         self._rules, self._scales, self._public = rules, scales, "features" in rules
 
     def optimum(self) -> Optimum:
-        """Run the agents' search centrally, so that ties are broken in the same way.
+        """Compute the optimum by running the price search centrally, which breaks ties as the agents do.
 
         If the problem is infeasible, the result is the point at which the search stalls. ``violation``
         rejects that point.

@@ -38,7 +38,9 @@ class Conduct:
 
 
 class _Searcher:
-    """The search, with a current estimate that can be recorded or returned in any round."""
+    """One agent's running price search. It keeps an estimate of the agent's outcome, which can be recorded or
+    returned in any round.
+    """
 
     def __init__(self, seat: Seat, conduct: Conduct) -> None:
         self.seat, self.conduct = seat, conduct
@@ -48,7 +50,9 @@ class _Searcher:
         self.rounds = 0
 
     def run(self) -> Generator[Say, Heard, str | None]:
-        """Return the reason for a stall, or None after the equilibrium messages have been exchanged."""
+        """Search for the equilibrium price, then exchange the equilibrium messages with the neighbours.
+        Return None on success, or the reason if the search finds no solution.
+        """
         seat, contract = self.seat, self.seat.contract
         search = RootSearch(seat.rules, seat.scales)
         while not search.done:
@@ -65,7 +69,8 @@ class _Searcher:
         demand = seat.equilibrium_demand(found.allocation, found.price, search.used())
         following = contract.opening()
         following[0] = demand
-        # After D rounds every demand has reached every agent. One more round shows the final messages.
+        # After as many rounds as the diameter, every demand has reached every agent. One more round delivers
+        # the final messages to the neighbours.
         for _ in range(seat.diameter + 1):
             self.message = following
             heard = yield Say(self.message, kind="play", accepts=contract.accepts)
@@ -77,7 +82,9 @@ class _Searcher:
 
 
 def _snap_to_bounds(seat: Seat, outcome: Outcome) -> Outcome:
-    """Report a share that differs from a bound only by rounding as that bound: 0 and not -2e-14."""
+    """Return the outcome with any share that is within rounding error of its floor or ceiling set to that
+    bound. For example, -2e-14 becomes 0.
+    """
     share = outcome.allocation
     for bound in bounds_of(seat.contract.utility):
         share = np.where(np.abs(share - bound) <= 1e-13 * seat.scales.amount, bound, share)
@@ -129,5 +136,7 @@ def search_price(seat: Seat, answering: Answering | None = None) -> Generator[Sa
 
 
 def reply_bytes(part: AgentConfig) -> int:
-    """Return the size of one agent's reply to the candidates, or 0 if the rules exclude the search."""
+    """Return the size in bytes of one agent's reply to a batch of candidate prices, or 0 if the rules exclude
+    the price search.
+    """
     return 8 * CANDIDATES * ROWS * goods_of(part.rules) if may_search(part.rules) else 0

@@ -1,4 +1,4 @@
-"""An agent's contract and network position when the price search replaces best response.
+"""The data that one agent needs for the price search: its allocation and tax rule and its network position.
 
 The equilibrium outcome does not depend on xi, delta or the weights. They are chosen so that the amount and
 the price contribute about equally to a demand, which preserves the digits of both.
@@ -31,7 +31,8 @@ NORM = "none: price search"
 
 
 class _PrivateTable(PrivateGoods):
-    _least_agents = 2  # three are needed for the contraction, not for the equilibrium
+    # Only the convergence of best response needs three agents. The equilibrium also exists with two.
+    _least_agents = 2
 
 
 class _PublicTable(PublicGoods):
@@ -65,13 +66,15 @@ class Seat:
 
     @property
     def parameters(self) -> dict[str, float]:
-        """The contract's parameters by name."""
+        """The parameters of the allocation and tax rule by name: the price scale delta and any damping xi."""
         deltas = np.ravel(self.contract.delta).tolist()
         named = {"delta": deltas[0]} if len(deltas) == 1 else {f"delta.{k}": d for k, d in enumerate(deltas)}
         return {"xi": self.contract.xi, **named} if isinstance(self.contract, Proxies) else named
 
     def equilibrium_demand(self, amount: Vector, price: Vector, used: Vector) -> Vector:
-        """Return the demand y_i that gives this amount at this price, if all amounts add up to ``used``."""
+        """Return the demand y_i that the agent must announce to get ``amount`` at ``price`` in equilibrium.
+        ``used`` is the total amount allocated to all agents.
+        """
         n, delta, tables = self.agents, self.contract.delta, isinstance(self.contract, Proxies)
         if self.public:
             return amount + price / (delta * n) if tables else amount / n + price / delta
@@ -85,7 +88,8 @@ class Seat:
 
 
 class _UpperLimit:
-    """A contract mixin for capacities that need not be used up. It caps a share at the demand at price 0.
+    """A contract mixin for capacities that need not be used up. It limits an agent's share to the amount that
+    the agent would want if the good were free.
 
     The allocation rule always allocates the whole capacity. At price 0 every agent is granted an equal
     fraction of the spare capacity on top of its demand, and leaves that extra amount unused.
@@ -104,10 +108,10 @@ class _LimitedTable(_UpperLimit, _PrivateTable):
 
 
 def at_table(part: AgentConfig, utility: Utility, routes: Routes, scales: Scales) -> Seat:
-    """Prepare one agent for the price search under a contract with full tables."""
+    """Prepare one agent for the price search in a mechanism whose messages relay every agent's demand."""
     rules, n = part.rules, len(routes.agents)
     xi = 1.0 - 0.5 / n
-    # NumPy broadcasting in the contracts allows one delta per good.
+    # The price scale delta is typed as a float, but NumPy broadcasting lets it hold one value per good.
     delta = cast("float", scales.penalty / n if "features" in rules else n / scales.penalty)
     contract: Proxies
     if "features" in rules:

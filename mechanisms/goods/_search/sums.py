@@ -1,4 +1,6 @@
-"""Sums of one array per agent. All agents return the same bits in the same round."""
+"""Protocols that sum one array per agent over the network. All agents get a bit-identical total in the same
+round.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +26,7 @@ def add(arrays: Iterable[Matrix]) -> Matrix:
 
 
 def sum_by_routes(routes: Routes, own: Matrix) -> Generator[Say, Heard, Matrix]:
-    """Sum over a strongly connected graph in D rounds.
+    """Sum all agents' arrays over a strongly connected graph, in as many rounds as the graph's diameter.
 
     In round k every agent forwards the arrays of the agents that are k hops away.
     """
@@ -56,7 +58,9 @@ def sum_by_routes(routes: Routes, own: Matrix) -> Generator[Say, Heard, Matrix]:
 
 
 def sum_by_tree(tree: ConvergecastResult, own: Matrix) -> Generator[Say, Heard, Matrix]:
-    """Sum towards the root of a spanning tree and send the total back, in twice its depth in rounds."""
+    """Sum all agents' arrays towards the root of a spanning tree, and send the total back to every agent. The
+    number of rounds is twice the tree's depth.
+    """
 
     def accepts(senders: tuple[AgentId, ...], body: Any, src: AgentId) -> bool:
         return _has_shape(body, (own.size,)) or (body is None and src not in senders)

@@ -23,7 +23,8 @@ if TYPE_CHECKING:
 
 OUTCOME = "outcome"
 NO_OUTSIDE_OPTION = "an equal share, the outside option, is outside every agent's bounds"
-# The same formulas on the same messages differ only by the order in which a platform adds numbers.
+# The relative tolerance for recomputed outcomes. The check applies the agents' formulas to the agents'
+# messages, so results differ only by the order in which a platform adds numbers.
 _ROUNDING = 1e-10
 
 
@@ -35,7 +36,7 @@ def allows(utility: Utility, share: Vector) -> bool:
 def read(
     evidence: RecordedRun, contracts: Mapping[str, Contract[Any]]
 ) -> tuple[Profile, dict[str, Vector], dict[str, float]]:
-    """Return the reported messages, allocations and taxes.
+    """Return the final message, allocation and tax that each agent reported in a recorded run.
 
     Raises:
         UserError: if a field is missing or has the wrong shape.
@@ -71,7 +72,7 @@ def recompute(
     scales: Scales,
     drift: float = 0.0,
 ) -> Check:
-    """Compare every reported allocation, price and tax with the contract's values at the final messages.
+    """Check every reported allocation, price and tax by recomputing it from the agents' final messages.
 
     ``drift`` is how far the messages that an agent last received may be from the stored ones.
     """

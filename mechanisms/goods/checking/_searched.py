@@ -1,5 +1,5 @@
-"""The checks of ``vicinal check`` for a run that used the price search. Every limit is the run's
-tolerance.
+"""The checks of ``vicinal check`` for a run that used the price search. The checks defined here allow a
+relative error of the run's ``stopping.tolerance``.
 """
 
 from __future__ import annotations
@@ -32,9 +32,11 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.goods._search.seats import Seat
     from vicinal.runner.judge.recorded_run import RecordedRun
 
-# An agent with a linear utility and no bound may deviate by this many times the size of its share.
+# An agent with a linear utility and no bound could demand an infinite amount. When deviations are tested, its
+# demand is limited to this multiple of the size of its share.
 _REACH = 100.0
-# The message spaces of at most this many agents are searched. All agents try their best response.
+# The numerical search for profitable deviations covers at most this many agents. The closed-form best
+# response is tried for all agents.
 _SEARCHED = 200
 
 
@@ -49,7 +51,9 @@ def rebuild_seats(game: Game) -> dict[str, Seat]:
 
 
 def responding_contracts(seats: Mapping[str, Seat], results: Results) -> Mapping[str, Contract[Any]]:
-    """Return contracts whose best responses are finite, by bounding linear utilities far from the outcome."""
+    """Return copies of the agents' contracts in which every best response is finite. An agent with a linear
+    utility gets an artificial floor and ceiling, far from the share that it received.
+    """
     contracts = {i: copy.copy(seat.contract) for i, seat in seats.items()}
     for i, contract in contracts.items():
         utility = contract.utility
@@ -61,7 +65,7 @@ def responding_contracts(seats: Mapping[str, Seat], results: Results) -> Mapping
 
 
 def lines(evidence: RecordedRun) -> Iterator[Check]:
-    """Yield the checks, the cheapest first."""
+    """Yield the result of each check of a run that used the price search, the fastest check first."""
     run = _SearchedRun(evidence)
     yield _accounts.recompute(evidence, run.contracts, run.messages, run.scales)
     for check in (run.nash, run.feasibility, run.balance, run.rationality, run.efficiency, run.deviation):
@@ -147,8 +151,8 @@ class _SearchedRun:
         return measured(checks.RATIONALITY, worst, self.limit, reason)
 
     def efficiency(self) -> Check:
-        """Check the allocation. Optimal shares need not be unique, so cvxpy's solution is compared by
-        welfare.
+        """Check that the reported allocation is optimal. Optimal shares need not be unique, so the comparison
+        with cvxpy's solution uses total welfare instead of shares.
         """
         errors = [(self.allocation[i] - x) / self.amount for i, x in self.optimum.allocation.items()]
         worst, reason = float(np.abs(errors).max()), "largest |x - x*| relative to the largest share"

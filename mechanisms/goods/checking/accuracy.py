@@ -26,7 +26,8 @@ NEAR = 1e-6
 def private_goods(
     allocation: Mapping[str, Vector], utilities: Mapping[str, Utility], capacities: Vector
 ) -> float:
-    """Return a bound on max_i |x_i - x_i*|, in the Euclidean norm over goods.
+    """Return an upper bound on the distance of any agent's share x_i from its optimal share x_i*, in the
+    Euclidean norm over goods.
 
     Let e_i = grad v_i(x_i) - lambda for any price lambda. Then x_i is the demand at lambda + e_i, so it is
     within |e_i| / low_i of the demand at lambda. Total demand at lambda therefore misses the capacity by at
@@ -48,7 +49,8 @@ def private_goods(
 def _between_bounds(
     allocation: Mapping[str, Vector], utilities: Mapping[str, Utility], capacities: Vector
 ) -> float:
-    """Return a bound on max_i |x_i - x_i*| when some shares have floors or ceilings.
+    """Return an upper bound on the distance of any share x_i from the optimal share x_i*, for problems in
+    which some shares have floors or ceilings.
 
     Let D_i be the demands for one good at any price. As the price moves to the clearing price, all demands
     move in the same direction, so none moves by more than |c - sum D|. Hence x_i* is within |x_i - D_i| + |c
@@ -70,7 +72,9 @@ def _between_bounds(
 
 
 def public_goods(x: Vector, utilities: Mapping[str, Utility]) -> float:
-    """Return a bound on |x - x*|: |sum of grad v_i(x)| divided by the sum of the lowest curvatures."""
+    """Return an upper bound on the distance of the public good's level x from the optimum. The bound is the
+    norm of the agents' summed gradients at x, divided by the sum of their lowest curvatures.
+    """
     agents = sorted(utilities)
     slopes = np.array([utilities[i].gradient(x) for i in agents])
     low, _ = _bounds(utilities, agents)

@@ -1,6 +1,4 @@
-"""The checks of ``vicinal check`` for private and public goods, under full tables or the summary
-mechanism.
-"""
+"""The checks of ``vicinal check`` for the private-goods, public-goods and summary mechanisms."""
 
 from __future__ import annotations
 
@@ -39,8 +37,9 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Matrix, Vector
     from vicinal.runner.judge.recorded_run import RecordedRun
 
-# The relative gain from a deviation that is attributed to rounding. The terms of a payoff cancel, and the
-# search and the contract add them in different orders. A faulty contract would allow far larger gains.
+# A deviation's relative gain up to this value is attributed to rounding. The terms of a payoff cancel, and
+# the deviation search and the agents add them in different orders. A faulty tax rule would allow far larger
+# gains.
 GAIN = 1e-9
 # Deviations are searched for at most this many agents, evenly spread over the ids. The closed-form best
 # response is tried for all agents.
@@ -57,7 +56,7 @@ def lines(evidence: RecordedRun) -> list[Check]:
 
 
 def _lines(evidence: RecordedRun) -> Iterator[Check]:
-    """Yield the checks lazily, the cheapest first."""
+    """Run the checks of a recorded run one at a time and yield their results, the fastest check first."""
     try:
         if search_reason(evidence.rules, evidence.loaded.utilities.values()):
             yield from _searched.lines(evidence)
@@ -97,7 +96,8 @@ class _Case:
         self.word = "guaranteed accuracy" if self.rebuilt.guaranteed else "requested (unproved) accuracy"
 
     def lines(self) -> Iterator[Check]:
-        # In asynchronous mode an agent computed its outcome from earlier messages than the stored ones.
+        # In asynchronous mode an agent may have computed its outcome from older messages than its neighbours'
+        # final ones. Allow for the distance between the two.
         drift = 2.0 * self.rebuilt.reach if self.evidence.free else 0.0
         yield _accounts.recompute(self.evidence, self.rebuilt.contracts, self.messages, self.scales, drift)
         yield contraction(self.evidence, self.rebuilt, self.messages)
@@ -129,8 +129,8 @@ class _Case:
         except planner.NotSolved as error:
             return self._without_a_program(f"there is no optimum to compare with: {error}")
         size = self.largest
-        # The limit below is widened by cvxpy's error, so also compare with the exact optimum at the unwidened
-        # limit.
+        # The comparison with cvxpy adds the solver's error to the tolerance, which could hide a wrong
+        # allocation. So also compare with vicinal's exact optimum at the original tolerance.
         exact = max(float(np.abs(self.allocation[i] - x).max()) for i, x in self.optimum.allocation.items())
         missed = max(float(np.abs(self.allocation[i] - best[i]).max()) for i in self.agents) / size
         if missed <= self.promised + off / size and exact / size > self.promised:
@@ -148,7 +148,8 @@ class _Case:
         )
 
     def _without_a_program(self, why: str) -> Check:
-        """Check efficiency without cvxpy. This relies on the utilities' own gradients, so it never passes.
+        """Check that the allocation is optimal when cvxpy gives no solution. This fallback uses the same
+        gradients as the agents and is not independent, so it can find a failure but never reports a pass.
 
         The verdict is either "fail" or "not checked".
         """
@@ -236,7 +237,8 @@ class _Case:
         if self.evidence.free or self.rules.get("bounded"):
             return GAIN + 2.0 * self.promised
         # A message at distance r from the best response loses at most r^2 / 2 times the payoff's curvature.
-        # The valuation, the squared tax terms (2 each) and the anchor term add to that curvature.
+        # That curvature comes from the utility, the tax's squared penalties (2 each), and the tax on the gap
+        # between the agent's demand and a neighbour's copy of it.
         first = self.rebuilt.contracts[self.agents[0]]
         delta, penalty = np.asarray(first.delta), np.max(first.penalty)  # type: ignore[attr-defined]
         stiffness = float(np.max(1.0 / delta if self.private else delta) + 4.0 * penalty)
@@ -281,7 +283,9 @@ class _Case:
         )
 
     def _restful(self) -> tuple[list[Matrix], float]:
-        """Return the allocations of the converged rounds, and the worst infeasibility of the other rounds."""
+        """Return the allocations of the recorded rounds in which all agents had converged, and the largest
+        relative violation of feasibility in the other rounds.
+        """
         rounds, residuals = self.evidence.complete("residual")
         at, values = self.evidence.complete("allocation")
         enough = max(self.rebuilt.threshold, rounding(self.rebuilt, self.messages))
@@ -291,7 +295,9 @@ class _Case:
         return restful, max(others, default=0.0)
 
     def _infeasibility(self, x: Matrix) -> float:
-        """Return the relative infeasibility of the allocation x, which has shape (N, K)."""
+        """Return the relative amount by which the allocation x, shape (N, K), misses the capacities. For a
+        public good, return how much the agents' levels differ instead.
+        """
         if not self.private:
             return float((x.max(axis=0) - x.min(axis=0)).max()) / self.largest
         capacities = np.array(self.rules["capacities"], dtype=np.float64)
@@ -303,7 +309,9 @@ class _Case:
         return max(map(abs, self.rules["capacities"])) or self.scale * len(self.agents)
 
     def _ends(self, name: str) -> list[dict[str, float]]:
-        """Return each agent's final value of ``name`` as reported and, if available, as last recorded."""
+        """Return a list of one or two dicts that map each agent to its final value of the quantity ``name``.
+        The first comes from the agents' results. The second comes from the last recorded round, if available.
+        """
         ends = [{i: float(self.results[i][name]) for i in self.agents}]
         if not self.evidence.free and self.evidence.missing_rounds() is None:
             _, values = self.evidence.complete(name)

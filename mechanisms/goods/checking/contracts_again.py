@@ -1,4 +1,4 @@
-"""Reconstruction of all agents' contracts from the scenario.
+"""Reconstruction of every agent's contract (allocation and tax rule) from the scenario, to verify a run.
 
 Before play, the agents learn the network and the contract's parameters by exact protocols whose results
 depend only on the scenario. Running those protocols in lockstep reproduces the results without trusting any
@@ -69,12 +69,16 @@ class RebuiltContracts:
     diameter: int = 0
 
     def view(self, agent: str, profile: Mapping[str, Matrix]) -> Any:
-        """Decode the messages of an agent's neighbours in a profile."""
+        """Decode the messages of an agent's neighbours, taken from ``profile``, which holds all agents'
+        messages.
+        """
         return self.contracts[agent].view({j: profile[j] for j in self.hears[agent]})
 
 
 class _Rebuildable(Interface):
-    """The hooks through which a goods mechanism lets the checks repeat its agents' set-up."""
+    """The methods that a goods mechanism provides so that ``vicinal check`` can rebuild its agents'
+    contracts.
+    """
 
     def _prepare(self, part: AgentConfig, utility: Utility) -> Protocol: ...
 
@@ -84,7 +88,9 @@ class _Rebuildable(Interface):
 
 
 def _mechanism_of(game: Game) -> _Rebuildable:
-    """Return the bundled mechanism for these rules. Their name is not used, because subclasses change it."""
+    """Return the built-in mechanism that can rebuild this game's contracts. The choice ignores the
+    mechanism's name in the rules, because a subclass changes that name.
+    """
     return cast("_Rebuildable", plugins.family("summary" if "variant" in game.rules else "private-goods"))
 
 
@@ -103,7 +109,7 @@ def rebuild(game: Game, run: str = "check") -> RebuiltContracts:
 
 
 def _tables(parts: Mapping[str, AgentConfig], utilities: Mapping[str, Utility]) -> RebuiltContracts:
-    """Rebuild the contracts with full tables, for private or public goods."""
+    """Rebuild the agents' contracts for the goods mechanisms whose messages relay every agent's demand."""
     hears = {i: part.in_neighbours for i, part in parts.items()}
     found = lockstep.run({i: protocol.prepare(parts[i], utilities[i]) for i in parts}, hears).results
     games = {i: protocol.game_of(parts[i], utilities[i], found[i]) for i in parts}
@@ -111,7 +117,8 @@ def _tables(parts: Mapping[str, AgentConfig], utilities: Mapping[str, Utility]) 
     rules, certificate, rest = parts[first].contract, found[first].certificate, games[first].rest
     goods = utilities[first].goods
     block = certificate.norm == BLOCK_NORM
-    # Agents test single entries, but the block norm uses the Euclidean length of K entries: hence sqrt(K).
+    # The agents' convergence test looks at single message entries, but the block norm takes the Euclidean
+    # length over K goods. That length can be sqrt(K) times as large.
     lengths = math.sqrt(goods) if block else 1.0
 
     def nash(optimum: Optimum) -> Profile:
@@ -140,8 +147,8 @@ def _tables(parts: Mapping[str, AgentConfig], utilities: Mapping[str, Utility]) 
         guaranteed=certificate.guaranteed,
         threshold=rest.threshold,
         reach=rest.reach * lengths,
-        # With floors or ceilings, residuals are non-increasing only after each proxy is divided by its power
-        # of xi. That changes the norm by at most xi^-D.
+        # With floors or ceilings, residuals are non-increasing only in a norm that undoes the damping xi of
+        # relayed demands. That norm differs from the recorded one by at most the factor xi^-diameter.
         constant=certificate.xi ** -found[first].routes.diameter if rules.get("bounded") else lengths,
         factor=certificate.bound,
         settled=None,
@@ -152,5 +159,7 @@ def _tables(parts: Mapping[str, AgentConfig], utilities: Mapping[str, Utility]) 
 
 
 def rounding(rebuilt: RebuiltContracts, profile: Profile) -> float:
-    """Return the residual that rounding explains at this profile. Agents also treat it as converged."""
+    """Return the largest residual that rounding errors explain for messages of this size. An agent with a
+    smaller residual counts as converged.
+    """
     return ROUNDING * rebuilt.size(profile)

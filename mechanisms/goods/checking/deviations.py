@@ -21,9 +21,10 @@ if TYPE_CHECKING:
     from vicinal.interface.contract import Contract, Outcome
     from vicinal.node.protocol.numbers import Matrix
 
-# Step sizes of the scan, relative to the size of the message.
+# The sizes of the changes that the search tries on a message, relative to the size of that message.
 SIZES = tuple(float(size) for size in np.geomspace(1e-4, 30.0, 9))
-# At most this many entries besides the demand are changed individually. Larger messages are sampled.
+# Besides the agent's demand, the search varies at most this many message entries one by one. For larger
+# messages it picks the entries at random.
 CELLS = 64
 SWEEPS = 3
 
@@ -61,7 +62,9 @@ class Search:
         self.tried = 0
 
     def payoff(self, message: Matrix) -> float:
-        """Return v_i(x_i) - t_i, or -inf if the utility is undefined or the share violates a bound."""
+        """Return the agent's utility minus its tax if it sends this message. Return -inf if the utility is
+        undefined at the resulting share, or the share violates a bound.
+        """
         self.tried += 1
         outcome, utility = self.contract.outcome(message, self.view), self.contract.utility
         if isinstance(utility, BoundedUtility):
@@ -75,14 +78,16 @@ class Search:
         return value - outcome.tax
 
     def size(self, message: Matrix) -> float:
-        """Return the scale that step sizes are relative to."""
+        """Return the unit of the search's steps: the message's largest absolute entry, but at least a typical
+        share.
+        """
         return max(self.amount, float(np.abs(message).max()))
 
     def candidates(
         self, message: Matrix, others: Sequence[Matrix], sizes: Sequence[float] = (1e-2, 1.0)
     ) -> Iterator[tuple[str, Matrix]]:
-        """Yield (description, message) pairs to try. ``sizes`` are the steps for entries besides
-        the demand.
+        """Yield alternatives to the agent's message as (description, message) pairs. ``sizes`` are the
+        relative changes to try on the entries other than the agent's demand.
         """
         size = self.size(message)
         yield "a message of zeros", np.zeros(message.shape)
@@ -102,12 +107,13 @@ class Search:
                     yield f"number {cell} moved by {by:.3g}", moved
         for k in range(60):
             step = self.rng.normal(size=message.shape) * size * SIZES[k % len(SIZES)]
-            if k % 3 == 0:  # some rows only
+            if k % 3 == 0:  # In every third trial, change only a random subset of the message's rows.
                 step[self.rng.random(len(step)) < 0.5] = 0.0
             yield "all numbers moved at random", message + step
 
     def climb(self, message: Matrix, sweeps: int = SWEEPS) -> tuple[float, Matrix]:
-        """Climb from a message along each coordinate, the gradient and random directions.
+        """Improve a message's payoff by line searches along each coordinate, the gradient and random
+        directions.
 
         Return the best payoff and its message. Each line search fits a parabola through three points. That is
         exact if the payoff is quadratic in the message, as for most mechanisms with quadratic utilities.
@@ -141,7 +147,9 @@ class Search:
         return best, at, slope if math.isfinite(slope) else 0.0
 
     def _cells(self, message: Matrix) -> list[tuple[int, int]]:
-        """Return the indices of the entries to vary: the whole demand and at most ``CELLS`` others."""
+        """Return the indices of the message entries to vary: the demand for every good, and at most ``CELLS``
+        other entries.
+        """
         goods = message.shape[1]
         cells = [(row, good) for row in range(len(message)) for good in range(goods)]
         more = cells[goods:]
@@ -150,7 +158,9 @@ class Search:
         return cells[:goods] + more
 
     def best(self, start: Matrix, how: str, tried: Iterable[tuple[str, Matrix]]) -> tuple[float, str]:
-        """Evaluate all candidates, climb from the best, and return the highest payoff with a description."""
+        """Evaluate all candidate messages and refine the best one by hill climbing. Return the highest payoff
+        and a description of the message that achieves it.
+        """
         best, at = self.payoff(start), start
         for words, candidate in tried:
             payoff = self.payoff(candidate)

@@ -16,14 +16,16 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.goods.checking.contracts_again import Profile, RebuiltContracts
     from vicinal.runner.judge.recorded_run import RecordedRun
 
-# Relative slack for a ratio of residuals. A residual is a difference, so it has few accurate digits.
+# The relative tolerance when the observed convergence rate is compared with its bound. The rate is a ratio of
+# residuals, which are differences of similar numbers and have few accurate digits.
 DIGITS = 1e-6
-# At most this many rounds, evenly spread over the record, are compared pairwise.
+# The convergence rate is measured between all pairs of at most this many rounds, evenly spread over the run.
 ROUNDS = 600
 
 
 def contraction(evidence: RecordedRun, rebuilt: RebuiltContracts, profile: Profile) -> Check:
-    """Check that the residual shrank between recorded rounds at least as fast as the bound requires.
+    """Check that the agents' largest residual shrank between recorded rounds at least as fast as the
+    contraction bound requires.
 
     Under Cournot dynamics the largest residual is |beta(m) - m|, and |beta(beta(m)) - beta(m)| <= L |beta(m)
     - m|. So the bound holds for every pair of rounds, not just on average. Residuals at the level of rounding
@@ -45,7 +47,8 @@ def contraction(evidence: RecordedRun, rebuilt: RebuiltContracts, profile: Profi
         )
     missing = evidence.missing_rounds()
     if missing and (rebuilt.settled is None or not len(evidence.record)):
-        # The bound applies to the maximum over all agents. The residuals of a subset may grow.
+        # An incomplete record cannot be checked. The contraction bound applies to the largest residual of all
+        # agents, and the residuals of a subset may grow.
         return unchecked(CONTRACTION, missing)
     rounds, values = evidence.complete("residual")
     if rounds.size < 2:
@@ -53,7 +56,8 @@ def contraction(evidence: RecordedRun, rebuilt: RebuiltContracts, profile: Profi
             CONTRACTION, f"{rounds.size} rounds in which all residuals were recorded; two are needed"
         )
     residuals = values.max(axis=(1, 2))
-    # Messages start at zero and approach the final ones, so the final size sets the rounding level.
+    # Messages start at zero and approach their final values, so the final messages determine the size of
+    # rounding errors.
     noise = 4.0 * rounding(rebuilt, profile) + 1e-300
     if rebuilt.settled is not None:
         return _settled(rounds, residuals, noise, rebuilt.settled, missing)
@@ -100,8 +104,13 @@ def _mean(rounds: NDArray[np.int64], residuals: NDArray[np.float64], first: int,
 def _worst(
     rounds: NDArray[np.int64], residuals: NDArray[np.float64], noise: float, constant: float, factor: float
 ) -> tuple[float, tuple[int, int] | None]:
-    """Return the largest (r_t / (constant r_s))^(1/(t-s)) over rounds s < t and that pair, or (0, None)."""
-    # If the constant is 1, consecutive rounds suffice. Otherwise distant pairs give a stricter test.
+    """Return the slowest convergence factor per round between two recorded rounds, and those two rounds.
+
+    For residuals r and rounds s < t the factor is (r_t / (constant r_s))^(1/(t-s)). The result is (0, None)
+    if no pair of residuals exceeds ``noise``.
+    """
+    # The bound is r_t <= constant * factor^(t-s) * r_s for the residuals of rounds s < t. If the constant is
+    # 1, checking consecutive rounds suffices. Otherwise distant rounds give a stricter test.
     if constant == 1.0:
         s, t = np.arange(rounds.size - 1), np.arange(1, rounds.size)
     else:
@@ -121,7 +130,9 @@ def _worst(
 def _settled(
     rounds: NDArray[np.int64], residuals: NDArray[np.float64], noise: float, after: int, missing: str | None
 ) -> Check:
-    """Check a contraction bound of 0: messages must be exact from round ``after`` of play onwards."""
+    """Check a run whose contraction bound is 0, which means convergence in finitely many rounds. From round
+    ``after`` of play onwards, residuals must be within rounding error.
+    """
     late = rounds >= rounds[0] + after
     largest = float(residuals[late].max(initial=0.0))
     flaw = None if late.any() else f"the record ends before round {after} of play"

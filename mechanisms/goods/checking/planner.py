@@ -22,7 +22,8 @@ if TYPE_CHECKING:
 
 # Clarabel's tolerances, about as tight as double precision allows.
 SOLVER = {"tol_gap_abs": 1e-12, "tol_gap_rel": 1e-12, "tol_feas": 1e-12, "max_iter": 200}
-# With Clarabel's default of 0.99 the solution for log-cosh utilities is up to ten times less accurate.
+# Clarabel's ``max_step_fraction``. Its default of 0.99 is up to ten times less accurate for log-cosh
+# utilities.
 _STEP = 0.95
 
 
@@ -70,7 +71,7 @@ def private_goods(
     unit, scaled = _normalise({"capacities": capacities, "at_most": at_most}, [utilities[i] for i in agents])
     x = cp.Variable((len(agents), capacities.size))
     value = _welfare(cp, scaled, x)
-    # A generous limit is divided by itself, so that it does not dominate the solver's residuals.
+    # Scale down the constraint of a very large capacity, so that it does not dominate the solver's residuals.
     excess = (cp.sum(x, axis=0) - capacities / unit) / np.maximum(len(agents), np.abs(capacities / unit))
     constraints = [excess <= 0.0 if at_most else excess == 0.0]
     for k, i in enumerate(agents):
@@ -83,7 +84,9 @@ def private_goods(
 
 
 def public_goods(utilities: Mapping[str, Mapping[str, Any]], features: int) -> dict[str, Vector]:
-    """Maximise sum v_i(x) over x in R^P. The result and errors are as for ``private_goods``."""
+    """Find the level x of a public good that maximises the sum of the utilities v_i(x), and return it for
+    each agent. The exceptions are those of ``private_goods``.
+    """
     cp = cvxpy()
     agents = sorted(utilities)
     unit, scaled = _normalise({"features": features}, [utilities[i] for i in agents])
@@ -96,7 +99,9 @@ def public_goods(utilities: Mapping[str, Mapping[str, Any]], features: int) -> d
 def _normalise(
     rules: Mapping[str, Any], utilities: list[Mapping[str, Any]]
 ) -> tuple[Vector, list[Mapping[str, Any]]]:
-    """Return the unit of each good, and the utilities in units in which amounts and payments are near 1."""
+    """Rescale the problem so that amounts and payments are near 1. Return the new unit of each good and the
+    rescaled utilities.
+    """
     if any(utility["family"] == "custom" for utility in utilities):
         raise NotExpressible("utilities of family 'custom' are user code and cannot be expressed in cvxpy")
     scales = foresee(rules, utilities)
@@ -116,8 +121,8 @@ def _normalise(
 def _solve(problem: Any, **options: float) -> None:
     cp = cvxpy()
     with warnings.catch_warnings():
-        # Clarabel usually misses 1e-12 with exponential cones and warns about it. The caller bounds and
-        # reports the actual error.
+        # With exponential cones, Clarabel usually misses the requested tolerance of 1e-12 and warns about it.
+        # Ignore the warning, because the caller bounds and reports the actual error.
         warnings.filterwarnings("ignore", "Solution may be inaccurate", UserWarning)
         try:
             problem.solve(solver=cp.CLARABEL, **SOLVER, **options)

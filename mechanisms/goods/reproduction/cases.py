@@ -22,9 +22,11 @@ DYNAMICS: tuple[Dynamics, ...] = ("cournot", "exponential", "k10")
 # The dynamics used in the thesis. Cournot best response is added as a baseline.
 OF_THE_THESIS: tuple[Dynamics, ...] = ("exponential", "k10")
 
-# The seeds for which reference medians exist. A seed determines theta, then sigma, and the random graph.
+# The seeds over which the reference median round counts were taken. A seed determines the random graph and
+# the utilities' coefficients (theta is sampled first, then sigma).
 SEEDS = range(5)
-# The seed of a random graph that gives the four parameters printed for the thesis' unpublished graph.
+# The thesis does not publish its random graph. The graph with this seed gives the same four parameter values
+# that Table 1 of the thesis prints for it.
 WITNESS = 8
 
 # A run ends at this 2-norm distance from the Nash message, where the thesis makes its comparisons.
@@ -77,7 +79,8 @@ class GoodsCase:
         return TOLERANCES[self.mechanism]
 
     def scenario(self, *overrides: str) -> LoadedScenario:
-        """Load the bundled scenario for this mechanism and graph, with the settings of the thesis.
+        """Load the example scenario that vicinal ships for this mechanism and graph, with the thesis'
+        settings.
 
         The capacity is 0, so demands are trades. The agents' tolerance is so tight that they do not stop by
         themselves; the observer in ``play`` ends the run.
@@ -95,7 +98,8 @@ class GoodsCase:
 
 
 def cases(seeds: Iterable[int], *, quick: bool = False) -> list[GoodsCase]:
-    """Return the runs for Figures 12 to 15 and for the tuned parameters, the slowest first.
+    """Return the runs needed for Figures 12 to 15 of the thesis, plus one run per seed with tuned parameters.
+    The slowest runs come first.
 
     Args:
         seeds: the seeds of the instances.
@@ -121,7 +125,9 @@ def is_longest(case: GoodsCase) -> bool:
 
 
 def table_one(seeds: Iterable[int]) -> list[GoodsCase]:
-    """Return the cases for Table 1: the tree, which does not depend on the seed, and every random graph."""
+    """Return the runs needed for Table 1 of the thesis. Each mechanism runs once on the tree, which does not
+    depend on the seed, and once on each random graph.
+    """
     graphs: Sequence[tuple[Graph, int]] = [("tree", 0), *(("er", seed) for seed in sorted({*seeds, WITNESS}))]
     return [
         GoodsCase(mechanism, graph, "cournot", seed) for mechanism in MECHANISMS for graph, seed in graphs

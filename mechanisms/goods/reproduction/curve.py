@@ -23,7 +23,7 @@ _SERIES = ("message", "allocation", "price")
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Curve:
-    """Distances from the equilibrium by round. Round 0 is the initial profile m_0 = 0.
+    """The distances of one run from the equilibrium, round by round. In round 0 all messages are zero.
 
     Attributes:
         case: the settings of the run.
@@ -52,7 +52,9 @@ class Curve:
 
     @property
     def relative(self) -> float | None:
-        """The relative distance ||m_n - m~||_2 / ||m~||_1 in the round that reached the tolerance."""
+        """The messages' 2-norm distance from the equilibrium, divided by the equilibrium's 1-norm, in the
+        round that reached the tolerance. It is None if the run never reached the tolerance.
+        """
         return None if self.reached is None else float(self.message[-1]) / self.nash_norm1
 
     def save(self, directory: Path) -> Path:

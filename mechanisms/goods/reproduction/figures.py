@@ -254,7 +254,9 @@ def _name(axes: Any, curve: Curve, series: str, *, below: bool) -> None:
 
 
 def _aside(angle: float, back: float, off: float) -> tuple[float, float]:
-    """Return the offset in points that moves ``back`` along a line at this angle and ``off`` above it."""
+    """Return a label's (x, y) offset from a line with this angle. The label moves ``back`` points backwards
+    along the line and ``off`` points perpendicular to it, upwards.
+    """
     along = np.radians(angle)
     return (
         float(-back * np.cos(along) - off * np.sin(along)),

@@ -34,7 +34,7 @@ _SAID = "said"
 
 
 def traced(part: AgentConfig, resume: Any = None) -> Generator[Say, Heard, Any]:
-    """Run the configured protocol and also record every message of play.
+    """Run the agent's usual protocol, and add each message that it sends during play to its recorded values.
 
     Row k of a message is recorded as ``said.k``. The record's column limit allows one good and at most 59
     agents.
@@ -78,7 +78,7 @@ def play_over_broker(
         RunFailed, UserError: as for any run.
         RecordError: if the record is incomplete.
     """
-    # Two extra rounds: one delivers the last round's measurements, and the agents stop in the other.
+    # Allow two extra rounds: one to deliver the last round's measurements, and one for the agents to stop.
     loaded = lockstep.case.scenario(f"stopping.max_rounds={lockstep.played + 2}", "record.every=1")
     run = f"reproduce-{lockstep.case.name}"
     address = None if broker is None else parse_url(broker)
@@ -89,7 +89,7 @@ def play_over_broker(
 
 
 def curve_of(recorded: record.Record, case: GoodsCase, loaded: LoadedScenario) -> Curve:
-    """Compute the curve from the record of agents that ran the ``traced`` protocol.
+    """Compute each round's distances from the equilibrium, using the messages that ``traced`` recorded.
 
     Raises:
         RunFailed: if some agent's row of some round is missing.

@@ -36,7 +36,7 @@ if TYPE_CHECKING:
     Array = NDArray[np.float64]
 
 
-# Rounds between two calls of ``watch``.
+# The number of rounds between two calls of the progress callback ``watch``.
 WATCH_EVERY = 64
 # A curve keeps every round below 2^THIN, then every second one, every fourth from 2^(THIN+1) on, and so on.
 THIN = 9
@@ -72,7 +72,8 @@ class CurveComplete(Exception):
 
 
 class Observer:
-    """A lockstep observer that records the distances and raises ``CurveComplete`` after the last round.
+    """An observer of a lockstep run that records the agents' distances from the equilibrium. It ends the run
+    by raising ``CurveComplete`` at the tolerance or the round limit.
 
     An agent computes a round's outcome after receiving that round's messages and records it with its next
     message, so the data of each round are complete one round later.
@@ -106,7 +107,9 @@ class Observer:
         self._first = max(self._first, self._off)
 
     def _begin(self, say: Say) -> None:
-        """Read the agreed xi and delta from the first record of play, and compute the equilibrium."""
+        """Read the agreed parameters xi and delta, which an agent records when play begins, and compute the
+        equilibrium for them.
+        """
         facts = say.record or {}
         self.xi, self.delta = facts["xi"], facts["delta"]
         self._yardstick = ReferenceEquilibrium.of(self._loaded, self.xi, self.delta)
@@ -154,7 +157,9 @@ class Observer:
 
 
 def kept(round_: int) -> bool:
-    """Return whether to store this round. About 256 to 512 are stored per doubling of the round number."""
+    """Return whether a convergence curve stores this round. Later rounds are stored more sparsely: about 256
+    to 512 per doubling of the round number.
+    """
     return round_ % (1 << max(0, round_.bit_length() - THIN)) == 0
 
 
@@ -174,7 +179,9 @@ class ReferenceEquilibrium:
 
     @classmethod
     def of(cls, loaded: LoadedScenario, xi: float, delta: float) -> ReferenceEquilibrium:
-        """Compute the equilibrium from the optimum by thesis (4.44) and (4.48), or (4.55) and (4.59)."""
+        """Compute a scenario's equilibrium from its optimal allocation. Private goods use equations (4.44)
+        and (4.48) of the thesis, and public goods use (4.55) and (4.59).
+        """
         rules = loaded.contract()
         optimum = environment_of(rules, loaded.utilities).optimum()
         allocation = np.array([optimum.allocation[i] for i in loaded.agents])
@@ -195,9 +202,11 @@ class ReferenceEquilibrium:
         return float(np.linalg.norm((messages - self.message).ravel()))
 
     def off_allocation(self, allocation: Array) -> float:
-        """Return ||x - x*||_2 over all agents."""
+        """Return the 2-norm distance of all agents' allocations from the optimal ones."""
         return float(np.linalg.norm((allocation - self.allocation).ravel()))
 
     def off_price(self, price: Array) -> float:
-        """Return the 2-norm distance of all agents' prices from lambda*, or from mu_i* for a public good."""
+        """Return the 2-norm distance of all agents' prices from the equilibrium prices, which are personal
+        for a public good.
+        """
         return float(np.linalg.norm((price - self.price).ravel()))

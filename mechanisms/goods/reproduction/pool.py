@@ -1,4 +1,4 @@
-"""A process pool that runs the cases, saves each curve as it finishes, and displays progress."""
+"""A process pool for the reproduction's runs. It saves each run's convergence curve and displays progress."""
 
 from __future__ import annotations
 
@@ -140,7 +140,7 @@ class Display:
         self._bars.stop()
 
     def update(self, name: str, round_: int, share: float) -> None:
-        """Show that a case has reached this round and completed this fraction."""
+        """Update the progress display of the named run with its current round and completed fraction."""
         if share >= 1.0 and name in self._left:
             self._left.remove(name)
             self._bars.update(self._all, advance=1)

@@ -25,7 +25,7 @@ class PublishedNumber:
         return format(value, self.format) == self.text
 
 
-# Table 1: (1 - xi, delta).
+# Table 1 of the thesis: the pair (1 - xi, delta) of damping and price scale, for each mechanism and graph.
 TABLE_ONE: dict[tuple[Mechanism, Graph], tuple[PublishedNumber, PublishedNumber]] = {
     ("private-goods", "tree"): (PublishedNumber("1.831e-04", ".3e"), PublishedNumber("1005.6", ".1f")),
     ("public-goods", "tree"): (PublishedNumber("2.515e-04", ".3e"), PublishedNumber("0.9505", ".4f")),
@@ -33,10 +33,11 @@ TABLE_ONE: dict[tuple[Mechanism, Graph], tuple[PublishedNumber, PublishedNumber]
     ("public-goods", "er"): (PublishedNumber("1e-03", ".0e"), PublishedNumber("0.8744", ".4f")),
 }
 
-# ||m_n - m~||_2 / ||m~||_1 is "in the order of" this power of ten at the tolerance.
+# The thesis states that the relative distance from the equilibrium, ||m_n - m~||_2 / ||m~||_1, is "in the
+# order of" this power of ten when a run reaches its tolerance.
 RELATIVE: dict[Mechanism, int] = {"private-goods": -9, "public-goods": -8}
 
-# Median rounds until the tolerance over the instances 0 to 4.
+# The median number of rounds that a run needs to reach its tolerance, over the seeds 0 to 4.
 MEDIANS: dict[tuple[Mechanism, Graph, Dynamics], int] = {
     ("private-goods", "tree", "cournot"): 10269,
     ("private-goods", "tree", "exponential"): 15409,
@@ -52,7 +53,8 @@ MEDIANS: dict[tuple[Mechanism, Graph, Dynamics], int] = {
     ("public-goods", "er", "k10"): 298,
 }
 
-# The largest accepted ratio of rounds with the tuned price scale to rounds with the proof's.
+# With the tuned price scale, a run may take at most this fraction of the rounds that it takes with the price
+# scale of the convergence proof.
 TUNED_SHARE = 1.0 / 7.0
 
 # The tail of a curve counts as straight if a linear fit to log10 of the distance has at least this R^2.

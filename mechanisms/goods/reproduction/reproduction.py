@@ -29,7 +29,7 @@ BROKER = "broker"
 
 
 class Chapter4:
-    """The reproduction of Table 1 and Figures 12 to 15."""
+    """The reproduction of Table 1 and Figures 12 to 15 of the thesis."""
 
     bars = True  # this reproduction shows a progress bar per curve
 
@@ -47,7 +47,9 @@ class Chapter4:
             _over_broker(wish.out, wish.told)
 
     def report(self, where: Path, warn: Callable[[str], None]) -> tuple[list[Claim], list[Path]]:
-        """Return the verdicts and figures for the saved curves."""
+        """Compare the saved curves with the thesis' claims. Return the verdicts and the paths of
+        the figures.
+        """
         return report(where, warn)
 
 

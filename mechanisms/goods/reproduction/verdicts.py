@@ -33,7 +33,7 @@ GOODS = {"private-goods": "private", "public-goods": "public"}
 GRAPH = {"tree": "tree", "er": "ER"}
 DYNAMIC = {"cournot": "Cournot", "exponential": "exponential", "k10": "k = 10"}
 FIGURE = {"private-goods": "Fig. 12", "public-goods": "Fig. 15"}
-# Straightness is tested from this fraction of a curve's rounds onwards.
+# The test for a straight line in a semi-log plot skips this initial fraction of a curve's rounds.
 TAIL = 0.5
 
 
@@ -72,7 +72,9 @@ def judge(curves: Iterable[Curve], agreed: Sequence[AgreedParameters]) -> list[L
 
 
 def table_one(agreed: Sequence[AgreedParameters]) -> list[Line]:
-    """Compare 1 - xi and delta with each of the four cells of Table 1."""
+    """Compare the agreed parameters 1 - xi and delta with Table 1 of the thesis, for both mechanisms on both
+    kinds of graph.
+    """
     lines = []
     for graph in GRAPHS:
         for mechanism in MECHANISMS:
@@ -227,7 +229,9 @@ def _until(curve: Curve) -> str:
 
 
 def relative(curves: Curves, mechanism: Mechanism) -> Line:
-    """Check the order of magnitude of the relative distance when a run reaches the tolerance."""
+    """Check that the relative distance from the equilibrium, when a run reaches its tolerance, has the order
+    of magnitude that the thesis states.
+    """
     power = published.RELATIVE[mechanism]
     ours = [
         curve.relative
@@ -257,7 +261,9 @@ def relative(curves: Curves, mechanism: Mechanism) -> Line:
 
 
 def rounds(curves: Curves, mechanism: Mechanism, graph: Graph, dynamics: Dynamics) -> Line:
-    """Compare the median round count with the reference value, if all seeds were run."""
+    """Compare the median number of rounds to convergence with the reference value. The verdict is "open" if
+    some seeds were not run.
+    """
     expected = published.MEDIANS[mechanism, graph, dynamics]
     claim = f"{GOODS[mechanism]}, {GRAPH[graph]}, {DYNAMIC[dynamics]}"
     played = {seed: curves.get(GoodsCase(mechanism, graph, dynamics, seed)) for seed in SEEDS}
@@ -273,7 +279,9 @@ def rounds(curves: Curves, mechanism: Mechanism, graph: Graph, dynamics: Dynamic
 
 
 def tuned(curves: Curves) -> Line:
-    """Compare the rounds with the tuned and the proof's price scale (private goods, tree, Cournot)."""
+    """Check that the tuned price scale needs at most a seventh of the rounds that the convergence proof's
+    price scale needs. The runs use private goods, the tree and Cournot dynamics.
+    """
     claim = "private, tree: tuned / proof"
     expected = "at most 1/7"
     shares, texts = [], []
