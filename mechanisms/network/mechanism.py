@@ -31,7 +31,7 @@ class Unicast(Mechanism):
     name = "unicast"
     environments = ("network",)
     section: ClassVar[type[Section]] = NetworkMechanism
-    # ``interface.registry`` looks the protocol up by the mechanism's name.
+    # The protocol's path is empty because ``interface.registry`` finds it by the mechanism's name.
     protocols: ClassVar[Mapping[str, str]] = {"rounds": ""}
     agreed = ("factor", "depth", "moves", "steps", "gap", "satisfied")
     diagnostics = frozenset({"depth", "moves", "steps", "gap", "proved"})
@@ -82,7 +82,9 @@ class Unicast(Mechanism):
     verify = later("vicinal.mechanisms.network.judging.checking:_generate_lines")
 
     def upgraded(self, found: Mapping[str, Any]) -> dict[str, Any]:
-        """Add ``play_rounds`` to a result stored by an older version."""
+        """Add the field ``play_rounds``, the rounds spent on price iteration, to a result from an older
+        version.
+        """
         from vicinal.mechanisms.network.judging.judge import play_rounds
 
         return {"play_rounds": play_rounds(found, int(found["diameter"])), **found}

@@ -25,14 +25,16 @@ if TYPE_CHECKING:
 
     from vicinal.node.protocol.part import AgentConfig, AgentId
 
-# Step limits for 11 to 31 agents. Larger networks get two steps, because simulating their faults is slow.
+# A run with 11 to 31 agents gets one of these iteration limits at random. Larger networks get two iterations,
+# because simulating their faults is slow.
 STEPS = (2, 3, 4, 5, 12)
 
 Told = dict[str, dict[str, Any]]
 
 
 def draw(mechanism: str, graph: nx.DiGraph, rng: random.Random) -> tuple[dict[str, Any], Told]:
-    """Sample public rules and private inputs, with links whose members are connected in the graph.
+    """Generate a random network problem, and return its public rules and each agent's private input. The
+    agents that share a link are connected in ``graph``.
 
     In a directed graph all agents are on every link, because subgraphs need not be strongly connected.
     """
@@ -40,7 +42,7 @@ def draw(mechanism: str, graph: nx.DiGraph, rng: random.Random) -> tuple[dict[st
     both = all(graph.has_edge(j, i) for i, j in graph.edges)
     links: dict[str, dict[str, Any]] = {}
     uncovered = set(agents)
-    # Balance "everywhere" needs five agents on every link.
+    # The setting balance = "everywhere" needs at least five agents on every link.
     everywhere = mechanism == "linear" and len(agents) >= 5 and rng.random() < 0.25
     while uncovered or len(links) < 2:
         start = rng.choice(sorted(uncovered) or agents)
@@ -103,7 +105,9 @@ def draw(mechanism: str, graph: nx.DiGraph, rng: random.Random) -> tuple[dict[st
 
 
 def _relays(graph: nx.DiGraph, members: Sequence[AgentId]) -> list[AgentId]:
-    """Return a list with one member whose removal would disconnect the others, or an empty list."""
+    """Choose a relay for a link: the first of ``members`` whose removal would disconnect the others. Return
+    it in a list, which is empty if there is no such agent.
+    """
     for i in sorted(members):
         others = set(members) - {i}
         if len(others) > 1 and not nx.is_strongly_connected(graph.subgraph(others)):
@@ -112,7 +116,9 @@ def _relays(graph: nx.DiGraph, members: Sequence[AgentId]) -> list[AgentId]:
 
 
 def _pairs(graph: nx.DiGraph, links: Mapping[str, Mapping[str, Any]]) -> list[tuple[str, str]]:
-    """Return the pairs of neighbours that can form a group, because each of their rows has another user."""
+    """Return the pairs of neighbouring agents that may share a public good. A pair qualifies if every link
+    that either agent uses also has a user outside the pair.
+    """
     rows = [set(link["coefficients"]) for link in links.values()]
     return [
         (i, j) for i, j in sorted(graph.edges) if i < j and all(row - {i, j} for row in rows if row & {i, j})
@@ -139,7 +145,9 @@ def _valuation(family: str, rng: random.Random) -> dict[str, Any]:
 def promises(
     parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
 ) -> Iterator[str]:
-    """Yield violations of agreement, feasibility in every round, budget balance and the proved bounds."""
+    """Yield a message for each guarantee that a simulated run violates. Agents must agree on shared values,
+    respect capacities in every round, balance their taxes, and be as accurate as they claim.
+    """
     rules = next(iter(parts.values())).contract
     contracts = {i: contract_of(i, rules, among(i, rules, part.private, parts)) for i, part in parts.items()}
     first = next(iter(results.values()))
@@ -173,14 +181,14 @@ def promises(
 
 
 def _balances(rules: Mapping[str, Any], results: Mapping[AgentId, Any]) -> Iterator[str]:
-    """Yield a violation if taxes do not sum to zero with strong balance.
+    """Yield an error message if the run's settings require taxes to sum to zero and they do not.
 
     This must hold even before convergence, because all members of a link quote the same price.
     """
     if rules["balance"] == "weak":
         return
     if rules["balance"] == "equilibrium" and not results[min(results)].satisfied:
-        return  # before convergence, slack penalties are charged and not refunded
+        return  # before convergence, penalties for unused capacity are charged and not refunded
     if rules["dynamics"]["rule"] == "strategic":
         return  # strategic agents quote different prices on the same link
     shares = {i: Share(result.allocation, result.tax) for i, result in results.items()}

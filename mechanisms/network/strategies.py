@@ -1,4 +1,6 @@
-"""Deviating agents for the network mechanisms: price takers whose quotes a strategy alters."""
+"""Agents that cheat in a network mechanism, by applying a strategy to the demands and prices that an honest
+agent would send.
+"""
 
 from __future__ import annotations
 
@@ -23,12 +25,15 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.prices.taker import GapContribution
     from vicinal.node.protocol import AgentConfig, Protocol
 
-# An entry has two numbers after its quote, s and 1/|v''|. Newton prices add a third.
+# An agent's message about a link ends with two values for step sizes, s and 1/|v''|, which strategies leave
+# alone. The price rule "newton" adds a third.
 _TAIL = 2
 
 
 def behaving(strategy: Strategy) -> Callable[[Taker], Taker]:
-    """Return the ``behave`` argument of ``agent.protocol.network`` that applies a strategy."""
+    """Return a function that wraps an honest agent's behaviour so that it follows ``strategy``. Pass it to
+    ``agent.protocol.network`` as ``behave``.
+    """
     return lambda honest: DeviatingTaker(honest, strategy)
 
 
@@ -40,7 +45,9 @@ def quoting(part: AgentConfig, resume: Any, strategy: Strategy) -> Protocol:
 
 
 def prices_in(contract: NetworkContract, quote: Quote) -> int:
-    """Return the number of prices in a quote, which excludes the demand and any guess rho."""
+    """Return how many numbers in a quote are prices. The others are the demand and, in unicast and multicast,
+    the guess of the demand scaling factor.
+    """
     return len(quote) - 1 - isinstance(contract, UnicastContract | MulticastContract)
 
 
@@ -62,7 +69,7 @@ class DeviatingTaker(Taker):
         if not lie.truth:
             side: Any = copy.copy(honest.contract)
             side.valuation = ReportedValuation(self.true, lie)
-            # The price replicas do not depend on the utility, so the copy can share them.
+            # A shallow copy is enough, because the stored link prices do not depend on the utility.
             self.inner = copy.copy(honest)
             self.inner.contract = side
         self.contract = self.inner.contract
@@ -70,7 +77,9 @@ class DeviatingTaker(Taker):
         self._tail = _TAIL + (self.dynamics.rule == "newton")
 
     def announce(self, guess: float) -> dict[str, Quote]:
-        """Return the honest entries with the strategy applied to the demand and the prices."""
+        """Return an honest agent's message for each link, with the strategy applied to its demand
+        and prices.
+        """
         self.round += 1
         entries = self.inner.announce(guess)
         seen = StrategyContext(self.contract.me, self.round, np.array([self.inner.price]), self.true)
@@ -86,7 +95,9 @@ class DeviatingTaker(Taker):
         return bent
 
     def settle(self, quotes: Quotes) -> Quotes:
-        """Return the settlement quotes, applying the strategy again if the settlement uses new prices."""
+        """Return the quotes for the final tax calculation. If an honest agent would put new prices into them,
+        apply the strategy to those prices; otherwise return ``quotes`` unchanged.
+        """
         honest = self.inner.settle(quotes)
         if honest == quotes:
             return quotes
@@ -108,11 +119,11 @@ class DeviatingTaker(Taker):
         self.inner.follow(dynamics)
 
     def read(self, tables: Tables) -> Any:
-        """Reduce the tables as an honest agent does."""
+        """Preprocess the quotes received on each link as an honest agent does."""
         return self.inner.read(tables)
 
     def summaries(self, tables: Tables) -> dict[str, tuple[Any, ...]]:
-        """Return honest summaries of the tables."""
+        """Return the link summaries that an honest agent would flood for a Newton step."""
         return self.inner.summaries(tables)
 
     def accepts(self, name: str, packed: Any) -> bool:
@@ -124,7 +135,7 @@ class DeviatingTaker(Taker):
         self.inner.learn(summaries)
 
     def update(self, tables: Any) -> float:
-        """Update prices honestly, so that all members of a link keep identical replicas."""
+        """Update prices honestly, so that all users of a link keep identical copies of its price."""
         return self.inner.update(tables)
 
     def idle_value(self, tables: Any, factor: float) -> float:
@@ -132,8 +143,8 @@ class DeviatingTaker(Taker):
         return self.inner.idle_value(tables, factor)
 
     def claim(self, tables: Any, least: float) -> tuple[GapContribution, float]:
-        """Return the gap contribution for the misreported utility, which proves nothing about the
-        true one.
+        """Return the agent's contribution to the duality gap. It is computed from the misreported utility, so
+        it proves nothing about the true one.
         """
         return self.inner.claim(tables, least)
 
@@ -142,7 +153,7 @@ class DeviatingTaker(Taker):
         return (self.round, self.inner.state())
 
     def restore(self, state: tuple[Any, ...]) -> None:
-        """Inverse of ``state``."""
+        """Restore this object from the snapshot values that ``state`` returned."""
         self.round, inner = state
         self.inner.restore(inner)
 

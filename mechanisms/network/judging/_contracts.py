@@ -1,4 +1,4 @@
-"""Build the contracts of all agents of a network game."""
+"""Build every agent's allocation and tax rule (its contract) for a network game."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 def contracts_of(game: Game, agents: Collection[str] | None = None) -> dict[str, NetworkContract]:
-    """Build the contracts of all participating agents.
+    """Build the allocation and tax rule of each participating agent.
 
     Args:
         game: the game with all agents.

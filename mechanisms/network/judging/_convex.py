@@ -1,4 +1,6 @@
-"""The planner's problem of a network as a convex program in cvxpy: the second solver of ``vicinal check``."""
+"""Compute a network's welfare-maximising allocation with cvxpy. ``vicinal check`` uses it to confirm the
+result of the project's own solver.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +34,8 @@ def network(
 
     cp = cvxpy()
     agents = sorted(contracts)
-    # Clarabel needs numbers near 1: amounts are multiples of equal shares, and loads fractions of capacities.
+    # The Clarabel solver needs numbers near 1. Measure each amount relative to the agent's share under an
+    # equal split, and each load relative to the link's capacity.
     unit = {i: contracts[i].equal_share for i in agents}
     x = dict(zip(agents, cp.Variable(len(agents), nonneg=True), strict=True))
     constraints: list[Any] = []
@@ -75,7 +78,9 @@ def _power(cp: Any, x: Any, exponent: float) -> Any:
 
 
 def _valuation(cp: Any, spec: Mapping[str, Any], x: Any, unit: float) -> tuple[float, Any]:
-    """Return v(unit x), up to a constant, as a weight in money times an expression near 1 at x = 1."""
+    """Express the utility of the amount ``unit * x`` for cvxpy, up to a constant. Return two factors: a
+    weight in money, and an expression scaled to be of order 1 at x = 1.
+    """
     if spec["family"] == "quadratic":
         linear, square = spec["sigma"] * unit, spec["theta"] * unit**2
         weight = abs(linear) - square

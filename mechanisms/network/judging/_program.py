@@ -1,4 +1,4 @@
-"""The planner's problem in matrix form."""
+"""The problem of maximising the agents' total utility within the link capacities, in matrix form."""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""The planner's problem in units in which amounts, coefficients and slopes are near 1."""
+"""Rescale the welfare maximisation problem so that its amounts, coefficients and marginal utilities are near
+1.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +24,9 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class _RescaledValuation:
-    """A valuation in other units. Iterates may fall slightly below 0, where v need not be defined."""
+    """A valuation converted to other units of amount and price. It treats negative amounts as 0, because the
+    solver's iterates may fall slightly below 0, where the original need not be defined.
+    """
 
     original: Valuation
     amount: float
@@ -48,7 +52,8 @@ class _RescaledValuation:
 def rescale(
     problem: WelfareProgram, valuations: Mapping[str, Valuation]
 ) -> tuple[WelfareProgram, dict[str, Valuation], float, Vector]:
-    """Return the rescaled problem and valuations, the unit of amounts, and the unit of each row's price.
+    """Convert the problem to units in which its numbers are near 1. Return the new problem, the new
+    valuations, the unit of amounts, and the unit of each constraint's price.
 
     Units are powers of two, so the conversion is exact. Indifferent agents are given a falling utility, which
     selects the optimum at which they get nothing.
@@ -75,7 +80,8 @@ def rescale(
 def restrict_to_saturated(
     problem: WelfareProgram, x: Vector, saturated: NDArray[np.bool_]
 ) -> tuple[WelfareProgram, NDArray[np.intp], NDArray[np.intp]] | None:
-    """Return the problem of the saturated amounts with all others fixed, and its rows and columns.
+    """Return the subproblem that optimises only the saturated amounts (those with negligible marginal
+    utility) and fixes the others. Also return the indices of the constraints and variables that it keeps.
 
     Returns None if no amount is saturated, or if the others leave no room.
     """
@@ -83,7 +89,7 @@ def restrict_to_saturated(
         return None
     matrix, free = problem.rows, saturated.copy()
     start = np.where(saturated, 0.99 * x, x)
-    # The rate of a multicast stream stays variable on every link that has room for it.
+    # Also keep each multicast group's rate as a variable on every link that has spare capacity.
     streams = np.array([not members for members in problem.sharing])
     loads = matrix[:, ~streams] @ start[~streams] - problem.limits
     for row, capacity in zip(matrix, problem.limits, strict=True):

@@ -37,9 +37,10 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.judging.optimum import NetworkOptimum
     from vicinal.runner.judge.recorded_run import RecordedRun
 
-# The second solver confirms the planner's optimum if their relative difference is at most this.
+# The optimum from cvxpy confirms that of our own solver if their relative difference is at most this.
 AGREEMENT = 1e-6
-# The most agents whose best response is searched (about 1 ms each), and the random messages tried per agent.
+# The search for profitable deviations covers at most SEARCHED agents (about 1 ms each), and tries TRIES
+# random messages for each of them.
 SEARCHED, TRIES = 400, 40
 
 
@@ -101,7 +102,8 @@ def _all_told(evidence: RecordedRun) -> None:
 def _ends(
     evidence: RecordedRun, contracts: Mapping[str, NetworkContract]
 ) -> tuple[dict[str, Share], Tables, float]:
-    """Return each agent's share, the tables of final quotes, and the largest reported duality gap.
+    """Extract from the agents' results their allocations and taxes, their final quotes by link, and the
+    largest duality gap that any of them reported.
 
     Raises:
         KeyError, TypeError, ValueError: if an agent's report is incomplete.
@@ -117,7 +119,9 @@ def _ends(
 
 
 def _finals(evidence: RecordedRun, shares: dict[str, Share]) -> list[dict[str, Share]]:
-    """Return the reported shares and, if the record is complete, the last recorded shares."""
+    """Return the sets of allocations and taxes to check. The first is from the agents' results. If the run's
+    record is complete, a second is from its last round.
+    """
     finals = [shares]
     if evidence.missing_rounds() is None:
         at, amounts = evidence.complete("allocation")
@@ -154,7 +158,8 @@ def _efficiency(
     missed = max(abs(shares[i].allocation - best[i]) for i in best) / largest
     welfare = math.fsum(contracts[i].valuation.value(shares[i].allocation) for i in shares)
     missing = optimum.welfare - welfare
-    # The rounding margin takes 1e-12 of every share, and by concavity at most that fraction of the welfare.
+    # Agents shrink every allocation by a relative 1e-12 to guard against rounding. Utilities are concave, so
+    # this loses at most that fraction of the welfare.
     proved = all(result.get("proved") for result in evidence.results.values())
     flaw = None
     if missing > gap + 2e-12 * math.fsum(checks._worth(c, best[i]) for i, c in contracts.items()):
@@ -217,7 +222,9 @@ def _deviation(
 
 
 def _random(contract: NetworkContract, own: Tables, rest: float, salt: int) -> float:
-    """Return the best payoff among random messages that change demand, prices and guess together."""
+    """Return the agent's best payoff over random deviations, each of which changes all numbers in its quotes
+    at once.
+    """
     rng, best = np.random.default_rng([len(own), salt]), -math.inf
     said = {name: own[name][contract.me] for name in contract.channels}
     for n in range(TRIES):
@@ -279,7 +286,7 @@ def _below(amounts: Mapping[str, float]) -> float:
 def _taxes(
     evidence: RecordedRun, finals: list[dict[str, Share]], prices: Mapping[str, float], promised: float
 ) -> Check:
-    """Check that taxes sum to zero or, with weak balance, to at least zero.
+    """Check that the taxes sum to zero. If the run asks only for weak budget balance, a surplus also passes.
 
     Settled taxes must balance up to rounding. The last recorded step uses the previous step's factor as its
     guess, so its imbalance may be as large as the run's tolerance.
@@ -292,8 +299,8 @@ def _taxes(
         for (total, _), shares in zip(sums, finals, strict=True)
     ]
     flaw, before = None, max(checks.BALANCED, promised)
-    # An outdated guess of the factor causes an error proportional to gross payments, even if net taxes
-    # cancel.
+    # In the last recorded step, refunds use the previous step's demand scaling factor. The resulting error is
+    # proportional to payments before refunds, even if the net taxes are near 0.
     paid = math.fsum(prices[i] * share.allocation for i, share in finals[-1].items())
     if min(parts[-1], relative(sums[-1][0], paid)) > before:
         flaw = (

@@ -1,4 +1,4 @@
-"""Measure feasibility, budget balance and incentives at a profile of messages.
+"""Measure feasibility, budget balance and incentives to deviate, given the messages of all agents.
 
 These functions need the contracts of all agents, so agents themselves cannot use them.
 """
@@ -25,16 +25,20 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.judging.optimum import NetworkOptimum
     from vicinal.node.protocol.part import AgentId
 
-# Tolerance for |sum of taxes| / sum of |taxes|. It covers rounding and ``agent.protocol.UNSETTLED``.
+# Tolerance for |sum of taxes| / sum of |taxes|. It covers rounding error and the tiny fraction of payments
+# that may remain unrefunded when agents stop (``agent.protocol.UNSETTLED``).
 BALANCED = 1e-9
-# Net taxes below this fraction of gross payments count as rounding error, as among identical agents.
+# Net taxes below this fraction of the payments before refunds count as rounding error. This happens with
+# identical agents, whose payments and refunds cancel.
 NOTHING = 1e-5
 
 Sides = "Mapping[AgentId, Unicast] | Mapping[AgentId, Multicast] | Mapping[AgentId, Linear]"
 
 
 def used(contracts: Mapping[AgentId, NetworkContract], amounts: Mapping[AgentId, float]) -> dict[str, float]:
-    """Return the fraction of each link's or row's capacity that the amounts use; above 1 is infeasible."""
+    """Return the fraction of each link's or constraint's capacity that the amounts use; above 1 is
+    infeasible.
+    """
     found: dict[str, float] = {}
     for c in contracts.values():
         for name, channel in _capacities(c).items():
@@ -89,7 +93,9 @@ def overshoot(contracts: Mapping[AgentId, NetworkContract], amounts: Mapping[Age
 
 
 def unequal(contracts: Mapping[AgentId, NetworkContract], amounts: Mapping[AgentId, float]) -> float:
-    """Return the largest difference between amounts within a group of the linear mechanism."""
+    """Return the largest difference between the amounts of two agents that share a public good in the linear
+    mechanism, and so should get equal amounts.
+    """
     spans = [
         max(amounts[j] for j in c.group.members) - min(amounts[j] for j in c.group.members)
         for c in contracts.values()
@@ -105,7 +111,8 @@ def balance(shares: Mapping[AgentId, Share]) -> tuple[float, float]:
 
 
 def imbalance(shares: Mapping[AgentId, Share], prices: Mapping[AgentId, float]) -> float:
-    """Return |sum of taxes| relative to the sum of |taxes|, or to a fraction of payments if taxes vanish.
+    """Return the budget imbalance: |sum of taxes| divided by the sum of |taxes|. If all taxes are near 0,
+    divide by a small fraction of the payments before refunds instead.
 
     Args:
         shares: all agents' allocations and taxes.
@@ -117,19 +124,25 @@ def imbalance(shares: Mapping[AgentId, Share], prices: Mapping[AgentId, float]) 
 
 
 def _worth(contract: NetworkContract, x: float) -> float:
-    """Return the scale of an amount's value. |v| alone would vanish for w log x at x = 1."""
+    """Return a magnitude in money for the amount x, for use in relative errors: max(|v(x)|, x v'(x)). The
+    utility |v(x)| alone would not do, because w log x is 0 at x = 1.
+    """
     return max(abs(contract.valuation.value(x)), x * contract.valuation.slope(x)) if x > 0.0 else 0.0
 
 
 def _unit_values(
     contracts: Mapping[AgentId, NetworkContract], optimum: NetworkOptimum, prices: Mapping[AgentId, float]
 ) -> dict[AgentId, float]:
-    """Return the prices for ``imbalance``: at least the optimal slopes, as a full link may be free."""
+    """Return a unit price per agent for scaling the budget imbalance. It is the larger of the agent's price
+    and its marginal utility at the optimum, because even a full link may have price 0.
+    """
     return {i: max(abs(p), contracts[i].valuation.slope(optimum.allocation[i])) for i, p in prices.items()}
 
 
 def _amount_scale(contracts: Mapping[AgentId, NetworkContract], optimal: Mapping[AgentId, float]) -> float:
-    """Return the largest optimal amount, or the least equal share if the optimum is 0 up to rounding."""
+    """Return the amount by which allocation errors are divided: the largest optimal allocation. If that is 0
+    up to rounding, return the smallest share under an equal split of the links.
+    """
     largest, share = max(optimal.values()), min(c.equal_share for c in contracts.values())
     return largest if largest > 1e-14 * share else share
 
@@ -145,7 +158,9 @@ def rationality(
 
 
 def price_spread(tables: Tables, field: int = 1) -> float:
-    """Return the largest difference between the prices quoted on one unicast link or linear row."""
+    """Return the largest difference between two agents' prices for the same unicast link or linear
+    constraint.
+    """
     return max(
         max(quote[field] for quote in table.values()) - min(quote[field] for quote in table.values())
         for table in tables.values()
@@ -175,7 +190,9 @@ def lonely(
 def equilibrium(
     contracts: Mapping[AgentId, UnicastContract], optimum: NetworkOptimum, scale: float = 1.0
 ) -> dict[AgentId, Quotes]:
-    """Return the quotes of the theoretical unicast equilibrium: y = s x*, p = lambda*, rho = 1/s."""
+    """Return each agent's quotes at the theoretical unicast equilibrium. The demand is ``scale`` times the
+    optimal amount, prices are the optimal link prices, and the guessed scaling factor is 1 / ``scale``.
+    """
     return {
         i: {name: (scale * optimum.allocation[i], optimum.prices[name], 1.0 / scale) for name in c.channels}
         for i, c in contracts.items()
@@ -209,7 +226,7 @@ def deviations(
 
 
 def eta_bound(contracts: Mapping[AgentId, UnicastContract], optimum: NetworkOptimum) -> float:
-    """Return a conservative bound on eta below which the unicast equilibrium is certain to exist.
+    """Return a conservative bound on the tax weight eta, below which the unicast equilibrium must exist.
 
     Misquoting a price gains at most (eta lambda slack)^2 / 4 per link, and misreporting the demand loses at
     least m_i dx^2 / 2. It thus suffices that eta^2 sum over the agent's links of (lambda kappa)^2 <= 2 m_i.

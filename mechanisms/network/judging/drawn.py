@@ -1,4 +1,4 @@
-"""Time series for plots that are derived from a network run's record: link loads, link prices and the gap."""
+"""Compute time series for plots from a network run's record: link loads, link prices and the duality gap."""
 
 from __future__ import annotations
 
@@ -17,15 +17,17 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.components import Component
     from vicinal.runner.record.parquet import Record
 
-    Lines = tuple[Any, Any, tuple[str, ...]] | None  # rounds (R,), values (R, L), names (L,)
+    # A time series for R rounds and L lines: round numbers (R,), values (R, L) and line names (L,).
+    Lines = tuple[Any, Any, tuple[str, ...]] | None
 
-# Loads are costly to compute, and a plot cannot resolve more steps than this.
+# Plot link loads for at most this many steps. They are costly to compute, and a plot cannot resolve more.
 MOST_STEPS = 400
-_UNKNOWN = 1e100  # a larger gap means that the gap was not yet known
+_UNKNOWN = 1e100  # Duality gaps above this are placeholders for "not known yet".
 
 
 def loads(record: Record, game: Game, part: Component | None) -> Lines:
-    """Return the fraction of each link's capacity allocated per round, in the last epoch of ``part``.
+    """Return the fraction of each link's capacity that was allocated in each round. Only the last epoch of
+    the connected component ``part`` is covered.
 
     ``part`` is the largest component with a result, or None for the whole network.
     """
@@ -73,7 +75,9 @@ def link_prices(record: Record, game: Game, part: Component | None) -> Lines:
 
 
 def _settled_prices(game: Game, results: Mapping[str, Mapping[str, Any]]) -> dict[str, float]:
-    """Return each link's mean quoted price in the settlement, averaged as in ``link_prices``."""
+    """Return the mean of the prices that each link's users quoted at the end of the run. In multicast, prices
+    are first summed within each group.
+    """
     prices = {}
     for name, (members, groups) in _members(game).items():
         quotes = {
@@ -85,7 +89,7 @@ def _settled_prices(game: Game, results: Mapping[str, Mapping[str, Any]]) -> dic
 
 
 def _members(game: Game) -> dict[str, tuple[list[str], dict[str, str]]]:
-    """Return each link's paying members, sorted, and their multicast groups."""
+    """Return, for each link, the sorted ids of its users and the multicast group of each user."""
     found: dict[str, tuple[list[str], dict[str, str]]] = {}
     for own in game.private.values():
         for name, facts in (own["rows"] if "rows" in own else own["links"]).items():

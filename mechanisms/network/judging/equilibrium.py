@@ -25,12 +25,14 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.judging.optimum import NetworkOptimum
 
 
-# The default tolerance. Only a stricter one is rejected as unprovable, since the user set it explicitly.
+# The default stopping tolerance. A scenario is rejected for a tolerance that agents cannot prove only if it
+# is stricter than this, since the user must then have set it explicitly.
 USUAL = 1e-6
 
 
 def found(game: Game) -> Problem | None:
-    """Return a problem with the scenario's tax weights, floor or tolerance, or None if there is none.
+    """Check the scenario's tax weights, minimum demand and tolerance against its optimum. Return the first
+    error found, or None.
 
     The search for deviations covers all agents and takes about a millisecond for each.
     """
@@ -68,7 +70,9 @@ def found(game: Game) -> Problem | None:
 
 
 def _suggest_weights(game: Game, optimum: NetworkOptimum, seen: Excess) -> Problem:
-    """Name absolute weights that work for a problem on which the derived ones are too large."""
+    """Return an error that suggests explicit tax weights, for a scenario whose default weights are so large
+    that an agent would deviate.
+    """
     absolute = excess(contracts_of(replace(game, rules={**game.rules, "relative": []})), optimum)
     weights = {**game.rules, **(absolute.largest if absolute else {})}
     names = ("eta", "xi") if game.rules["mechanism"] == "multicast" else ("eta",)

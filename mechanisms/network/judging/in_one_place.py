@@ -1,4 +1,6 @@
-"""A centralised implementation of the network mechanisms, the reference for the distributed protocol."""
+"""Run the network mechanisms centrally, without messages, to get results with which the distributed protocol
+can be compared.
+"""
 
 from __future__ import annotations
 
@@ -40,7 +42,7 @@ class Step:
 
 
 def play(takers: Mapping[AgentId, Taker], moves: int = 1, fallback: Fallback | None = None) -> Iterator[Step]:
-    """Run the price dynamics indefinitely, and yield each step after all its price moves.
+    """Run all agents' price updates indefinitely, and yield the messages and outcome of each iteration.
 
     Args:
         takers: each agent's behaviour, which is updated in place.
@@ -79,7 +81,8 @@ def play(takers: Mapping[AgentId, Taker], moves: int = 1, fallback: Fallback | N
 
 
 def settle(takers: Mapping[AgentId, Taker], step: Step) -> tuple[Profile, dict[AgentId, Share]]:
-    """Settle a step, and return the final tables and each agent's allocation and tax.
+    """Compute the final taxes for the allocation of ``step``. Return the agents' final quotes by link, and
+    each agent's allocation and tax.
 
     Args:
         takers: each agent's behaviour when the run stops: two steps after ``step`` if its accuracy was

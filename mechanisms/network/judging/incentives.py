@@ -1,4 +1,5 @@
-"""Measure the incentives to deviate or opt out, allowing for a profile's distance from the equilibrium.
+"""Measure how much agents could gain by deviating or opting out, beyond the small gain that remains because a
+run stops just short of the equilibrium.
 
 This needs all agents' contracts. Gains are relative to the agent's stake, so the unit of money is irrelevant.
 
@@ -46,18 +47,22 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.judging.optimum import NetworkOptimum
     from vicinal.node.protocol.part import AgentId
 
-# Unexplained gains below this fraction of an agent's stake count as zero in the equilibrium check.
+# The equilibrium check ignores gains from deviating below this fraction of the agent's stake (the size of its
+# utility or tax). Gains due to incomplete convergence are subtracted first.
 NEGLIGIBLE = 1e-9
-# A stake counts as at least this fraction of the largest stake, to absorb other agents' rounding errors.
+# An agent's stake (the size of its utility or tax) counts as at least this fraction of the largest stake, so
+# that other agents' rounding errors do not look like large relative gains.
 SMALL = 1e-4
-# The value of theta in the module's bound. Slack gains grow with eta^2, so 0.9 covers weights up to 0.948
-# times the largest weight for which an equilibrium exists.
+# The largest fraction of a deviation's utility loss that the tax terms for unused capacity are assumed to pay
+# back (theta in the module docstring). It grows with the square of their weight eta, so 0.9 covers weights up
+# to 0.948 times the largest one for which an equilibrium exists.
 REGAINED = 0.9
 
 
 @dataclass(frozen=True, slots=True)
 class AgentIncentives:
-    """One agent's payoff and regret at a profile, in money.
+    """One agent's payoff, and what it could gain by deviating, given all agents' messages. Values are in
+    money.
 
     Attributes:
         payoff: v_i(x_i) - t_i - v_i(0).
@@ -73,12 +78,16 @@ class AgentIncentives:
 
     @property
     def temptation(self) -> float:
-        """The gain from deviating in excess of ``explained``, as a fraction of the stake."""
+        """The gain from deviating that incomplete convergence does not explain, relative to the size of the
+        agent's utility or tax.
+        """
         return max(0.0, self.regret - self.explained) / self.stake
 
     @property
     def loss(self) -> float:
-        """The loss from participating in excess of ``explained``, as a fraction of the stake."""
+        """The loss from participating that incomplete convergence does not explain, relative to the size of
+        the agent's utility or tax.
+        """
         return max(0.0, -self.payoff - self.explained) / self.stake
 
 
@@ -185,7 +194,8 @@ def _mean(tables: Tables, name: str, members: Iterable[AgentId], me: AgentId) ->
 
 
 def claimed(contracts: Mapping[AgentId, NetworkContract], optimum: NetworkOptimum) -> dict[AgentId, Quotes]:
-    """Return the theoretical equilibrium quotes: y = x*, the Lagrange multipliers as prices, and rho = 1.
+    """Return each agent's quotes at the theoretical equilibrium. It demands its optimal amount, quotes the
+    Lagrange multipliers as prices, and guesses a demand scaling factor of 1.
 
     In unicast, p = lambda*. In multicast, q1 = mu* and q2 is the successor's mu*. In the linear mechanism, p
     = lambda*, and a group's pair prices follow from its members' offsets v_i'(x*) - (A^T lambda)_i.
@@ -212,7 +222,8 @@ def claimed(contracts: Mapping[AgentId, NetworkContract], optimum: NetworkOptimu
 
 
 def _receivers(contract: MulticastContract, name: str, optimum: NetworkOptimum) -> dict[AgentId, float]:
-    """Return the receivers' prices mu on a link, adjusted to sum to the link price in every group.
+    """Return the optimal price of each multicast receiver on a link, adjusted so that the prices within every
+    group sum to the link's price.
 
     At the planner's optimum, a group that gets nothing may have a smaller sum. Raising it is harmless,
     because its members demand nothing at the higher price either.
@@ -228,7 +239,9 @@ def _receivers(contract: MulticastContract, name: str, optimum: NetworkOptimum) 
 def _pairs(
     contracts: Mapping[AgentId, NetworkContract], contract: LinearContract, optimum: NetworkOptimum
 ) -> tuple[float, float, float, float]:
-    """Return a group member's four equilibrium prices for the constraints with its two neighbours."""
+    """Return the four equilibrium prices that an agent quotes in its public-good group. They price the
+    inequalities (<= and >=) between its amount and those of the next and the previous member.
+    """
     assert contract.group is not None
     members, sums, passed = contract.group.members, dict["AgentId", float](), 0.0
     for j in members:

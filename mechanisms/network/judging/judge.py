@@ -112,8 +112,8 @@ def judge(run: FinishedRun) -> dict[str, Any]:
 
 
 def play_rounds(found: Mapping[str, Any], diameter: int) -> int:
-    """Return the number of rounds spent in the mechanism's steps, computed from a result's fields."""
-    # The last step makes no extra price moves.
+    """Return how many communication rounds the price iteration took, computed from the run's result."""
+    # Every step but the last is followed by ``moves - 1`` extra price updates of ``depth`` rounds each.
     more = (found["steps"] - 1) * (found["moves"] - 1) * found["depth"]
     return int(found["steps"] * (found["depth"] + diameter) + more)
 
@@ -158,11 +158,13 @@ def _hold(
         if ZERO * largest < t < (1.0 - ZERO) * contracts[i].highest
     }
     slopes = {i: contracts[i].valuation.slope(t) for i, t in inside.items()}
-    # Slopes are 0 if capacity is abundant, so price errors are also scaled by curvature times amount.
+    # Price errors are relative to marginal utilities, which are 0 if capacity is abundant. Use curvature
+    # times amount as a second scale.
     bends = [contracts[i].valuation.curvature(t) * t for i, t in inside.items()]
     price_error = max((abs(prices[i] - slopes[i]) for i in part.reported if i in slopes), default=0.0)
     exempt = find_monopolists(contracts, optimum)
-    # Regrets need all final quotes, so skip the search if any agent did not report.
+    # The search for profitable deviations needs all final quotes, so skip it if any agent's result is
+    # missing.
     searched = [i for i in part.reported if i not in exempt][:SEARCHES] if not part.unheard else []
     stand, lonely, imbalance = dict[str, AgentIncentives](), list[str](), 0.0
     if not part.unheard:
@@ -197,7 +199,7 @@ def _hold(
 
 
 def _no_deficit(rules: Mapping[str, Any], contracts: Mapping[str, NetworkContract], total: float) -> bool:
-    """Return whether the run uses weak balance and satisfies it.
+    """Return whether the run requires only weak budget balance (no deficit) and meets that requirement.
 
     Weak balance guarantees nothing for groups of the linear mechanism: members that dislike a public good
     receive payments, which the charges to other members need not cover.

@@ -32,15 +32,16 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentId
 
 
-# A negligible weight. A violation that persists at this weight is not caused by the weights.
+# A negligible tax weight. If an agent would deviate or opt out even at this weight, the weights are not the
+# cause.
 NOTHING = sys.float_info.min
-# The number of bisection steps within the decade that contains the largest valid weight.
+# The search first finds the largest valid tax weight to within a factor of 10, then bisects this many times.
 HALVINGS = 8
 
 
 @dataclass(frozen=True, slots=True)
 class Excess:
-    """A diagnosis that the weights of the slack terms are too large.
+    """A finding that the tax weights eta or xi are so large that an agent would deviate or opt out.
 
     Attributes:
         agent: the agent with the strongest incentive to deviate or opt out.
@@ -81,7 +82,8 @@ def excess(contracts: Mapping[AgentId, NetworkContract], optimum: NetworkOptimum
 
     alone = [(name,) for name in every if good((name,), 0.0)]
     blamed = alone[0] if alone else every
-    # Gains grow with the weights, so only agents that failed at the current weights need to be checked again.
+    # Smaller weights give smaller gains, so recheck only the agents that would deviate or opt out at the
+    # current weights.
     exponent = 0.0
     while not good(blamed, 10.0**exponent):
         exponent -= 1.0
@@ -106,7 +108,9 @@ def _at(
     weights: Mapping[str, float],
     agents: Iterable[AgentId],
 ) -> dict[AgentId, AgentIncentives]:
-    """Return the agents' incentives at the theoretical equilibrium, with ``weights`` overriding their own."""
+    """Return the agents' incentives to deviate or opt out at the theoretical equilibrium, using the tax
+    weights in ``weights`` instead of the configured ones.
+    """
     sides = {i: _weighted(c, weights) for i, c in contracts.items()} if weights else contracts
     tables = gather(claimed(sides, optimum))
     least = min(best_response.limits(sides, tables).values(), default=1.0)

@@ -85,7 +85,9 @@ STILL, LIMIT = 1e-12, 200_000
 
 
 def applies(game: Game, strategy: str = "scale") -> bool:
-    """Return whether the baseline applies: the game is unicast and the strategy changes demands."""
+    """Return whether the naive price iteration can model this case. The game must be unicast, and the
+    strategy must be one that changes demands.
+    """
     return strategy in STRATEGIES and all(isinstance(c, UnicastContract) for c in contracts_of(game).values())
 
 

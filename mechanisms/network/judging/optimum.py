@@ -29,15 +29,18 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentId
 
 ITERATIONS = 200
-# How often the problem is solved again for saturated agents; each level resolves at least seven more digits.
+# The maximum number of times that the problem is solved again for just the agents whose marginal utility is
+# negligible. Each repetition resolves at least seven more digits.
 _LEVELS = 40
-# Relative KKT residuals: ENOUGH is the largest accepted, and EXACT is the level of rounding error. With
-# saturating utilities, prices as small as ENOUGH can determine the amounts.
+# Thresholds on the relative violation of the optimality (KKT) conditions. A solution is accepted below
+# ENOUGH, but the solver aims for EXACT, the level of rounding error. The reason is that with saturating
+# utilities, prices as small as ENOUGH can determine the amounts.
 ENOUGH, EXACT = 1e-7, 1e-13
-# A slope below this fraction of the steepest initial slope indicates a nearly saturated agent.
+# An agent counts as nearly saturated if its marginal utility is below this fraction of the largest marginal
+# utility at the solver's starting point.
 SATED = 1e-3
-# Central path: the barrier weight shrinks by FALL per point, down to END times the money at stake. Each point
-# takes at most STEPS Newton steps.
+# Settings of the barrier method. The barrier weight is multiplied by FALL until it reaches END times the
+# problem's scale of money. At most STEPS Newton steps are taken for each weight.
 FALL, END, STEPS = 0.1, 1e-16, 60
 
 
@@ -65,7 +68,7 @@ class NetworkOptimum:
 
 
 def program(contracts: Mapping[AgentId, NetworkContract]) -> WelfareProgram:
-    """Build the planner's problem from all agents' contracts.
+    """Build the welfare maximisation problem from the links and constraints that the agents know.
 
     Raises:
         TypeError: if the contracts belong to different mechanisms.
@@ -110,8 +113,8 @@ def program(contracts: Mapping[AgentId, NetworkContract]) -> WelfareProgram:
         names.append(name)
     rows = _dense(entries, len(sharing))
     start = np.empty(len(sharing))
-    # Start strictly inside: the groups split half of each capacity, and each member gets at most half of
-    # that.
+    # Choose a strictly feasible starting point. Multicast groups split half of each link's capacity, and each
+    # agent gets at most half of its group's part.
     for i, k in at.items():
         own = contracts[i]
         assert isinstance(own, UnicastContract | MulticastContract)
@@ -132,7 +135,7 @@ def _linear(contracts: Mapping[AgentId, LinearContract]) -> WelfareProgram:
     at = {i: k for k, members in enumerate(sharing) for i in members}
     rows = {name: row for c in contracts.values() for name, row in c.rows.items()}
     entries = [{at[on[0]]: a for a, on in rows[name].reduced} for name in sorted(rows)]
-    # Amounts that are in no row need their ceiling as a constraint. Adding it for all amounts is harmless.
+    # An amount that appears in no constraint needs an explicit upper bound. Adding one for all is harmless.
     ceilings = [min(contracts[i].highest for i in members) for members in sharing]
     limits = [rows[name].capacity for name in sorted(rows)]
     matrix = np.vstack([_dense(entries, len(sharing)), np.eye(len(sharing))])
@@ -154,7 +157,7 @@ def _dense(entries: Sequence[Mapping[int, float]], width: int) -> Matrix:
 
 
 def solve(problem: WelfareProgram, valuations: Mapping[AgentId, Valuation]) -> NetworkOptimum:
-    """Solve the planner's problem.
+    """Return the allocation that maximises the sum of the agents' utilities, with its link prices.
 
     Raises:
         NotSolved: if the KKT conditions are violated by more than 1e-7 of the size of their terms.
@@ -176,7 +179,9 @@ def solve(problem: WelfareProgram, valuations: Mapping[AgentId, Valuation]) -> N
 def _solve_by_levels(
     problem: WelfareProgram, valuations: Mapping[AgentId, Valuation], levels: int
 ) -> tuple[Vector, Vector, float]:
-    """Return amounts, prices and residual. Agents with negligible slopes are solved again at their scale."""
+    """Solve the problem, and return the amounts, the prices and the KKT residual. The amounts of agents with
+    negligible marginal utility are refined by a recursive call, at most ``levels`` deep.
+    """
     scaled, utilities, amount, price_units = rescale(problem, valuations)
     planner = _Planner(scaled, utilities)
     best, residual = planner.polished(planner.interior())
@@ -184,7 +189,8 @@ def _solve_by_levels(
         last = None
         for point in planner.central_path():
             found, off = planner.polished(point, last)
-            # Prefer the last exact point, since active constraints are clearer near the end of the path.
+            # Among solutions that are exact up to rounding, prefer the last one. A smaller barrier weight
+            # shows more clearly which constraints are active.
             if off <= EXACT or not residual <= off:
                 best, residual = found, off
             last = point
@@ -206,7 +212,9 @@ Point = tuple["Vector", "Vector", "Vector"]
 
 
 class _Planner:
-    """The solver for one problem. A point consists of x, the row prices, and the multipliers of x >= 0."""
+    """An interior-point solver for one welfare maximisation problem. Each iterate (a ``Point``) holds the
+    amounts x, the constraints' prices, and the multipliers of x >= 0.
+    """
 
     def __init__(self, problem: WelfareProgram, valuations: Mapping[AgentId, Valuation]) -> None:
         self.problem = problem
@@ -225,7 +233,9 @@ class _Planner:
         )
 
     def _scale(self, slope: Vector) -> float:
-        """Return the scale of prices, bounded below because saturated agents' slopes are only noise."""
+        """Return the largest marginal utility, as a scale for prices. It has a lower bound, because the
+        marginal utilities of saturated agents are only rounding noise.
+        """
         return max(float(np.abs(slope).max()), SATED * self._steepest) + 1e-300
 
     def residual(self, x: Vector, prices: Vector, bounds: Vector) -> float:
@@ -258,7 +268,7 @@ class _Planner:
 
             def step(target: Vector) -> tuple[Vector, Vector, Vector]:
                 weights = dual / slack  # noqa: B023 - called within this iteration only
-                # The rows of x >= 0 add to the diagonal only.
+                # The constraints x >= 0 contribute only to the diagonal of the Newton system.
                 system = (self.rows.T * weights[:m]) @ self.rows + np.diag(hessian + weights[m:])  # noqa: B023
                 right = -gradient - matrix.T @ (weights * missing + target / slack)  # noqa: B023
                 dx = np.linalg.solve(system, right)
@@ -332,7 +342,9 @@ class _Planner:
 
     @np.errstate(over="ignore", invalid="ignore")
     def polished(self, found: Point, last: Point | None = None) -> tuple[Point, float]:
-        """Return the better of the point and its polished version, with its residual."""
+        """Try to refine a solution with Newton's method. Return the more accurate of the original and the
+        refined solution, and its KKT residual.
+        """
         residual, polished = self.residual(*found), self.polish(*found, last)
         if polished is not None and (off := self.residual(*polished)) < max(
             residual, EXACT * (last is not None)
@@ -369,7 +381,8 @@ class _Planner:
             )
             try:
                 change = np.linalg.solve(system, -errors)
-            except np.linalg.LinAlgError:  # dependent rows: prices are not unique, any will do
+            # With linearly dependent constraints the prices are not unique, and any solution will do.
+            except np.linalg.LinAlgError:
                 change = np.linalg.lstsq(system, -errors, rcond=None)[0]
             x, prices = x.copy(), prices.copy()
             x[free] += change[: free.size]

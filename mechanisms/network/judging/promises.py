@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
     from vicinal.runner.judge.result import Result
 
-# A duality gap below this fraction of the welfare, times the number of agents, is rounding error.
+# A duality gap counts as rounding error if it is below ROUNDED * welfare * the number of agents.
 ROUNDED = 4.0 * ROUNDINGS
 
 
@@ -46,8 +46,9 @@ def outcome(found: Result) -> Iterator[Check]:
     )
     text = f"{abs(missing):.1e} {'below' if missing >= 0 else 'above'} the optimum, in money"
     yield shown("welfare", found.welfare, text, group=group)
-    # The gap bounds the total welfare loss, so it can be checked only if all agents reported. The rounding
-    # margin takes 1e-12 of every share, and by concavity at most that fraction of the welfare.
+    # The duality gap bounds the total welfare loss, so it can be checked only if all agents have a result.
+    # Agents also shrink every allocation by a relative 1e-12 to guard against rounding, which by concavity
+    # loses at most that fraction of the welfare.
     known = not any(part.unheard for part in found.components)
     scale = found.numbers.get("welfare_scale", abs(found.optimal_welfare))
     most = found.gap + 2e-12 * scale
@@ -92,7 +93,8 @@ def promises(found: Result) -> Iterator[Check]:
         f"{whole} agents" if found.regret_agents == whole else f"{found.regret_agents} of {whole} agents"
     )
     text = f"best one-shot deviation found, {searched}; {_kind(found)}"
-    # If the run did not converge, its distance from equilibrium explains almost any regret, so show no pass.
+    # A run that did not converge would pass the deviation check trivially, because the allowed gain grows
+    # with the distance from equilibrium. Show the value without a verdict in that case.
     steady = found.temptation is None or found.temptation <= NEGLIGIBLE
     if found.temptation is None or not found.regret_agents or (steady and found.stopped_unsatisfied):
         yield shown(DEVIATION, found.regret, text, value=value, group=group)

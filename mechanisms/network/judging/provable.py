@@ -1,4 +1,4 @@
-"""Find the best accuracy of shares that agents can prove in double precision.
+"""Find the smallest allocation error that the agents' stopping rule can prove in double precision.
 
 The proof uses the duality gap, which cannot fall below the rounding error of the agents' sums. If a utility
 is nearly flat, very different shares can differ in value by less than that error.
@@ -18,12 +18,14 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.judging.optimum import NetworkOptimum
     from vicinal.node.protocol.part import AgentId
 
-# Shares below this fraction of the largest are skipped as 0, where a tighter proof is possible.
+# Skip agents whose allocation is below this fraction of the largest. Such an allocation counts as 0, and at
+# that bound a tighter accuracy can be proved.
 NOTHING = 1e-9
 
 
 def least(contracts: Mapping[AgentId, NetworkContract], optimum: NetworkOptimum) -> tuple[float, AgentId]:
-    """Return the smallest provable error relative to the largest share, and the agent that limits it.
+    """Return the smallest allocation error that the agents can prove, relative to the largest allocation.
+    Also return the agent whose accuracy is hardest to prove.
 
     This is a lower bound, because no run has a smaller duality gap than the one assumed here.
     """

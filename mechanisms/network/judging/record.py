@@ -26,7 +26,8 @@ RECORDED = 4000
 
 
 def with_record(run: FinishedRun, found: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the result fields that are computed from the record.
+    """Return the result fields that need the run's round-by-round record: the largest capacity violation, and
+    the allocation error and regret of each step.
 
     ``overshoot`` covers all epochs. ``errors`` and ``regrets`` cover each step in the last epoch of the
     largest component that has a result.
@@ -44,7 +45,8 @@ def with_record(run: FinishedRun, found: Mapping[str, Any]) -> dict[str, Any]:
     unsatisfied = sum(not r["satisfied"] for r in run.results.values())
     optimal = {i: x[0] for i, x in found["optimal_allocation"].items() if i in chosen.reported}
     largest = checks._amount_scale(sides[0], optimal)
-    # The result holds only the largest step count of any component, so trim only if there is just one.
+    # Drop the recorded steps after the one that gave the outcome. With several connected components keep all
+    # steps, because the result holds only the largest step count of any component.
     last = last_step(found["steps"], unsatisfied) if len(parts) == 1 else None
     rounds, allocations, agents = to_outcome(record, last).series("allocation", chosen.epoch)
     errors: dict[int, float] = {}
@@ -53,7 +55,7 @@ def with_record(run: FinishedRun, found: Mapping[str, Any]) -> dict[str, Any]:
         columns = [agents.index(i) for i in chosen.reported]
         for k, row in enumerate(allocations[:, columns]):
             if np.isnan(row).any():
-                continue  # some agent has no row in this round
+                continue  # some agent recorded no allocation in this round
             amounts = zip(chosen.reported, row.tolist(), strict=True)
             errors[len(complete)] = max(abs(x - optimal[i]) for i, x in amounts) / largest
             complete.append(k)
@@ -91,7 +93,7 @@ def overshoot_of(record: Record, contracts: Mapping[str, NetworkContract], epoch
 def _regrets(
     contracts: Mapping[str, NetworkContract], record: Record, rounds: list[int], epoch: int
 ) -> dict[int, float]:
-    """Return the largest regret of every k-th step and of the last step.
+    """Return the most that any agent could gain by deviating, for evenly spaced steps and the last step.
 
     k is the smallest stride that needs at most ``RECORDED`` searches, not counting the last step.
     """
@@ -100,7 +102,7 @@ def _regrets(
     stride = max(1, math.ceil(len(rounds) * len(contracts) / RECORDED))
     steps = sorted({*range(0, len(rounds), stride), len(rounds) - 1})
     wanted = [rounds[k] for k in steps]
-    # Channel -> step -> agent -> quote.
+    # The recorded quotes, indexed by link or group name, then by sampled step, then by agent.
     quotes: dict[str, list[dict[str, list[float]]]] = {}
     for name, members in _members(contracts).items():
         tables: list[dict[str, list[float]]] = [{i: [] for i in members} for _ in steps]

@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-# Limit on block updates of the active set; a few usually suffice. After that the solver changes one price at
-# a time, which always terminates.
+# The maximum number of iterations that may fix several prices at 0 at once; a few usually suffice. After that
+# the solver fixes or frees one price at a time, which always terminates.
 ACTIVE_SETS = 50
 
 
@@ -23,7 +23,8 @@ def minimise(
     start: Sequence[float],
     signed: Sequence[bool] | None = None,
 ) -> tuple[list[float], float]:
-    """Minimise -excess d + d H d / 2 with d = point - start, and return the point and the decrease.
+    """Minimise the quadratic -excess . d + d . H d / 2 over the price change d from ``start``. Return the new
+    prices and the decrease of the quadratic.
 
     Prices that would become negative are fixed at 0, and released again if that lowers the objective.
 
@@ -61,7 +62,8 @@ def _one_by_one(
     start: Sequence[float],
     bound: Sequence[bool],
 ) -> list[float]:
-    """Return the step d of ``minimise``, using the active-set method of Lawson and Hanson.
+    """Return the price change that minimises the quadratic model, fixing or freeing one price at a time. This
+    is the active-set method of Lawson and Hanson.
 
     Every iterate is feasible and lowers the objective, so no active set repeats.
     """
@@ -92,7 +94,9 @@ def _one_by_one(
 def _change(
     hessian: Sequence[Sequence[float]], excess: Sequence[float], start: Sequence[float], free: Sequence[bool]
 ) -> list[float]:
-    """Return the step that minimises the model with the free prices unconstrained and the others at 0."""
+    """Return the price change that minimises the quadratic model if the prices marked ``free`` are
+    unconstrained and all others go to 0.
+    """
     n = len(start)
     d = [0.0 if free[k] else -start[k] for k in range(n)]
     inside = [k for k in range(n) if free[k]]

@@ -71,20 +71,26 @@ class Responder(Taker):
 
     @abstractmethod
     def _opening(self) -> tuple[float, Mapping[str, Sequence[float]]]:
-        """Return the initial net unit price, and each channel's initial quote without the demand."""
+        """Return the agent's starting price per unit, and the numbers after the demand in its first quote for
+        each link or group.
+        """
 
     @abstractmethod
     def _net(self, tables: Tables) -> float:
-        """Return the agent's net unit price, from dual prices that all members derive alike from
-        the quotes.
+        """Return the agent's total price per unit over its links. All users of a link derive its prices from
+        the quotes in the same way.
         """
 
     @abstractmethod
     def _excess(self, tables: Tables) -> float:
-        """Return the largest projected excess demand on the agent's channels, relative to capacity."""
+        """Return the largest mismatch between demand and capacity on the agent's links, relative to capacity.
+        Spare capacity on a link with price 0 does not count.
+        """
 
     def announce(self, guess: float) -> dict[str, Quote]:
-        """Return each channel's quote, padded with two zeros. ``guess`` is unused: the response sets rho."""
+        """Return the agent's quote for each link or group, with zeros for the two step-size values that price
+        takers send. ``guess`` is unused, because the best response includes its own guess.
+        """
         return {name: (*quote, 0.0, 0.0) for name, quote in self._quotes.items()}
 
     def claim(self, tables: Tables, least: float) -> tuple[GapContribution, float]:
@@ -99,7 +105,8 @@ class Responder(Taker):
         return super().claim(tables, least)
 
     def update(self, tables: Tables) -> float:
-        """Move towards the best response, and return the largest projected excess demand.
+        """Move the agent's quotes towards its best response. Return the largest relative mismatch between
+        demand and capacity on its links.
 
         ``claim`` must have been called with the same tables.
         """
@@ -120,11 +127,11 @@ class Responder(Taker):
         return worst
 
     def state(self) -> tuple[Any, ...]:
-        """Return the next quote of each channel, for a snapshot."""
+        """Return the quotes that the agent will send next, for a snapshot."""
         return tuple(self._quotes.values())
 
     def restore(self, state: tuple[Any, ...]) -> None:
-        """Inverse of ``state``."""
+        """Restore this object from the snapshot values that ``state`` returned."""
         self._quotes = dict(zip(self._quotes, state, strict=True))
 
 
@@ -152,7 +159,9 @@ class UnicastResponder(Responder):
         )
 
     def idle_value(self, tables: Seen, factor: float) -> float:
-        """Return the unused capacity times the mean price, over links whose first member is this agent."""
+        """Return the value of unused capacity at the mean quoted prices. To count each link once, include
+        only the links on which this agent has the smallest id.
+        """
         return unicast_taker.left_idle(self.contract, self._means(tables), tables, factor)
 
     def _means(self, tables: Seen) -> dict[str, float]:
@@ -195,7 +204,9 @@ class MulticastResponder(Responder):
         return worst
 
     def idle_value(self, tables: Tables, factor: float) -> float:
-        """Return price times capacity minus payments, over links whose first member is this agent."""
+        """Return the value of link capacity (price times capacity) that the receivers do not pay for. To
+        count each link once, include only the links on which this agent has the smallest id.
+        """
         mu = {name: {j: quote[Q1] for j, quote in table.items()} for name, table in tables.items()}
         return multicast_taker.left_idle(self.contract, mu, tables, factor)
 
@@ -242,7 +253,9 @@ class LinearResponder(Responder):
         return worst
 
     def idle_value(self, tables: Tables, factor: float) -> float:
-        """Return the unused capacity times the mean price, over rows whose first member is this agent."""
+        """Return the value of unused capacity at the mean quoted prices. To count each constraint once,
+        include only those whose user with the smallest id is this agent.
+        """
         return linear_taker.left_idle(self.contract, self._means(tables), tables, factor)
 
     def _means(self, tables: Tables) -> dict[str, float]:
@@ -253,7 +266,9 @@ class LinearResponder(Responder):
 
 
 def _pair(table: Mapping[AgentId, Quote], one: AgentId, two: AgentId) -> float:
-    """Return the net price that ``one`` pays its successor ``two``, averaged over the quotes of both."""
+    """Return the net price of the constraint that two consecutive members of a group get equal amounts.
+    ``one`` pays it to its successor ``two``, and it is the mean of their quotes.
+    """
     up = 0.5 * (table[one][UP_NEXT] + table[two][UP_LAST])
     return up - 0.5 * (table[one][DOWN_NEXT] + table[two][DOWN_LAST])
 
@@ -265,7 +280,7 @@ def _projected(excess: float, price: float, capacity: float) -> float:
 def responder(
     contract: UnicastContract | MulticastContract | LinearContract, dynamics: Dynamics
 ) -> Responder:
-    """Create the best-responding agent for a contract."""
+    """Create an agent that plays best responses, of the class that matches the mechanism of ``contract``."""
     match contract:
         case MulticastContract():
             return MulticastResponder(contract, dynamics)

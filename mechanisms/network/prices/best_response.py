@@ -33,7 +33,8 @@ SCAN: tuple[float, ...] = (
     *(1.0 + np.logspace(-6.0, -1.0, 6)).tolist(),
     *(1.0 - np.logspace(-6.0, -1.0, 6)).tolist(),
 )
-# The search uses ZOOMS passes, refining around the best demand with ZOOM points: 16^7 = 2.7e8 times finer.
+# The search makes ZOOMS passes. Each pass after the first puts a grid of ZOOM points around the best demand
+# so far, so the last grid is 16^7 = 2.7e8 times finer than the first.
 ZOOM, ZOOMS = 33, 8
 # The largest demand searched, as a multiple of the current demand or the largest feasible amount.
 MOST = 1e4
@@ -55,7 +56,7 @@ class BestResponse:
 
 
 def limits(contracts: Mapping[AgentId, NetworkContract], tables: Tables) -> dict[str, float]:
-    """Return the scaling factor that each channel in the network allows."""
+    """Return, for every link in the network, the factor by which it allows demands to be scaled."""
     found: dict[str, float] = {}
     for i in sorted(contracts):
         found |= contracts[i].limits(tables)
@@ -63,12 +64,14 @@ def limits(contracts: Mapping[AgentId, NetworkContract], tables: Tables) -> dict
 
 
 def rest_of(contract: NetworkContract, every: Mapping[str, float]) -> float:
-    """Return the smallest scaling factor among the channels that the agent is not a member of."""
+    """Return the tightest limit on the demand scaling factor among the links that this agent does not use."""
     return min((limit for name, limit in every.items() if name not in contract.channels), default=FREE)
 
 
 def payoff(contract: NetworkContract, tables: Tables, rest: float, quotes: Quotes | None = None) -> float:
-    """Return the payoff v_i(x_i) - t_i. If given, ``quotes`` replace the agent's entries in the tables."""
+    """Return the agent's utility minus its tax, given everyone's quotes in ``tables``. If ``quotes`` is
+    given, the agent sends those instead of its current ones.
+    """
     if quotes is not None:
         tables = {name: {**tables[name], contract.me: quote} for name, quote in quotes.items()}
     share = contract.share(tables, factor_of(contract, tables, rest))
@@ -76,12 +79,14 @@ def payoff(contract: NetworkContract, tables: Tables, rest: float, quotes: Quote
 
 
 def factor_of(contract: NetworkContract, tables: Tables, rest: float) -> float:
-    """Return the common factor, given the agent's tables and the limit ``rest`` of all other channels."""
+    """Return the factor that scales all demands, given the quotes on this agent's links and the largest
+    factor ``rest`` that all other links allow.
+    """
     return contract.factor(min([rest, *contract.limits(tables).values()]))
 
 
 def with_demand(contract: NetworkContract, tables: Tables, rest: float, y: float) -> Quotes:
-    """Return the agent's best quotes among those with demand y."""
+    """Return the quotes that maximise the agent's payoff if its demand is fixed at y."""
     changed = {
         name: {**tables[name], contract.me: (y, *tables[name][contract.me][1:])} for name in contract.channels
     }
@@ -150,7 +155,8 @@ def regrets(contracts: Mapping[AgentId, NetworkContract], tables: Tables) -> dic
 def play_best_responses(
     contracts: Mapping[AgentId, NetworkContract], start: Mapping[AgentId, Quotes], damping: float = 1.0
 ) -> Iterator[Tables]:
-    """Yield the profiles of simultaneous best-response dynamics indefinitely. They do not converge.
+    """Yield all agents' quotes, round after round, as they simultaneously play best responses to one another.
+    The sequence is infinite and does not converge.
 
     Demands would diverge, so they are capped at ``MOST`` times the largest feasible amount.
 

@@ -17,14 +17,16 @@ eventually keeps halving it in time.
 
 from __future__ import annotations
 
-# The number of price moves within which the gap must halve. See docs/networks.md for observed values.
+# Agents switch to the fallback rule if the duality gap does not halve within this many price updates. See
+# docs/networks.md for observed values.
 PATIENCE = 200
 
 State = tuple[bool, float, int, float]
 
 
 class Fallback:
-    """The switch between the fast and the proved price rule, driven by the gap that all agents share.
+    """Decides when to switch between the fast price rule and the provably convergent one. It uses only the
+    duality gap, which is the same at all agents.
 
     Args:
         patience: the number of price moves within which the fast rule must halve the gap.
@@ -51,9 +53,9 @@ class Fallback:
         return self.calm != before
 
     def state(self) -> State:
-        """Return the state between two steps, as plain values."""
+        """Return the active price rule and the progress counters as plain values, for a snapshot."""
         return (self.calm, self._mark, self._since, self._part)
 
     def restore(self, state: State) -> None:
-        """Inverse of ``state``."""
+        """Restore this object from the snapshot values that ``state`` returned."""
         self.calm, self._mark, self._since, self._part = state

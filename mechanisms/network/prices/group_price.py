@@ -1,4 +1,5 @@
-"""Price offsets for a group that shares a public good, which replace one price per pair of members.
+"""Adjust personal price offsets until all agents that share a public good demand the same amount. One offset
+per agent replaces the separate prices for each pair of consecutive agents.
 
 Demands depend only on the offset pi_i, the amount that member i pays per unit on top of its row prices. The
 offsets of a group sum to 0. An update is a FAST-PADR step on the constraint that all demands are equal,
@@ -26,7 +27,7 @@ OffsetState = tuple[tuple[float, ...], tuple[float, ...], float, float, float, i
 
 
 class OffsetPrices:
-    """One agent's replica of the price offsets of all members of its group.
+    """One agent's copy of the personal price offsets of all agents that share its public good.
 
     Attributes:
         announced: each member's offset w, including momentum, to which demands respond in this round.
@@ -44,7 +45,7 @@ class OffsetPrices:
         self.pairs: tuple[float, ...] = (0.0,) * (len(self._members) - 1)
 
     def state(self) -> OffsetState:
-        """Return the state between two rounds, for a snapshot."""
+        """Return the offsets and their momentum and step-size state as plain values, for a snapshot."""
         guard = self._guard
         best = guard.best if math.isfinite(guard.best) else -1.0  # snapshots cannot contain infinity
         now, before = tuple(self._offsets.values()), tuple(self._before.values())
@@ -52,7 +53,7 @@ class OffsetPrices:
         return (now, before, self._counter, guard.kappa, best, guard.since, demands)
 
     def restore(self, state: OffsetState) -> None:
-        """Inverse of ``state``."""
+        """Restore this object from the snapshot values that ``state`` returned."""
         now, before, self._counter, kappa, best, since, demands = state
         self._demands = None if demands is None else dict(zip(self._members, demands, strict=True))
         self._offsets = dict(zip(self._members, now, strict=True))
@@ -65,7 +66,9 @@ class OffsetPrices:
         self._demands = None
 
     def announce(self) -> None:
-        """Compute ``announced`` and ``pairs``. Call this once per round."""
+        """Apply momentum to get this round's offsets (``announced``) and their running sums (``pairs``). Call
+        this once per round.
+        """
         beta = 0.0
         if self._dynamics.fast:
             counter, self._counter = self._counter, 0.5 * (1.0 + math.sqrt(1.0 + 4.0 * self._counter**2))
@@ -75,7 +78,8 @@ class OffsetPrices:
         self.pairs = tuple(math.fsum(w[: m + 1]) for m in range(len(w) - 1))
 
     def quoted(self, member: AgentId) -> tuple[float, float, float, float]:
-        """Return the four non-negative prices that a member quotes in its group.
+        """Return the four non-negative prices that an agent quotes for the inequalities that keep its amount
+        equal to those of the next and the previous member of its group.
 
         They price x_m <= x_{m+1} and x_m >= x_{m+1}, first for the pair with the successor and then for the
         pair with the predecessor. The prices of a missing pair are 0.
@@ -91,7 +95,8 @@ class OffsetPrices:
         counts: Mapping[AgentId, float],
         spreads: Mapping[AgentId, float],
     ) -> float:
-        """Update all offsets from the members' demands.
+        """Raise the price offsets of agents that demand more than their group's weighted mean; lower the
+        others.
 
         Args:
             demands: member -> y.

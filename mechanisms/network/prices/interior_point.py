@@ -1,4 +1,6 @@
-"""Mehrotra's interior-point method for the quadratic model of ``ring_model``, in pure Python."""
+"""Mehrotra's interior-point method in pure Python. It solves the quadratic subproblem of a Newton step for
+multicast prices, which ``ring_model`` defines.
+"""
 
 from __future__ import annotations
 
@@ -13,20 +15,22 @@ if TYPE_CHECKING:
 
     from vicinal.node.protocol.part import AgentId
 
-# ACCURACY is the target for ``Interior.missed``. Below ROUGH, a step that does not reduce the error is
-# undone, because the equations become singular near the optimum.
+# The solver stops at the relative error ACCURACY. Once the error is below ROUGH, a step that does not reduce
+# it is undone, because the equations become singular near the optimum.
 ACCURACY, ROUGH = 1e-9, 1e-5
-# Each step covers at most this fraction of the distance to the boundary.
+# Each step goes at most this fraction of the way to the point where a price or slack variable would be 0.
 SHORT = 0.995
 
 
-# The solver's variables, in the order x, m, u, mu, t, lambda; see ``Interior``.
+# The solver's variables: receiver rates x, group rates m, receiver slacks u and prices mu, and link slacks t
+# and prices lambda. See ``Interior``.
 Unknowns = tuple[list[float], list[float], list[float], list[float], list[float], list[float]]
 
 
 @dataclass(frozen=True, slots=True)
 class ValueCurvature:
-    """A quadratic model of a receiver's surplus in its price: value(P + d) = value - y d + s d^2 / 2.
+    """A quadratic approximation of a multicast receiver's surplus when its price changes by d. The surplus
+    changes by -demand * d + spread * d^2 / 2.
 
     Attributes:
         price: P.
@@ -41,7 +45,8 @@ class ValueCurvature:
 
 @dataclass(slots=True)
 class Pairs:
-    """Index tables for receivers, links, groups on links, and (receiver, link) pairs.
+    """The structure of a multicast network as integer index lists: which receivers and groups use which
+    links. A pair is one receiver on one link.
 
     Attributes:
         agents: the receivers' ids.
@@ -93,7 +98,9 @@ class Interior:
         self.price = [self.scale] * len(self._p.capacities)
 
     def _residuals(self) -> tuple[list[float], list[float], list[float], list[float]]:
-        """Return the residuals of stationarity in x and m, and of the definitions of the slacks u and t."""
+        """Return the residuals of four optimality conditions: stationarity in the receiver rates x and the
+        group rates m, and the equations that define the slack variables u and t.
+        """
         r1 = [
             b.price - (x - b.demand) / b.spread - math.fsum(self._p.a[q] * self.mu[q] for q in pairs)
             for b, x, pairs in zip(self._bends, self.x, self._p.of, strict=True)
@@ -113,7 +120,8 @@ class Interior:
         return r1, r2, r3, r4
 
     def missed(self) -> float:
-        """Return the relative error: the largest residual, or the root of the complementarity gap.
+        """Return the current iterate's relative error. It is the larger of the worst residual of the
+        optimality conditions and the square root of the complementarity gap.
 
         The root measures the error of a price and its slack when both tend to 0.
         """
@@ -192,7 +200,9 @@ class Interior:
         r5: Sequence[float],
         r6: Sequence[float],
     ) -> Unknowns | None:
-        """Return the Newton direction, by eliminating all variables except m; None if singular."""
+        """Return the Newton direction, or None if its equations are singular. All variables except the group
+        rates m are eliminated before solving.
+        """
         r1, r2, r3, r4 = missed
         a, who, group = self._p.a, self._p.who, self._p.group
         w = [p / u for p, u in zip(self.mu, self.u, strict=True)]
@@ -211,7 +221,7 @@ class Interior:
                     matrix[k][j] += factor
         for own, bend, weight in zip(self._p.of, self._bends, h, strict=True):
             for q in own:
-                # w - (a w)^2 / h, written without the cancellation where w is large.
+                # This diagonal term equals w - (a w)^2 / h, rearranged to avoid cancellation for large w.
                 others = math.fsum(a[p] * a[p] * w[p] for p in own if p != q)
                 matrix[group[q]][group[q]] += w[q] * (1.0 / bend.spread + others) / weight
                 for p in own:

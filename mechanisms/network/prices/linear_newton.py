@@ -1,4 +1,6 @@
-"""Newton price updates for the linear mechanism, covering rows and the equalities within groups."""
+"""Newton price updates for the linear mechanism. They cover the capacity constraints, and the constraints
+that agents sharing a public good get equal amounts.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +26,9 @@ if TYPE_CHECKING:
 
 
 def pair(group: str, position: int) -> str:
-    """Return the name of the equality between two adjacent group members. No link id can contain "|"."""
+    """Return a name for the constraint that two consecutive members of a group get equal amounts. The name
+    contains "|", so it cannot clash with a link id.
+    """
     return f"{group}|{position}"
 
 
@@ -87,5 +91,7 @@ class LinearNewton(NewtonTaker):
         return {name: quotes[name] for name in c.channels}
 
     def idle_value(self, tables: Tables, factor: float) -> float:
-        """Return the value z (c - A x) of unused capacity, over rows whose first member is this agent."""
+        """Return the value of unused capacity at the current prices, a term of the duality gap. To count each
+        constraint once, include only those whose user with the smallest id is this agent.
+        """
         return linear_taker.left_idle(self.contract, self._prices, tables, factor)

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 
 class LinearTaker(Taker):
-    """A price-taking agent of the linear mechanism, with or without a group.
+    """An agent of the linear mechanism that takes prices as given. It may share a public good with a group.
 
     Each pair of adjacent group members has two prices, for x_m <= x_{m+1} and its reverse. The rule "fast"
     derives them from offsets that all members replicate. With other rules, only the pair itself stores them.
@@ -57,7 +57,9 @@ class LinearTaker(Taker):
                 self.ties |= {UP_LAST: RowPrice(dynamics, 0.0), DOWN_LAST: RowPrice(dynamics, 0.0)}
 
     def announce(self, guess: float) -> dict[str, Quote]:
-        """Return the entries: (y, p, s, 1/|v''|) for each row, (y, four prices, s, 1/|v''|) for the group."""
+        """Return this round's message for each of the agent's constraints and for its group. Each holds the
+        demand, the price (four prices for the group), and two values for step sizes, s and 1/|v''|.
+        """
         contract = self.contract
         own = {name: contract.rows[name].coefficients[contract.me] for name in self.prices}
         z = {name: price.announce() for name, price in self.prices.items()}
@@ -66,7 +68,8 @@ class LinearTaker(Taker):
             self.offsets.announce()
             four = self.offsets.quoted(contract.me)
             tied = dict(zip((UP_NEXT, DOWN_NEXT, UP_LAST, DOWN_LAST), four, strict=True))
-        # The coefficient is 1 in the two constraints that bound this agent's amount from above, else -1.
+        # Four inequalities tie this agent's amount to its neighbours' in the group. Its coefficient is 1 in
+        # the two that bound its amount from above, and -1 in the other two.
         sign = {UP_NEXT: 1.0, DOWN_NEXT: -1.0, UP_LAST: -1.0, DOWN_LAST: 1.0}
         terms = [a * z[name] for name, a in own.items()] + [sign[k] * p for k, p in tied.items()]
         self._ask(math.fsum(terms))
@@ -81,11 +84,13 @@ class LinearTaker(Taker):
         return {name: entries[name] for name in contract.channels}
 
     def read(self, tables: Tables) -> SeenRows:
-        """Reduce each row's table to its sums."""
+        """Replace the agents' individual quotes for each constraint by their sums."""
         return self.contract.read(tables)
 
     def update(self, tables: SeenRows) -> float:
-        """Update row prices by excess demand, and pair prices by the difference between the two demands."""
+        """Update each constraint's price by its excess demand, and the prices within the agent's group by the
+        differences between its members' demands. Return the largest relative residual.
+        """
         worst = 0.0
         for name, price in self.prices.items():
             sums, capacity = self.contract.sums(name, tables), self.contract.rows[name].capacity
@@ -108,7 +113,9 @@ class LinearTaker(Taker):
         return worst
 
     def idle_value(self, tables: SeenRows, factor: float) -> float:
-        """Return the value z (c - A x) of unused capacity, over rows whose first member is this agent."""
+        """Return the value of unused capacity at the current prices, a term of the duality gap. To count each
+        constraint once, include only those whose user with the smallest id is this agent.
+        """
         announced = {name: price.announced for name, price in self.prices.items()}
         return left_idle(self.contract, announced, tables, factor)
 
@@ -120,7 +127,8 @@ class LinearTaker(Taker):
 def left_idle(
     contract: LinearContract, prices: Mapping[str, float], tables: SeenRows, factor: float
 ) -> float:
-    """Return the value of unused capacity at ``prices``, over rows whose first member is this agent.
+    """Return the value of unused capacity at ``prices``. To count each constraint once, include only those
+    whose user with the smallest id is this agent.
 
     Each group counts with its mean demand, so the constraints within groups have no slack.
     """

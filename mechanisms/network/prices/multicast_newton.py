@@ -42,7 +42,7 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.network.prices.row_price import Dynamics
     from vicinal.node.protocol.part import AgentId
 
-ReceiverPrices = dict[str, dict["AgentId", float]]  # link -> receiver -> mu
+ReceiverPrices = dict[str, dict["AgentId", float]]  # link -> receiver -> the receiver's price on that link
 _RECEIVER = row(TEXT, POSITIVE, AMOUNT, AMOUNT, AMOUNT, POSITIVE, AMOUNT)
 _REPORT = row(POSITIVE, many(row(TEXT, _RECEIVER)))
 
@@ -90,13 +90,15 @@ class MulticastLinkReport:
 
     @classmethod
     def unpack(cls, values: tuple[Any, ...]) -> MulticastLinkReport:
-        """Inverse of ``pack``."""
+        """Rebuild a link's data from the plain values that ``pack`` returned."""
         capacity, rows = values
         return cls(capacity, {i: Receiver(*packed) for i, packed in rows})
 
     @staticmethod
     def accepts(name: str, packed: Any, groups: int = 2) -> bool:
-        """Return whether a value is a valid packed report with at least ``groups`` groups."""
+        """Return whether a received value is a well-formed description of a link and its receivers, with at
+        least ``groups`` multicast groups.
+        """
         return (
             _REPORT(packed)
             and all(receiver[4] in (0.0, 1.0) for _, receiver in packed[1])
@@ -112,7 +114,7 @@ class RingPath(NewtonPath[MulticastLinkReport, ReceiverPrices]):
     rescale = False
 
     def value(self, found: Mapping[str, MulticastLinkReport]) -> float:
-        """Return the dual function D at the reported prices."""
+        """Return the value of the Lagrangian dual function at the prices in the flooded link data."""
         surplus: dict[AgentId, float] = {}
         paid: list[float] = []
         for report in found.values():
@@ -156,7 +158,9 @@ class RingPath(NewtonPath[MulticastLinkReport, ReceiverPrices]):
 def _minimise_rescaled(
     bends: Mapping[AgentId, ValueCurvature], links: Mapping[str, Capacity]
 ) -> ReceiverPrices:
-    """Minimise the model in units in which amounts and prices are near 1, as its solver assumes."""
+    """Return the receiver prices that minimise the quadratic model of the dual function. Amounts and prices
+    are first rescaled to be near 1, as the solver assumes.
+    """
     amount = max(link.amount for link in links.values())
     price = max(b.price for b in bends.values()) or min(amount / b.spread for b in bends.values())
     prices = minimise(
@@ -170,8 +174,8 @@ def _minimise_rescaled(
 
 
 def _largest_sum(report: MulticastLinkReport, prices: Mapping[AgentId, float]) -> float:
-    """Return the link price lambda as the largest price sum of any group. The sums differ only by
-    rounding.
+    """Return a link's price: the sum of the receivers' prices within one multicast group. The groups' sums
+    differ only by rounding, and the largest is used.
     """
     sums: dict[str, list[float]] = {}
     for i, r in report.receivers.items():
@@ -201,7 +205,11 @@ class MulticastNewton(Taker):
         self._path.rescale = contract.corners
 
     def announce(self, guess: float) -> dict[str, Quote]:
-        """Return each link's entry: (y, mu, successor's mu, rho, clipped, 1/|v''|, v(y) - P y)."""
+        """Return this round's message for each of the agent's links.
+
+        It holds the demand y, the agent's price, the price of the next member of its group, the guessed
+        scaling factor, whether y is at a bound, 1/|v''|, and the surplus v(y) - P y.
+        """
         c, mu = self.contract, self._prices
         self._ask(math.fsum(link.coefficients[c.me] * mu[name][c.me] for name, link in c.links.items()))
         clipped = float(self.demand <= 0.0 or self.demand >= c.highest)
@@ -216,7 +224,9 @@ class MulticastNewton(Taker):
         return entries
 
     def summaries(self, tables: Tables) -> dict[str, tuple[Any, ...]]:
-        """Return the reports of the links whose first member is this agent."""
+        """Return the link data (capacity, and the receivers' demands and prices) that this agent floods to
+        the network. It does so for each link on which it has the smallest id.
+        """
         found: dict[str, tuple[Any, ...]] = {}
         for name, link in self.contract.links.items():
             if link.members[0] != self.contract.me:
@@ -230,18 +240,22 @@ class MulticastNewton(Taker):
         return found
 
     def accepts(self, name: str, packed: Any) -> bool:
-        """Return whether a received value is a valid packed report."""
+        """Return whether a received value is a well-formed description of a link and its receivers."""
         return MulticastLinkReport.accepts(name, packed, 1 if self.contract.corners else 2)
 
     def learn(self, summaries: Mapping[str, tuple[Any, ...]]) -> None:
-        """Compute the next prices from all links' reports. ``update`` applies them."""
+        """Compute the next prices by a Newton step from the flooded data of all links. They take effect in
+        ``update``.
+        """
         moved = self._path.move(
             {name: MulticastLinkReport.unpack(packed) for name, packed in summaries.items()}
         )
         self._following = {name: moved[name] for name in self.contract.channels}
 
     def update(self, tables: Tables) -> float:
-        """Apply the prices from ``learn``, and return the largest residual relative to capacity."""
+        """Switch to the prices that ``learn`` computed. Return how far this round's demands are from clearing
+        the agent's links, as the largest residual relative to capacity.
+        """
         worst = 0.0
         for name, link in self.contract.links.items():
             mu, tops = self._prices[name], list[float]()
@@ -258,7 +272,9 @@ class MulticastNewton(Taker):
         return worst
 
     def idle_value(self, tables: Tables, factor: float) -> float:
-        """Return price times capacity minus payments, over links whose first member is this agent."""
+        """Return the value of link capacity (price times capacity) that the receivers do not pay for. To
+        count each link once, include only the links on which this agent has the smallest id.
+        """
         return left_idle(self.contract, self._prices, tables, factor)
 
     def state(self) -> tuple[Any, ...]:
@@ -266,7 +282,7 @@ class MulticastNewton(Taker):
         return (tuple(tuple(mu.values()) for mu in self._prices.values()), self._path.state())
 
     def restore(self, state: tuple[Any, ...]) -> None:
-        """Inverse of ``state``."""
+        """Restore this object from the snapshot values that ``state`` returned."""
         prices, path = state
         self._prices = {
             name: dict(zip(mu, values, strict=True))

@@ -32,7 +32,11 @@ class MulticastTaker(Taker):
         }
 
     def announce(self, guess: float) -> dict[str, Quote]:
-        """Return each link's entry: (y, q1 = mu, q2 = the successor's mu, rho, s, 1/|v''|)."""
+        """Return this round's message for each of the agent's links.
+
+        It holds the demand y, the agent's price q1, the price q2 of the next member of its group, the guessed
+        scaling factor rho, and two values for step sizes, s and 1/|v''|.
+        """
         me, links = self.contract.me, self.contract.links
         mu = {name: price.announce() for name, price in self.prices.items()}
         self._ask(math.fsum(link.coefficients[me] * mu[name][me] for name, link in links.items()))
@@ -61,12 +65,14 @@ class MulticastTaker(Taker):
         return worst
 
     def idle_value(self, tables: Tables, factor: float) -> float:
-        """Return price times capacity minus payments, over links whose first member is this agent."""
+        """Return the value of link capacity (price times capacity) that the receivers do not pay for. To
+        count each link once, include only the links on which this agent has the smallest id.
+        """
         announced = {name: price.announced for name, price in self.prices.items()}
         return left_idle(self.contract, announced, tables, factor)
 
     def settle(self, quotes: Quotes) -> Quotes:
-        """Return the settlement quotes, using the current prices without momentum.
+        """Return the agent's quotes for the final tax calculation, using the current prices without momentum.
 
         Taxes balance only if all groups have the same price sum. Announced prices can violate this, because a
         price that momentum carries below 0 is clipped.
@@ -85,7 +91,8 @@ class MulticastTaker(Taker):
 def left_idle(
     contract: MulticastContract, prices: Mapping[str, Mapping[AgentId, float]], tables: Tables, factor: float
 ) -> float:
-    """Return price times capacity minus payments (>= 0), over links whose first member is this agent.
+    """Return the value of link capacity (price times capacity) that the receivers do not pay for. The result
+    is >= 0. To count each link once, include only the links on which this agent has the smallest id.
 
     Args:
         contract: the agent's contract.

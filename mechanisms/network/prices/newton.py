@@ -41,14 +41,14 @@ if TYPE_CHECKING:
 LEAST_PART = 0.05
 # A trial point is accepted if it achieves this fraction of the decrease that the model predicts.
 GAIN = 0.1
-# The relative rounding error of the dual function that the acceptance test tolerates.
+# When deciding whether to accept a Newton step, allow this relative rounding error in the dual function.
 ROUNDINGS = 8.0 * sys.float_info.epsilon
 _SUMMARY = row(REAL, REAL, REAL, many(row(TEXT, REAL, REAL)), FLAG)
 
 
 @dataclass(frozen=True, slots=True)
 class LinkSummary:
-    """The sums over one link that are flooded to the whole network.
+    """One link's price, excess demand and curvature, which are flooded to all agents for a Newton step.
 
     Attributes:
         price: the link's price z.
@@ -72,13 +72,15 @@ class LinkSummary:
 
     @classmethod
     def unpack(cls, values: tuple[Any, ...]) -> LinkSummary:
-        """Inverse of ``pack``."""
+        """Rebuild a link summary from the plain values that ``pack`` returned."""
         price, excess, value, rows, signed = values
         return cls(price, excess, value, {m: (free, clipped) for m, free, clipped in rows}, signed)
 
     @staticmethod
     def accepts(name: str, packed: Any) -> bool:
-        """Return whether a value is a valid packed summary of the named link or row."""
+        """Return whether a received value is a well-formed ``LinkSummary`` for the link or constraint
+        ``name``.
+        """
         return (
             _SUMMARY(packed)
             and (packed[0] >= 0.0 or packed[4])
@@ -100,7 +102,8 @@ Prices = TypeVar("Prices")
 
 
 class NewtonPath(ABC, Generic[T, Prices]):
-    """A safeguarded Newton iteration, which every agent replicates bit for bit.
+    """Newton's method for link prices, which rejects steps that lower the dual function too little. Every
+    agent runs its own copy and gets bit-identical prices.
 
     A trial point is accepted if the dual function D falls by a tenth of the predicted decrease. Each
     rejection quadruples the weight of clipped agents, up to 1. Further rejections double the curvature.
@@ -112,19 +115,23 @@ class NewtonPath(ABC, Generic[T, Prices]):
 
     @abstractmethod
     def value(self, found: Mapping[str, T]) -> float:
-        """Return the dual function D at the reported prices."""
+        """Return the value of the Lagrangian dual function at the prices in the flooded link data."""
 
     @abstractmethod
     def _trial(self, kept: Mapping[str, T], part: float, times: float) -> tuple[Prices, float]:
-        """Return the prices that minimise the model around an accepted point, and the predicted decrease."""
+        """Return the prices that minimise a quadratic model of the dual function around the last accepted
+        prices, and the decrease that the model predicts.
+        """
 
     @staticmethod
     @abstractmethod
     def unpack(values: tuple[Any, ...]) -> T:
-        """Rebuild a link report from plain values."""
+        """Rebuild one link's flooded data from the plain values in a message."""
 
     def move(self, found: Mapping[str, T]) -> Prices:
-        """Accept or reject the last trial point from its reports, and return the prices to try next."""
+        """Return the prices to try next. The prices just tried become the new starting point if the link data
+        in ``found`` shows that they lowered the dual function enough.
+        """
         value, before = self.value(found), self.value(self._kept)
         if not self._kept or value <= before - GAIN * self._promised + ROUNDINGS * abs(before):
             self._kept, self._part, self._times = dict(found), max(LEAST_PART, 0.5 * self._part), 1.0
@@ -136,23 +143,25 @@ class NewtonPath(ABC, Generic[T, Prices]):
         return prices
 
     def state(self) -> tuple[Any, ...]:
-        """Return the state between two moves, as plain values."""
+        """Return the state of the Newton iteration as plain values, for a snapshot."""
         kept = tuple((name, told.pack()) for name, told in self._kept.items())
         return (self._part, self._times, self._promised, kept)
 
     def restore(self, state: tuple[Any, ...]) -> None:
-        """Inverse of ``state``."""
+        """Restore this object from the snapshot values that ``state`` returned."""
         self._part, self._times, self._promised, kept = state
         self._kept = {name: self.unpack(values) for name, values in kept}
 
 
 class LinkPath(NewtonPath[LinkSummary, dict[str, float]]):
-    """The Newton iteration for the prices of unicast links and linear rows."""
+    """The Newton iteration for the prices of unicast links and of the linear mechanism's constraints."""
 
     unpack = staticmethod(LinkSummary.unpack)
 
     def value(self, found: Mapping[str, LinkSummary]) -> float:
-        """Return the dual function D at the reported prices; in the linear mechanism, up to a constant."""
+        """Return the value of the Lagrangian dual function at the prices in the link summaries. In the linear
+        mechanism the value is shifted by a constant.
+        """
         return math.fsum(s.value for s in found.values())
 
     def _trial(
@@ -166,7 +175,8 @@ class LinkPath(NewtonPath[LinkSummary, dict[str, float]]):
                 entry = times * (free + part * clipped)
                 hessian[at[name]][at[other]] = hessian[at[other]][at[name]] = entry
         for k, name in enumerate(names):
-            # Regularise the Hessian, because rows may be dependent and all agents of a link may be clipped.
+            # Regularise the Hessian, because constraints may be linearly dependent, and all demands on a link
+            # may be at their bounds.
             hessian[k][k] += 1e-9 * sum(kept[name].curvature[name])
         start = [kept[name].price for name in names]
         excess = [kept[name].excess for name in names]

@@ -27,7 +27,8 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class PricedConstraint:
-    """A constraint with a price: a link or row sum A_j y_j <= c, or an equality y_j = y_k in a group.
+    """A constraint that has a price. It is either a capacity limit, sum A_j y_j <= c, or the requirement that
+    two agents sharing a public good demand the same amount.
 
     Attributes:
         channel: the channel whose table contains all its members.
@@ -69,22 +70,29 @@ class NewtonTaker(Taker):
 
     @abstractmethod
     def _quotes(self, guess: float) -> Quotes:
-        """Return each channel's quote for this round's demand and prices."""
+        """Return the demand and prices that the agent quotes in this round, for each of its links and its
+        group.
+        """
 
     def announce(self, guess: float) -> dict[str, Quote]:
-        """Return each channel's quote, followed by the clipping flag, 1/|v''| and the surplus."""
+        """Return this round's message for each link or group. It is the agent's quote followed by whether its
+        demand is at a bound, its inverse curvature 1/|v''|, and its surplus.
+        """
         c = self.contract
         own = {n: p.coefficients[c.me] for n, p in self._priced.items() if c.me in p.coefficients}
         self._ask(math.fsum(a * self._prices[n] for n, a in own.items()))
         clipped = float(self.demand <= c.lowest or self.demand >= c.highest)
-        # The agent can always demand its floor, so only rounding can make the surplus negative.
+        # The surplus is measured against the minimum demand, which the agent can always choose. Only rounding
+        # can therefore make it negative.
         gained = c.valuation.value(self.demand) - c.valuation.value(c.lowest)
         surplus = max(0.0, gained - self.price * (self.demand - c.lowest))
         tail = (clipped, self.spread, surplus)
         return {name: (*quote, *tail) for name, quote in self._quotes(guess).items()}
 
     def summaries(self, tables: Tables) -> dict[str, tuple[Any, ...]]:
-        """Return the summaries of the constraints whose first member is this agent."""
+        """Return the summaries (price, excess demand and curvature) that this agent floods to the network. It
+        summarises each constraint in which it has the smallest id.
+        """
         found: dict[str, tuple[Any, ...]] = {}
         for name, p in self._priced.items():
             if next(iter(p.coefficients)) != self.contract.me:
@@ -104,7 +112,7 @@ class NewtonTaker(Taker):
         return found
 
     def accepts(self, name: str, packed: Any) -> bool:
-        """Return whether a received value is a valid packed summary."""
+        """Return whether a received value is a well-formed ``LinkSummary`` for the constraint ``name``."""
         return LinkSummary.accepts(name, packed)
 
     def learn(self, summaries: Mapping[str, tuple[Any, ...]]) -> None:
@@ -129,7 +137,7 @@ class NewtonTaker(Taker):
         return (tuple(self._prices.values()), self._path.state())
 
     def restore(self, state: tuple[Any, ...]) -> None:
-        """Inverse of ``state``."""
+        """Restore this object from the snapshot values that ``state`` returned."""
         prices, path = state
         self._prices = dict(zip(self._priced, prices, strict=True))
         self._path.restore(path)
@@ -162,5 +170,7 @@ class UnicastNewton(NewtonTaker):
         return {name: (self.demand, z, rho) for name, z in self._prices.items()}
 
     def idle_value(self, tables: Tables, factor: float) -> float:
-        """Return the value z (c - r Y) of unused capacity, over links whose first member is this agent."""
+        """Return the value of unused capacity at the current prices, a term of the duality gap. To count each
+        link once, include only the links on which this agent has the smallest id.
+        """
         return unicast_taker.left_idle(self.contract, self._prices, tables, factor)

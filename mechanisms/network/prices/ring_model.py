@@ -29,7 +29,8 @@ if TYPE_CHECKING:
 
 # The iteration limit of the interior-point method, which typically takes about ten steps.
 ITERATIONS = 60
-# Accept the linear solution only if no price changes by more than this fraction of the largest price.
+# The interior-point prices are refined by solving linear equations. Accept that refinement only if no price
+# changes by more than this fraction of the largest price.
 CLOSE = 1e-5
 
 
@@ -47,7 +48,9 @@ class Capacity:
 
 
 def numbered(agents: list[AgentId], links: Mapping[str, Capacity]) -> Pairs:
-    """Build the index tables, with the pairs ordered by link, group and member."""
+    """Number the receivers, links and groups for the solver. The (receiver, link) pairs are ordered by link,
+    then group, then receiver.
+    """
     at = {i: k for k, i in enumerate(agents)}
     pairs = Pairs(agents, [link.amount for link in links.values()], of=[[] for _ in agents])
     for number, link in enumerate(links.values()):
@@ -68,7 +71,8 @@ def numbered(agents: list[AgentId], links: Mapping[str, Capacity]) -> Pairs:
 def minimise(
     bends: Mapping[AgentId, ValueCurvature], links: Mapping[str, Capacity]
 ) -> dict[str, dict[AgentId, float]]:
-    """Return the prices that minimise the model, as link -> receiver -> mu.
+    """Return the prices that minimise the quadratic model of the multicast dual function, as link -> receiver
+    -> price.
 
     Receivers and links must be sorted, and every receiver must be on a link. Inactive prices are exactly 0,
     and all groups on a link have the same price sum up to rounding.
@@ -81,7 +85,8 @@ def minimise(
     price = [p if use else 0.0 for p, use in zip(found.price, used, strict=True)]
     mu = [0.0] * len(pairs.a)
     for on, number in zip(pairs.members, pairs.link, strict=True):
-        # Set a price to 0 if it is smaller than its constraint's slack, each relative to its scale.
+        # Treat a receiver's rate constraint as inactive, with price 0, if its price is smaller than its
+        # slack. Each of the two is measured relative to its typical size.
         kept = [q for q in on if found.mu[q] * size >= found.u[q] * found.scale] or on
         total = math.fsum(found.mu[q] for q in kept)
         for q in kept:

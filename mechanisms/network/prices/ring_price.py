@@ -1,4 +1,6 @@
-"""Price updates on a multicast link, where each member has a price and all groups' sums are equal."""
+"""Price updates on a multicast link. Each receiver has its own price, and the prices within every multicast
+group must sum to the same link price.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +23,8 @@ def project(
     groups: Mapping[str, Sequence[str]],
     capacity: float,
 ) -> dict[str, float]:
-    """Project prices onto {mu >= 0, every group's sum the same lambda >= 0} with linear cost c lambda.
+    """Project the receivers' prices so that they are non-negative and sum to the same link price in every
+    group. The projection minimises a weighted squared distance plus capacity times the link price.
 
     mu_i = [u_i + g_i nu_k]_+ with the group's sum lambda and sum over groups of nu_k = -c (lambda = 0 if the
     nu_k that make all of a group zero sum up to at least -c). nu_k(lambda) is concave and piecewise linear,
@@ -59,7 +62,9 @@ def project(
 def _level(
     line: Sequence[tuple[float, str]], points: Mapping[str, float], scales: Mapping[str, float], price: float
 ) -> tuple[float, float]:
-    """Return the nu at which the sum of [u + g nu]_+ equals ``price``, and that sum's right derivative."""
+    """Find the shift nu at which one group's prices, max(0, point + scale * nu), sum to ``price``. Return nu
+    and the right derivative of that sum with respect to nu.
+    """
     total_u = total_g = 0.0
     for k, (_, i) in enumerate(line):
         total_u, total_g = total_u + points[i], total_g + scales[i]
@@ -70,12 +75,12 @@ def _level(
 
 
 def ahead(now: Mapping[str, float], last: Mapping[str, float] | None) -> Mapping[str, float]:
-    """Extrapolate each member's value by one step, to 2 * now - last."""
+    """Extrapolate each agent's value by one step, to 2 * now - last. Return ``now`` if ``last`` is None."""
     return now if last is None else {i: 2.0 * y - last[i] for i, y in now.items()}
 
 
 class RingPrices:
-    """One agent's replica of all members' prices mu on a multicast link.
+    """One agent's copy of the prices of all receivers on a multicast link.
 
     Attributes:
         announced: each member's price z, as quoted in this round.
@@ -95,7 +100,7 @@ class RingPrices:
         self._loads: Mapping[str, float] | None = None
 
     def state(self) -> RingState:
-        """Return the state between two rounds, for a snapshot."""
+        """Return the prices and their momentum and step-size state as plain values, for a snapshot."""
         guard = self._guard
         best = guard.best if math.isfinite(guard.best) else -1.0  # snapshots cannot contain infinity
         prices, before = tuple(self.prices.values()), tuple(self._before.values())
@@ -103,7 +108,7 @@ class RingPrices:
         return (prices, before, self._counter, self.busy, guard.kappa, best, guard.since, loads)
 
     def restore(self, state: RingState) -> None:
-        """Inverse of ``state``."""
+        """Restore this object from the snapshot values that ``state`` returned."""
         prices, before, self._counter, self.busy, kappa, best, since, loads = state
         self._loads = None if loads is None else dict(zip(self._members, loads, strict=True))
         self.prices = dict(zip(self._members, prices, strict=True))
@@ -116,7 +121,9 @@ class RingPrices:
         self._loads = None
 
     def announce(self) -> Mapping[str, float]:
-        """Return all members' prices z for this round. Call this once per round."""
+        """Return the price that each receiver quotes in this round, including momentum. Call this once per
+        round.
+        """
         if not self._dynamics.fast:
             self.announced = dict(self.prices)
             return self.announced
@@ -126,7 +133,9 @@ class RingPrices:
         return self.announced
 
     def in_use(self, member: str) -> bool:
-        """Return whether the link is active for this member, and so affects its other links' step sizes."""
+        """Return whether this link counts towards the receiver's step sizes. With the rule "fast", it counts
+        only if it is overloaded or the receiver's price is positive; with other rules it always counts.
+        """
         return not self._dynamics.fast or self.announced[member] > 0.0 or self.busy
 
     def update(
@@ -136,7 +145,7 @@ class RingPrices:
         counts: Mapping[str, float],
         spreads: Mapping[str, float],
     ) -> float:
-        """Update all members' prices by one projected gradient step.
+        """Update the prices of all receivers on the link by one projected gradient step.
 
         Args:
             loads: member -> a y.
@@ -171,7 +180,8 @@ class RingPrices:
         residual = max(abs(new[i] - z[i]) / scales[i] for i in self._members)
         if self._dynamics.fast:
             turned = math.fsum((new[i] - z[i]) * (new[i] - self.prices[i]) / scales[i] for i in self._members)
-            # Where a range of prices clears the link, rounding must not decide how far momentum carries.
+            # Reset the momentum if prices reversed direction, or if demand already matches capacity. A whole
+            # range of prices may give that match, and rounding must not decide where in it they stop.
             if turned < 0.0 or (
                 self._dynamics.corners and any(z.values()) and residual <= NOISE * self._capacity
             ):

@@ -1,4 +1,5 @@
-"""The PADR and FAST-PADR rules, which adjust a link's price in response to excess demand.
+"""Adjust a link's price in response to excess demand, by gradient steps (the rule PADR) or by gradient steps
+with momentum (FAST-PADR).
 
 These are price-taking dynamics, not best responses: agents choose demands as if they could not affect prices.
 A link's price is a deterministic function of sums that all its members know, so each member keeps a replica
@@ -10,7 +11,7 @@ from __future__ import annotations
 import math
 from dataclasses import dataclass, replace
 
-# Rounds without progress after which the safeguard restarts a link and halves its step.
+# After this many rounds without progress, a link's price loses its momentum and its step size is halved.
 PATIENCE = 50
 # Excess demand below this fraction of the capacity is rounding noise.
 NOISE = 1e-13
@@ -61,34 +62,44 @@ class Dynamics:
 
     @property
     def fast(self) -> bool:
-        """Whether prices have momentum and step sizes ignore idle links."""
+        """Whether the price rule is "fast", which uses momentum and ignores idle links when choosing step
+        sizes.
+        """
         return self.rule == "fast"
 
     def excess(self, load: float, capacity: float) -> float:
-        """Return load - capacity. With ``corners``, rounding noise becomes 0, so ties survive unit
-        changes.
+        """Return the excess demand, load - capacity. If ``corners`` is set, a difference within rounding
+        error becomes 0, so that an exactly full link counts as full in any unit.
         """
         return 0.0 if self.corners and abs(load - capacity) <= _TIE * capacity else load - capacity
 
     @property
     def held(self) -> bool:
-        """Whether demands take proximal steps and prices respond to extrapolated demands."""
+        """Whether the price rule is "proved", in which demands change gradually (by proximal steps) and
+        prices respond to extrapolated demands.
+        """
         return self.rule == "proved"
 
     @property
     def calm(self) -> Dynamics:
-        """The fallback dynamics: the rule ``proved`` with kappa <= 1, as its convergence proof requires."""
+        """The settings to use when the fast price rule stalls. They select the rule "proved" and cap the step
+        multiplier kappa at 1, as that rule's convergence proof requires.
+        """
         return replace(self, rule="proved", kappa=min(1.0, self.kappa))
 
 
 class Safeguard:
-    """A guard that halves a link's step size after ``PATIENCE`` rounds without a new minimum of |excess|."""
+    """Halves the step size of a link's price if the mismatch between demand and capacity has not reached a
+    new minimum for ``PATIENCE`` rounds.
+    """
 
     def __init__(self, kappa: float) -> None:
         self.kappa, self.best, self.since = kappa, math.inf, 0
 
     def watch(self, excess: float, noise: float) -> bool:
-        """Record an active link's |excess|, and return whether to restart its momentum."""
+        """Record this round's absolute excess demand on the link. Return True if progress has stalled, in
+        which case the caller should reset the price's momentum.
+        """
         if excess < self.best or excess <= noise:
             self.best, self.since = min(self.best, excess), 0
             return False
@@ -100,7 +111,7 @@ class Safeguard:
 
 
 class RowPrice:
-    """One agent's replica of the price of a row sum A_j x_j <= c.
+    """One agent's copy of the price of a link or other linear constraint, sum A_j x_j <= c.
 
     Attributes:
         price: the current price p.
@@ -117,14 +128,14 @@ class RowPrice:
         self._load: float | None = None
 
     def state(self) -> RowState:
-        """Return the state between two rounds, for ``restore``."""
+        """Return the price and its momentum and step-size state as plain values, for a snapshot."""
         guard = self._guard
         best = guard.best if math.isfinite(guard.best) else -1.0  # snapshots cannot contain infinity
         rest = (guard.kappa, best, guard.since, self._load)
         return (self.price, self._before, self._counter, self.busy, *rest)
 
     def restore(self, state: RowState) -> None:
-        """Inverse of ``state``."""
+        """Restore this object from the snapshot values that ``state`` returned."""
         self.price, self._before, self._counter, self.busy, kappa, best, since, self._load = state
         self._guard.kappa, self._guard.best, self._guard.since = kappa, best if best >= 0 else math.inf, since
 
@@ -143,11 +154,14 @@ class RowPrice:
         return self.announced
 
     def in_use(self) -> bool:
-        """Return whether the row is active, and so affects the step sizes of its members' other rows."""
+        """Return whether this constraint counts towards its users' step sizes. With the rule "fast", it
+        counts only if it is overloaded or has a positive price; with other rules it always counts.
+        """
         return not self._dynamics.fast or self.announced > 0.0 or self.busy
 
     def update(self, load: float, shared: float, alone: float) -> float:
-        """Update the price from the excess of this round's unscaled demands.
+        """Raise the price if this round's demands, before scaling, exceed the capacity, and otherwise lower
+        it.
 
         Args:
             load: sum of A_j y_j.

@@ -1,4 +1,4 @@
-"""Vectorised payoffs of many demands, for the best-response search.
+"""Compute an agent's payoff for many candidate demands at once with NumPy, for the best-response search.
 
 The formulas are those of the contracts, with the other agents' quotes aggregated in advance. The cost per
 demand thus grows with the number of links, not of their members. These values only guide the search; the
@@ -32,7 +32,8 @@ if TYPE_CHECKING:
 
 
 def payoffs(contract: NetworkContract, tables: Tables, rest: float) -> Callable[[Vector], Vector] | None:
-    """Return the agent's payoff as a function of its demand > 0, with the best prices and guess for each.
+    """Return a function that maps an array of positive demands to the agent's payoffs. For each demand, the
+    agent is assumed to choose the rest of its message optimally.
 
     Args:
         contract: the agent's contract.
@@ -141,7 +142,8 @@ def _linear(c: LinearContract, tables: Tables, rest: float) -> Callable[[Vector]
     for name, row in c.rows.items():
         table = tables[name]
         without = {j: quote[Y] for j, quote in table.items()} | {c.me: 0.0}
-        # The load per unit of this agent's demand: the reduced coefficient divided by the size of its group.
+        # Compute the load per unit of this agent's demand. In a group, this is the sum of the members'
+        # coefficients divided by the group's size.
         share = next(a / len(on) for a, on in row.reduced if c.me in on)
         own = row.coefficients[c.me] if row.charges(c.me) else 0.0
         mean = 0.0
@@ -156,7 +158,8 @@ def _linear(c: LinearContract, tables: Tables, rest: float) -> Callable[[Vector]
         table, size = tables[c.group.name], len(c.group.members)
         peers = math.fsum(table[j][Y] for j in c.group.members if j != c.me)
         last, after = neighbours(c.group, c.me)
-        # The agent's best pair prices equal its partners', so only the net payment remains.
+        # Within its group, the agent does best to copy its neighbours' prices. The penalties for disagreeing
+        # are then 0, and only the net payment remains.
         net += table[after][UP_LAST] - table[after][DOWN_LAST] if after is not None else 0.0
         net += table[last][DOWN_NEXT] - table[last][UP_NEXT] if last is not None else 0.0
 

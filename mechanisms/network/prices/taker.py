@@ -38,13 +38,14 @@ if TYPE_CHECKING:
 
     Replica = RowPrice | RingPrices | OffsetPrices
 
-# The relative rounding error of a duality gap: 1.5 ulp for each of two values of v, and 1 ulp for the price.
+# The relative rounding error of a duality gap, in units in the last place (ulp): 1.5 for each of two utility
+# values, and 1 for the price.
 ROUNDINGS = 4.0 * sys.float_info.epsilon
 # The proximal step is shortened by this factor, because the convergence proof needs the product of the primal
 # and dual step sizes to be strictly below 1.
 HOLD = 0.99
-# A relative lower bound on the curvature in step sizes, since a saturated utility's curvature underflows to
-# 0.
+# Step sizes divide by the utility's curvature, which underflows to 0 when the utility saturates. This is a
+# lower bound on that curvature, relative to the problem's scale.
 _FLATTEST = 1e-150
 
 
@@ -77,20 +78,22 @@ class GapContribution:
 
     @property
     def rounding(self) -> float:
-        """A bound on the rounding error of ``missed``, in money."""
+        """A bound, in money, on the rounding error of the lost surplus that ``missed`` computes."""
         v = self.valuation
         size = _gain(v, self.allocation, self.ideal)[1] if self.precise else abs(v.value(self.ideal))
         return ROUNDINGS * (size + abs(self.price) * self.ideal)
 
     def holds(self, gap: float, error: float) -> bool:
-        """Return whether the network's duality gap proves |x - x*| <= error for this agent.
+        """Return whether the duality gap proves that this agent's allocation is within ``error`` of its
+        optimum.
 
         The terms B_i(x_i*) sum to at most the gap, so each is at most the gap. B_i is convex with its minimum
         at the ideal amount, so x_i* lies between the two points where B_i equals the gap.
         """
         if self.precise and (gap == 0.0 or isinstance(self.valuation, _Indifferent)):
             return abs(self.allocation - self.ideal) <= error
-        # The actual allocation is smaller by the rounding margin, which uses up some of the allowed error.
+        # The agent actually gets slightly less than ``allocation``, as a safety margin against rounding.
+        # Subtract that margin from the allowed error.
         error -= self.allocation * (1.0 - GUARD)
         low, high = self.allocation - error, self.allocation + error
         return (
@@ -119,18 +122,23 @@ class Taker(ABC):
 
     @abstractmethod
     def announce(self, guess: float) -> dict[str, Quote]:
-        """Return each channel's entry: the quote, s and 1/|v''|. Call this once per round.
+        """Return this round's message for each of the agent's links: its quote (demand and prices), followed
+        by two values for step sizes, s and 1/|v''|. Call this once per round.
 
         Args:
             guess: the agent's guess rho of the common factor, which is the previous step's factor.
         """
 
     def read(self, tables: Tables) -> Any:
-        """Reduce the tables to the data that ``claim`` and ``update`` need."""
+        """Convert the quotes received on each link to the input of ``claim`` and ``update``. By default they
+        are unchanged; subclasses may keep only their sums.
+        """
         return tables
 
     def summaries(self, tables: Tables) -> dict[str, tuple[Any, ...]]:
-        """Return the link summaries that this agent floods, as plain values. Only Newton prices use any."""
+        """Return the link summaries that this agent floods to the network, as plain values. The result is
+        empty unless the price rule is "newton".
+        """
         return {}
 
     def accepts(self, name: str, packed: Any) -> bool:
@@ -144,10 +152,13 @@ class Taker(ABC):
 
     @abstractmethod
     def update(self, tables: Any) -> float:
-        """Update the agent's prices, and return the largest projected excess demand relative to capacity."""
+        """Update the prices of the agent's links. Return the largest mismatch between demand and capacity,
+        relative to capacity; spare capacity at price 0 does not count.
+        """
 
     def settle(self, quotes: Quotes) -> Quotes:
-        """Return the quotes to send in the settlement. Changes to the demand are ignored.
+        """Return the quotes to send in the last exchange of a run, which determines the taxes. Subclasses may
+        change the prices, but the protocol ignores changes to the demand.
 
         Args:
             quotes: the result of the contract's ``settled`` for the final step.
@@ -156,10 +167,12 @@ class Taker(ABC):
 
     @abstractmethod
     def idle_value(self, tables: Any, factor: float) -> float:
-        """Return the value (>= 0) of unused capacity, over channels whose first member is this agent."""
+        """Return the value of unused capacity at the current prices, a term of the duality gap. It is >= 0.
+        To count each link once, include only the links on which this agent has the smallest id.
+        """
 
     def _replicas(self) -> tuple[Replica, ...]:
-        """Return the agent's price replicas, in a fixed order."""
+        """Return the objects that hold this agent's copies of link and group prices, in a fixed order."""
         return ()
 
     def follow(self, dynamics: Dynamics) -> None:
@@ -169,27 +182,30 @@ class Taker(ABC):
             replica.follow(dynamics)
 
     def state(self) -> tuple[Any, ...]:
-        """Return the state between two rounds, as plain values."""
+        """Return the agent's demand and price state as plain values, for a snapshot between two rounds."""
         return (self.demand, *(replica.state() for replica in self._replicas()))
 
     def restore(self, state: tuple[Any, ...]) -> None:
-        """Inverse of ``state``."""
+        """Restore this object from the snapshot values that ``state`` returned."""
         self.demand, *rest = state
         for replica, saved in zip(self._replicas(), rest, strict=True):
             replica.restore(saved)
 
     def _ask(self, price: float) -> None:
-        """Set ``price``, and compute the agent's ``ideal``, ``demand`` and ``spread`` at that price."""
+        """Store the agent's unit price and compute its response: the amount that it would like (``ideal``),
+        the amount that it requests (``demand``), and its sensitivity to the price (``spread``).
+        """
         valuation, contract = self.contract.valuation, self.contract
         self.price = price
         self.ideal = demand(valuation, price, 0.0, contract.highest)
         if contract.corners and not valuation.curvature(0.0):
-            # An indifferent agent's demand is constant, but step sizes divide by ``spread``, so keep it
-            # positive.
+            # An agent with constant utility ignores prices, so its price sensitivity ``spread`` would be 0.
+            # Use a positive value, because step sizes divide by it.
             self.demand, self.spread = contract.lowest, contract.equal_share**2 / contract.money
             return
         if self.dynamics.held:
-            # The slope at 0 may be infinite, or far above every price.
+            # Average the price sensitivity over a range of amounts. With ``corners`` the range starts above
+            # 0, where the marginal utility may be infinite or far above every price.
             low, high = 0.5 * contract.equal_share if contract.corners else 0.0, contract.highest
             self.spread = (high - low) / max(
                 valuation.slope(low) - valuation.slope(high), _FLATTEST * contract.money / high
@@ -202,8 +218,9 @@ class Taker(ABC):
         if contract.corners:
             curvature = max(curvature, _FLATTEST * contract.money / contract.highest**2)
             if self.dynamics.rule != "newton" and self.demand in (contract.lowest, contract.highest):
-                # A demand at a bound stays there until the price reaches the slope. Without this secant, an
-                # agent that is priced out by a wide margin would slow down every link on its route.
+                # A demand at a bound does not react until the price reaches the marginal utility, so raise
+                # the curvature in proportion to that distance. Otherwise an agent that is priced out by a
+                # wide margin would slow down the price of every link on its route.
                 curvature = max(curvature, abs(price - valuation.slope(self.demand)) / contract.highest)
         self.spread = 1.0 / curvature
 

@@ -28,7 +28,8 @@ def taker(
     dynamics: Dynamics,
     routes: Mapping[str, Mapping[AgentId, Mapping[str, float]]] | None = None,
 ) -> Taker:
-    """Create the behaviour for a contract: a price taker, or a best responder for the rule "strategic".
+    """Create the object that chooses an agent's demands and updates its prices. It plays best responses if
+    the price rule is "strategic", and otherwise takes prices as given.
 
     Args:
         contract: the agent's contract.

@@ -28,7 +28,9 @@ class UnicastTaker(Taker):
         self.prices = {name: RowPrice(dynamics, link.capacity) for name, link in contract.links.items()}
 
     def announce(self, guess: float) -> dict[str, Quote]:
-        """Return each link's entry: (y, p, rho, s, 1/|v''|)."""
+        """Return this round's message for each of the agent's links. It holds the demand, the link's price,
+        the guessed demand scaling factor, and two values for step sizes, s and 1/|v''|.
+        """
         own = {name: link.coefficients[self.contract.me] for name, link in self.contract.links.items()}
         z = {name: price.announce() for name, price in self.prices.items()}
         self._ask(math.fsum(a * z[name] for name, a in own.items()))
@@ -37,7 +39,7 @@ class UnicastTaker(Taker):
         return {name: (self.demand, z[name], rho, count, self.spread) for name in own}
 
     def read(self, tables: Tables) -> dict[str, LinkSums]:
-        """Reduce each link's table to its sums."""
+        """Replace the agents' individual quotes on each link by their sums."""
         return self.contract.read(tables)
 
     def update(self, tables: Seen) -> float:
@@ -50,7 +52,9 @@ class UnicastTaker(Taker):
         return worst
 
     def idle_value(self, tables: Seen, factor: float) -> float:
-        """Return the value z (c - r Y) of unused capacity, over links whose first member is this agent."""
+        """Return the value of unused capacity at the current prices, a term of the duality gap. To count each
+        link once, include only the links on which this agent has the smallest id.
+        """
         announced = {name: price.announced for name, price in self.prices.items()}
         return left_idle(self.contract, announced, tables, factor)
 
@@ -59,7 +63,9 @@ class UnicastTaker(Taker):
 
 
 def left_idle(contract: UnicastContract, prices: Mapping[str, float], tables: Seen, factor: float) -> float:
-    """Return the value of unused capacity at ``prices``, over links whose first member is this agent."""
+    """Return the value of unused capacity at ``prices``. To count each link once, include only the links on
+    which this agent has the smallest id.
+    """
     return math.fsum(
         prices[name] * max(0.0, link.capacity - factor * contract.sums(name, tables).load)
         for name, link in contract.links.items()
