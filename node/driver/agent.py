@@ -1,4 +1,5 @@
-"""The driver, which publishes a protocol's messages and feeds it the messages of its neighbours.
+"""The driver of one agent. It publishes the messages that the agent's protocol yields, and passes the
+neighbours' messages to that protocol.
 
 The driver has no I/O and no event loop. It is given messages and the time, and calls ``publish``, so the same
 code runs on the virtual network and over a broker.
@@ -68,7 +69,8 @@ if TYPE_CHECKING:
 # Seconds to wait for silent neighbours to acknowledge the last round. The result is already final; the agent
 # stays only to retransmit its last message.
 LINGER = 10.0
-# Rounds between two snapshots. A longer log takes more disk and recovery time; a snapshot takes three fsyncs.
+# Rounds between two saved snapshots of the protocol's state. A longer interval means a longer message log,
+# which takes more disk space and recovery time; each snapshot takes three fsyncs.
 SNAPSHOT_EVERY = 64
 
 
@@ -143,7 +145,8 @@ class Agent:
         self._snapshot_every = snapshot_every
         self.memory = Memory(self.id, store)
         self.incarnation, left = self.memory.begin(incarnation, forgotten)
-        # An agent that restarts without its state can rejoin its neighbours only in a new epoch.
+        # An agent that restarts without its state can rejoin its neighbours only if all of them begin the
+        # computation again (a new epoch).
         self.amnesic = self.forgot = self.incarnation > 0 and left is None
         self.neighbours = Neighbours(part, clock(), self.pace, () if left is None else left.absent)
         self.quitted = False
@@ -170,11 +173,15 @@ class Agent:
             self._start_afresh(0)
 
     def make_keeper(self) -> Synchroniser:
-        """Create the synchroniser for rounds mode or asynchronous mode."""
+        """Create the synchroniser that decides when the protocol advances: after each complete round of
+        messages, or on a timer in asynchronous mode.
+        """
         return RoundSynchroniser(self) if self._part.tick is None else TickSynchroniser(self, self._part.tick)
 
     def _converse(self, epoch: int, left: StoredState | None = None) -> ProtocolInstance:
-        """Create a protocol instance that runs with the active neighbours."""
+        """Create an instance of the agent's protocol that runs with all neighbours that have not been
+        excluded.
+        """
         links = self._relink()
         factory = partial(self._factory, replace(self.neighbours.part, epoch=epoch))
         return ProtocolInstance(self.id, links, factory, epoch, left, free=self.free)
@@ -187,7 +194,7 @@ class Agent:
         return LinkTopics(neighbours.part, self.incarnation, self._since, exclusive=exclusive)
 
     def _start_afresh(self, epoch: int) -> None:
-        """Reset the protocol to its initial state in the given epoch."""
+        """Reset the protocol to its initial state, to begin the computation numbered ``epoch``."""
         self._since = 0
         self.neighbours.renew(self.clock())
         self.conversation = self._converse(epoch)
@@ -202,7 +209,9 @@ class Agent:
 
     @property
     def epoch(self) -> int:
-        """The number of the current computation, which grows after state loss or a membership change."""
+        """The number of the current attempt at the computation. It grows when the agents start over, because
+        one has lost its state or the set of participants has changed.
+        """
         return self.conversation.epoch
 
     @property
@@ -222,7 +231,9 @@ class Agent:
 
     @property
     def joined(self) -> bool:
-        """Whether the agent has left the ``joining`` state."""
+        """Whether the agent is past its start-up phase (``joining``), in which it announces itself to its
+        neighbours.
+        """
         return self.state is not JOINING
 
     def suspects(self) -> dict[AgentId, str]:
@@ -230,7 +241,9 @@ class Agent:
         return self.neighbours.suspects()
 
     def waiting_for(self) -> Sequence[AgentId]:
-        """Return the neighbours whose first status, message or final acknowledgement is missing."""
+        """Return the neighbours that this agent is waiting for. It waits for their first status while
+        joining, for their messages while running, and for their acknowledgements once it has finished.
+        """
         if self.state is PLAYING:
             return tuple(self.keeper.awaited())
         known = self.neighbours
@@ -279,12 +292,15 @@ class Agent:
         self.announcer.tell()
 
     def rise(self, above: int) -> None:
-        """Switch to an incarnation number higher than ``above``, so that neighbours accept this process."""
-        # at the limit the numbers are equal, and neighbours accept both processes
+        """Raise this agent's incarnation number, which orders its restarts, beyond ``above``. Neighbours
+        accept only the process with the highest number.
+        """
+        # If `above` is already the largest allowed number, both processes use it and neighbours accept both.
         self.incarnation = min(above + 1, COUNT_LIMIT - 1)
         self.memory.live(self.incarnation)
         if self.state is JOINING:
-            # The other incarnation may have sent messages unknown to this one. Treat that as state loss.
+            # The other process that ran this agent may have sent messages unknown to this one. Treat that as
+            # if this agent had lost its state.
             self.amnesic = self.forgot = True
             self.telemetry = Telemetry(self.run, self.id, self.incarnation, self._part.record_every)
             self._start_afresh(0)
@@ -340,7 +356,8 @@ class Agent:
             return self.reject("far-epoch")
         if message.incarnation != life:
             if self.free and message.incarnation > life and src not in known.greeted:
-                # Its first status was lost. Suspecting the neighbour makes this agent request the status.
+                # The restarted neighbour's first status message was lost. Suspecting the neighbour makes this
+                # agent request that status.
                 known.liveness.will(src, self.clock())
             return self.reject("stale-incarnation" if message.incarnation < life else "unannounced-life")
         known.liveness.heard(src, self.clock())
@@ -352,7 +369,9 @@ class Agent:
                 return self.reject("stale-epoch")
             known.speaks(src, message.epoch)
             if self.amnesic:
-                return self.reject("stale-epoch")  # this agent is about to open an even newer epoch
+                # This agent has lost its state and is about to restart the computation under an even higher
+                # epoch number.
+                return self.reject("stale-epoch")
             if not self.may_restart(src):
                 return None
             self.enter_epoch(message.epoch)
@@ -370,11 +389,14 @@ class Agent:
         """Exclude neighbours from the computation, restarting it if necessary."""
         self.neighbours.drop(who, self.clock())
         if self.state is JOINING and self.conversation.saying is None:
-            self.conversation.close()  # no message has been sent yet, so no new epoch is needed
+            # No message has been sent yet, so the protocol can be replaced without making the neighbours
+            # restart.
+            self.conversation.close()
             self.conversation = self._converse(self.epoch)
             # discard messages from excluded neighbours; the other neighbours will retransmit theirs
             self.keeper.clear()
-            if not self.amnesic:  # the next incarnation must know which neighbours were active
+            # Save which neighbours are excluded, since the agent must know them if it restarts.
+            if not self.amnesic:
                 self._remember_afresh()
             self.start_when_ready()
         elif self.free and self.conversation.saying is not None and self.conversation.saying.survives:
@@ -389,10 +411,12 @@ class Agent:
             self.neighbours.drop(who, self.clock())
         self.conversation.relink(self._relink())
 
-    # Epochs
+    # Restarting the computation (each attempt is an epoch)
 
     def far(self, epoch: int) -> bool:
-        """Return whether an epoch number is implausibly far ahead and must be ignored."""
+        """Return whether a received epoch number, which counts restarts of the computation, is so far ahead
+        of this agent's that it must be ignored.
+        """
         return epoch > self.epoch + FAR
 
     def may_restart(self, src: AgentId) -> bool:
@@ -422,18 +446,21 @@ class Agent:
             self.keeper.advance()  # an agent without active neighbours advances immediately
 
     def _remember_afresh(self) -> None:
-        """Replace the store's contents with the initial state of the current epoch."""
+        """Replace the agent's saved recovery data with the initial state of the current computation."""
         absent = tuple(self.neighbours.absent)
         self.memory.reset(StoredState(self.epoch, telemetry=self.telemetry.state(), absent=absent))
 
     # Running the protocol
 
     def start_when_ready(self) -> None:
-        """Start or resume the protocol once the required statuses have arrived."""
+        """Start or resume the protocol if the agent is ready. The broker must have echoed the agent's own
+        status, and in rounds mode the neighbours must normally have announced themselves too.
+        """
         if self.state is not JOINING or not self.announcer.echoed:
             return
-        # An agent that recovered its result does not wait, since its neighbours may have left. An agent that
-        # lost its state needs every neighbour's status to choose an unused epoch number.
+        # An agent that recovered its result does not wait for its neighbours, since they may have left. An
+        # agent that lost its state needs every neighbour's status, to restart the computation under an unused
+        # epoch number.
         if (
             not self.neighbours.complete
             and (self.keeper.barrier or self.amnesic)
@@ -447,7 +474,7 @@ class Agent:
         self.announcer.tell()
         if self.conversation.saying is None:
             self._begin()
-        else:  # the protocol was restored from the store
+        else:  # the protocol was restored from saved state after a restart
             self.keeper.resume(self.clock())
             if self.conversation.finished:
                 self.finish()
@@ -481,7 +508,9 @@ class Agent:
         self.traffic.resent += len(messages)
 
     def keep_snapshot(self) -> None:
-        """Replace the store's contents with a snapshot, if one is available and due."""
+        """Save a snapshot of the protocol for crash recovery, replacing the earlier snapshot and message log.
+        Do nothing if no snapshot is due or the protocol offers none.
+        """
         saved = self.conversation.snapshot(self._snapshot_every)
         if saved is not None:
             saved.telemetry = self.telemetry.state()
@@ -492,16 +521,17 @@ class Agent:
     def finish(self) -> None:
         """Enter the ``lingering`` state, in which neighbours can still request the last message."""
         self.state = LINGERING
-        if self.free and "bypass" in self._part.rules:  # no last message is needed on a bypassed edge
+        # Do not wait for acknowledgements on edges that the protocol stopped using because they went silent.
+        if self.free and "bypass" in self._part.rules:
             edges = getattr(self.conversation.result, "bypassed", ())
             self.neighbours.done.update(j for j in self.peers if tuple(sorted((self.id, j))) in edges)
-        # The new status acknowledges the neighbours' last messages.
+        # Announce that this agent has finished, which also acknowledges the neighbours' last messages.
         self.announcer.tell()
         self.keeper.finished(self.clock())
         self.leave_when_acknowledged()
 
     def leave_when_acknowledged(self) -> None:
-        """Leave once all neighbours have acknowledged the last message."""
+        """Leave the run if this agent has finished and all neighbours have acknowledged its last message."""
         if self.state is LINGERING and self.neighbours.done.issuperset(self.peers):
             self._leave()
 
@@ -520,7 +550,9 @@ class Agent:
 
     @property
     def eager(self) -> bool:
-        """Whether ``deadline`` needs millisecond precision."""
+        """Whether the caller must call ``tick`` at ``deadline`` with millisecond precision, because a
+        retransmission timer is running.
+        """
         return self.keeper.eager and self.state is not GONE
 
     @property

@@ -19,9 +19,11 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentConfig, AgentId
 
 Outgoing = list[tuple[str, bytes]]
-# Honest agents report divergence before sending a larger number (``vicinal.mechanisms.game.play.DIVERGED``).
+# A received number above this size is named as a possible cause when the protocol fails. Honest agents report
+# divergence before sending one (``vicinal.mechanisms.game.play.DIVERGED``).
 HUGE = 1e100
-# Errors mention received messages above this size, since forwarding them may exceed the size limit.
+# A received message of more bytes than this is named as a possible cause when the protocol fails, since
+# forwarding it may exceed the message size limit.
 LONG = codec.SIZE_LIMIT // 4
 
 
@@ -55,8 +57,9 @@ class LinkTopics:
         return self._to[j]
 
     def outgoing(self, say: Say, epoch: int, round_: int) -> Outgoing:
-        """Encode a round's output as one broadcast, or one message per neighbour if it has direct
-        messages.
+        """Encode the protocol's output for one round as (topic, payload) pairs. Normally the out-neighbours
+        share one broadcast. If they get direct messages, or a neighbour is excluded, each gets its own
+        payload.
         """
         encode, prefix, kind, to = codec.encode, self._prefix, say.kind, say.to
         if self._exclusive or (to and not self._listeners.isdisjoint(to)):
@@ -123,7 +126,9 @@ class ProtocolInstance:
 
     @property
     def measured(self) -> tuple[int, Mapping[str, float]] | None:
-        """The (round, measurements) attached to the current message, or None."""
+        """The measurements that the protocol attached to its current message, as (round measured, values).
+        None if it attached none.
+        """
         if self.saying is None or self.saying.record is None:
             return None
         return max(self.round - 1, 0), self.saying.record
@@ -135,7 +140,7 @@ class ProtocolInstance:
 
     @property
     def kind(self) -> str:
-        """The kind of the current message."""
+        """The name of the protocol or phase that sent the current message; empty before the first message."""
         return self.saying.kind if self.saying is not None else ""
 
     def relink(self, links: LinkTopics) -> None:
@@ -143,7 +148,9 @@ class ProtocolInstance:
         self._links, self._told_by = links, links.peers if self._keeps == 1 else links.hears
 
     def renew(self, links: LinkTopics) -> None:
-        """Switch to a new incarnation number and re-encode the messages kept for retransmission."""
+        """Re-encode the messages kept for retransmission, after the agent's incarnation (restart) number has
+        changed. ``links`` supplies the new message header.
+        """
         self.relink(links)
         said = [(self._previous, self.round - 1), (self.saying, self.round)][-self._keeps :]
         self.kept = [links.outgoing(say, self.epoch, round_) for say, round_ in said if say is not None]
@@ -166,7 +173,8 @@ class ProtocolInstance:
                 say = next(self._protocol)
             else:
                 said, bodies, told = messages, {}, {}
-                # Plain loops avoid a comprehension's function call, which is slow just after a wake-up.
+                # Use plain loops: a comprehension costs a function call, which is slow just after the process
+                # wakes up.
                 for j in self._links.hears:
                     if j in messages:
                         bodies[j] = messages[j].body
@@ -192,7 +200,7 @@ class ProtocolInstance:
         return True
 
     def replay(self, messages: Mapping[AgentId, Message], gone: tuple[AgentId, ...] = ()) -> None:
-        """Replay one step from a previous incarnation's log."""
+        """Advance the protocol by one step, using messages that the agent logged before it restarted."""
         if self.hear(messages, gone):
             self._remake()
         self.replayed += 1
@@ -227,7 +235,8 @@ class ProtocolInstance:
             return error
         text = f"agent {self._agent}, round {self.round} ({self.kind}): {type(error).__name__}: {error}"
         text += locate(error)
-        if notes := getattr(error, "__notes__", ()):  # in a host group, the notes name the failed member
+        # If one driver runs several agents, the exception's notes name the agent that failed.
+        if notes := getattr(error, "__notes__", ()):
             text += f" ({'; '.join(notes)})"
         largest = {j: codec.largest((message.body, message.told)) for j, message in (said or {}).items()}
         why = [f"{j} sent {size:.3g}" for j, size in sorted(largest.items()) if size > HUGE]
@@ -243,7 +252,8 @@ class ProtocolInstance:
         return topic, [dict(outgoing).get(topic, outgoing[0][1]) for outgoing in self.kept if outgoing]
 
     def snapshot(self, every: int) -> StoredState | None:
-        """Return the state to store if a snapshot is available and ``every`` rounds have passed, else None.
+        """Return the protocol's state for crash recovery. Return None if the protocol offers no snapshot, or
+        if fewer than ``every`` rounds have passed since the last one.
 
         A snapshot that passed through ``yield from`` is ignored because it lacks the calling generators'
         variables. Recovery from the log alone is equally correct.
@@ -275,7 +285,9 @@ class ProtocolInstance:
             self._previous = Say(body, to=to, kind=kind)
             self.kept = [self._links.outgoing(self._previous, self.epoch, self.round - 1)]
         self.hear(None)
-        if left.snapshot is None:  # a snapshot's telemetry already includes this measurement
+        # Recreate the first measurement, unless a snapshot was restored, whose saved telemetry already
+        # includes it.
+        if left.snapshot is None:
             self._remake()
 
     def _remake(self) -> None:

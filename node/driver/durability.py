@@ -1,4 +1,4 @@
-"""Keep an agent's state across restarts, and keep the agent running if its store fails."""
+"""Save an agent's state so that it survives restarts, and keep the agent running if saving fails."""
 
 from __future__ import annotations
 
@@ -13,7 +13,8 @@ if TYPE_CHECKING:
 
 
 class Memory:
-    """A wrapper around an optional store that stops writing after the first I/O error.
+    """A wrapper around an agent's optional crash-recovery storage. It stops writing after the first I/O
+    error.
 
     Args:
         agent: the agent's id, for the failure message.
@@ -28,11 +29,12 @@ class Memory:
         self._agent, self._store, self.kept = agent, store, store is not None
 
     def __bool__(self) -> bool:
-        """Return whether the agent has a store."""
+        """Return whether the agent has storage for crash recovery."""
         return self.kept
 
     def begin(self, incarnation: int, forgotten: int) -> tuple[int, StoredState | None]:
-        """Load the stored state and register a new incarnation.
+        """Load the state saved before a restart. Also choose and save this process's incarnation number,
+        which grows each time the agent starts.
 
         Args:
             incarnation: the lowest incarnation number to use.
@@ -50,25 +52,27 @@ class Memory:
         life = max(incarnation, last + 1 if last >= 0 else forgotten)
         self.live(life)
         if not life:
-            # Store the empty state now, so that the next incarnation can distinguish "nothing sent yet" from
-            # "state lost".
+            # Save an empty state at the first start, so that after a restart the agent can distinguish
+            # "nothing sent yet" from "state lost".
             self.reset(StoredState())
         return life, left
 
     def live(self, life: int) -> None:
-        """Store the current incarnation number."""
+        """Save the agent's incarnation number, which grows each time the agent restarts."""
         self._durably(lambda store: store.begin(life))
 
     def reset(self, saved: StoredState) -> None:
-        """Replace the store's contents with this state."""
+        """Replace the agent's saved snapshot and message log with this state."""
         self._durably(lambda store: store.reset(saved))
 
     def append(self, heard: Sequence[bytes]) -> None:
-        """Append received messages to the log, and return once the store has written them."""
+        """Append received messages to the crash-recovery log, and return once they are written."""
         self._durably(lambda store: store.append(heard))
 
     def _durably(self, action: Callable[[Store], None]) -> None:
-        """Apply an operation to the store. After an I/O error, record it and skip all later operations."""
+        """Apply a write operation to the agent's storage. If it raises an I/O error, record the error and
+        skip all later operations.
+        """
         if self._store is None or self.failure is not None:
             return
         try:

@@ -20,7 +20,8 @@ if TYPE_CHECKING:
 
 # An agent sends a heartbeat after this many seconds without publishing.
 HEARTBEAT = 0.5
-# A neighbour is suspected after PATIENCE missed heartbeats. The threshold adapts by a factor of up to MOST.
+# A neighbour is suspected of failure after PATIENCE missed heartbeats. If long gaps between messages are
+# usual, this threshold grows by a factor of up to MOST.
 PATIENCE, MOST = 4, 8.0
 # Seconds allowed for a neighbour's first message. Starting 1,000 agents can take a minute on a busy machine.
 STARTS = 60.0
@@ -78,7 +79,9 @@ class Liveness:
         self._myself = now
 
     def heard(self, peer: AgentId, now: float) -> None:
-        """Record a message from a neighbour's newest incarnation, and clear any suspicion."""
+        """Record that a message arrived from a neighbour's current process, and stop suspecting that
+        neighbour.
+        """
         silence = now - self._heard.get(peer, now)
         if silence > self._longest and peer not in self._mates:
             self._longest = silence
@@ -110,12 +113,13 @@ class Liveness:
             if now - at > limit if at is not None else now - self._born > STARTS * self._pace:
                 self._since.setdefault(peer, now)
         if self._since and now - max(self._myself, self._born, *self._heard.values()) > limit:
-            # No messages arrive at all, so this agent or the broker is cut off. Restart the grace periods.
+            # No messages arrive at all, so this agent or the broker is cut off. Restart the timers after
+            # which suspected neighbours count as down.
             self._since = dict.fromkeys(self._since, now)
 
     def silence(self, peers: Iterable[AgentId], now: float) -> float:
-        """Return the seconds since the last message from any of these neighbours; infinity for an
-        empty set.
+        """Return the seconds since the last message from any of these neighbours, or infinity if ``peers`` is
+        empty.
         """
         return min((now - self.heard_at(peer) for peer in peers), default=float("inf"))
 
@@ -125,7 +129,7 @@ class Liveness:
 
     @property
     def uneasy(self) -> bool:
-        """Whether any neighbour is suspected."""
+        """Whether any neighbour is suspected of having failed."""
         return bool(self._since)
 
     def silent(self, now: float, seconds: float) -> list[AgentId]:
@@ -133,7 +137,9 @@ class Liveness:
         return [peer for peer, since in sorted(self._since.items()) if now - since > seconds]
 
     def suspects(self) -> dict[AgentId, str]:
-        """Return neighbour -> ``suspect`` or ``down``. Healthy neighbours are omitted."""
+        """Map each neighbour that seems to have failed to ``suspect``, or to ``down`` once the suspicion has
+        outlasted the grace period. Healthy neighbours are omitted.
+        """
         return {
             peer: "down" if self._looked - since > self._grace else "suspect"
             for peer, since in sorted(self._since.items())

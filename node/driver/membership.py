@@ -24,7 +24,8 @@ if TYPE_CHECKING:
 # Seconds between two requests for a suspected neighbour's retained status. A neighbour announces its
 # departure only once, and that message may have been lost.
 ASK_EVERY = 2.0
-# For this many seconds after such a request, an incoming status may be an old retained one.
+# For this many seconds after requesting a neighbour's status from the broker, an incoming status may be an
+# old retained message and not a sign of life.
 ASKED = 1.0
 
 
@@ -47,7 +48,8 @@ class Membership:
         self._asked_at = self.look_at - ASK_EVERY
 
     def heard(self, src: AgentId, said: Status) -> None:
-        """Handle a neighbour's status.
+        """Handle a neighbour's status message. Depending on its content, this may suspect, exclude or readmit
+        the neighbour, or start or restart the computation.
 
         Raises:
             ContractMismatch: if the neighbour uses different rules.
@@ -96,8 +98,8 @@ class Membership:
         agent.leave_when_acknowledged()
 
     def _may_be_old(self, src: AgentId, said: Status) -> bool:
-        """Return whether a status may be a stale retained one. If it is current, a heartbeat will
-        repeat it.
+        """Return whether a suspected neighbour's status may be an old message that the broker retained.
+        Ignoring it is safe, because a live neighbour repeats its status in the next heartbeat.
         """
         return not said.beat and said.state in (JOIN, UP) and src in self._agent.neighbours.suspects()
 
@@ -108,7 +110,8 @@ class Membership:
         if src in known.absent:
             return
         if agent.state in (LINGERING, GONE):
-            # Keep the result. Any agent that lacks the departed neighbour's last message opens a new epoch.
+            # This agent has finished, so it keeps its result. Any agent that lacks the departed neighbour's
+            # last message will restart the computation.
             known.done.add(src)
             agent.leave_when_acknowledged()
         else:
@@ -129,11 +132,13 @@ class Membership:
         if epoch > agent.epoch and not agent.forgot:
             agent.enter_epoch(epoch)
         else:
-            # An agent without its memory may already have sent messages in that epoch: open a new one.
+            # Restart under a new epoch number instead of adopting the neighbour's. An agent that lost its
+            # state may already have sent messages under that number.
             agent.open_epoch()
 
     def look(self, now: float) -> bool:
-        """Check for silent neighbours, and either exclude them or request their retained status.
+        """Check for silent neighbours. If the run may continue without them, exclude those that are overdue;
+        otherwise ask the broker for their last retained status.
 
         Returns:
             Whether heartbeats are needed even while the agent sends other messages. Excluded neighbours

@@ -82,7 +82,8 @@ class Neighbours:
         self.absent: dict[AgentId, str] = dict.fromkeys(absent, "was absent before the restart")
         self._since = math.inf  # the time of this agent's first announcement
         self._left: set[AgentId] = set()  # neighbours that have left permanently
-        self._shunned: dict[AgentId, float] = {}  # active neighbour -> time since it excludes this agent
+        # Maps each active neighbour that has excluded this agent to the time at which that was first seen.
+        self._shunned: dict[AgentId, float] = {}
         self._dropped_at: dict[AgentId, float] = {}
         self._settle()
 
@@ -116,12 +117,14 @@ class Neighbours:
         self.done.discard(src)
 
     def quits(self, src: AgentId) -> None:
-        """Record a neighbour's permanent departure, and ignore further messages from that incarnation."""
+        """Record a neighbour's permanent departure. Its further messages are ignored unless it restarts."""
         self.lives[src] += 1
         self._left.add(src)
 
     def speaks(self, src: AgentId, epoch: int) -> None:
-        """Record an active neighbour's epoch, and clear any earlier departure."""
+        """Record which attempt at the computation (epoch) a neighbour is in, and forget any earlier departure
+        of that neighbour.
+        """
         self.epochs[src] = max(self.epochs[src], epoch)
         self._left.discard(src)
 
@@ -143,7 +146,9 @@ class Neighbours:
         self._since = min(self._since, now)
 
     def overdue(self, now: float, *, joining: bool) -> dict[AgentId, str]:
-        """Return neighbour -> reason for those to exclude now. Empty unless ``on_down`` is ``continue``."""
+        """Return the neighbours that should now be excluded from the computation, each with the reason. The
+        result is empty unless the run may go on without failed agents (``on_down = "continue"``).
+        """
         if self._part.on_down != "continue":
             return {}
         grace = self._part.grace * self._pace
@@ -176,7 +181,8 @@ class Neighbours:
         self._settle()
 
     def renew(self, now: float) -> dict[AgentId, str]:
-        """Prepare for a new epoch by excluding neighbours that would soon force another restart.
+        """Prepare to restart the computation. Exclude neighbours that have left or are about to count as
+        down, since they would soon force another restart.
 
         Returns neighbour -> reason for the newly excluded neighbours.
         """
@@ -199,14 +205,18 @@ class Neighbours:
         return {j: how for j, how in found.items() if j not in absent} if absent else found
 
     def missed(self) -> Sequence[AgentId]:
-        """Return the suspected neighbours that the agent waits for. Empty unless ``on_down`` is ``wait``."""
+        """Return the neighbours that seem to have failed, if the agent is configured to wait for them
+        (``on_down = "wait"``). Otherwise return an empty tuple.
+        """
         return tuple(self.suspects()) if self._part.on_down == "wait" else ()
 
     # Data for outgoing statuses
 
     @property
     def calling(self) -> bool:
-        """Whether an exclusion or a suspicion requires heartbeats in addition to ordinary messages."""
+        """Whether the agent must send heartbeats even while it sends ordinary messages. It must if it
+        suspects or has excluded a neighbour, or if a neighbour has excluded it.
+        """
         return bool(self.absent) or bool(self._shunned) or self.liveness.uneasy
 
     @property

@@ -21,7 +21,8 @@ QUESTION = 0.05
 # The backoff factor and the longest timeout in seconds. Doubling would cause stalls of several seconds after
 # a few consecutive losses, which occur in every lossy run.
 GROWTH, CEILING = 1.5, 10.0
-# Rounds for which timeouts stay active after a loss. At 1% loss, the next loss usually occurs sooner.
+# The number of rounds for which the retransmission timer stays on after a message was lost. At 1% loss, the
+# next loss usually occurs sooner.
 REMEMBERED = 16
 # Copies per retransmission after a loss. They are written together and cost little. At 30% loss, one
 # request-reply exchange in twenty then fails instead of one in two.
@@ -33,7 +34,9 @@ CROWD = 500
 
 
 def pace_of(crowd: int) -> float:
-    """Return the factor (at least 1) on heartbeat intervals and timeouts for ``crowd`` agents per process."""
+    """Return the factor by which heartbeat intervals and timeouts are stretched in a process that runs
+    ``crowd`` agents. It is at least 1.
+    """
     return max(1.0, crowd / CROWD)
 
 
@@ -81,13 +84,15 @@ class Pacer:
         self.deadline = now + self.pause if self._eager_rounds else math.inf
 
     def overtaken(self, now: float) -> None:
-        """Handle a gap in a neighbour's messages: allow half a round trip in case they were only
-        reordered.
+        """Schedule a retransmission request after noticing a gap in a neighbour's messages. Wait half a round
+        trip first, in case the messages were only reordered.
         """
         self.deadline = min(self.deadline, now + 0.5 * self.answer)
 
     def lost(self, now: float) -> None:
-        """Record a loss and start the timer, without postponing an earlier deadline."""
+        """Record that a message was lost and start the retransmission timer, unless it is already
+        due sooner.
+        """
         self._eager_rounds = REMEMBERED
         self.deadline = min(self.deadline, now + self.pause)
 
@@ -99,14 +104,14 @@ class Pacer:
         """
         if not math.isnan(took):
             self._answers.take(took)
-            # Add one deviation, not four as in TCP: an early request is cheap, but a late one delays all
-            # agents.
+            # The timeout is the mean round trip plus one deviation, not four as in TCP. An early
+            # retransmission request is cheap, but a late one delays all agents.
             self.answer = max(EAGER, self._answers.mean + self._answers.deviation)
         elif not self._answers.mean:
             self.answer = min(GROWTH * self.answer, CEILING * self._pace)
 
     def back_off(self, now: float) -> None:
-        """Increase the timeout after sending a request."""
+        """Increase the timeout after sending a retransmission request, and schedule the next request."""
         self.pause = min(GROWTH * self.pause, CEILING * self._pace)
         if self._jitter is None:
             self._jitter = random.Random(self._seed)

@@ -1,4 +1,4 @@
-"""Publish an agent's status and heartbeats, and handle their echoes.
+"""Publish an agent's status and heartbeats, and handle the copies of them that the broker sends back.
 
 Statuses are retained, so late subscribers get the newest one; heartbeats are not. The broker echoes both to
 the agent. The echo confirms the connection and reveals other processes that claim the same agent.
@@ -57,7 +57,9 @@ class Presence:
         self._agent, self._publish, self._digest, self._nonce = agent, publish, digest, nonce
         self.topic = topics.status(agent.run, agent.id)
         self.echoed = False
-        self._above = ""  # the nonce of the last process seen with a higher incarnation number
+        # The identifier of the last other process that claimed this agent with a higher incarnation (restart)
+        # number.
+        self._above = ""
         self._told_at, self._called_at = -TELL_EVERY, agent.clock()
         self.spoken(self._called_at)
 
@@ -90,13 +92,16 @@ class Presence:
         self._publish(self.topic, self._status(self._standing(), beat=True).pack())
 
     def tick(self, now: float, *, wanted: bool) -> None:
-        """Publish a heartbeat if one is due. With ``wanted``, other messages do not postpone it."""
+        """Publish a heartbeat if the agent has sent nothing for one heartbeat interval. If ``wanted`` is
+        true, publish one per interval even while the agent sends other messages.
+        """
         if now >= self.due or (wanted and now >= self._called_at + HEARTBEAT * self._agent.pace):
             self._called_at = now
             self.beat(now)
 
     def echo(self, heard: Status) -> bool:
-        """Handle a status received on the agent's own topic.
+        """Handle a status received on the agent's own topic. It is either this process's own status, sent
+        back by the broker, or that of another process with the same agent id.
 
         Returns:
             Whether this process sent the status.
@@ -109,7 +114,8 @@ class Presence:
             self.echoed = True
             return True
         if heard.incarnation > agent.incarnation:
-            # A higher number may come from a clock reset or a forgery. Only a live process raises it twice.
+            # A higher incarnation number may come from a clock reset or a forgery, so first move above it. If
+            # the same process then outbids this one again, it is really running, and this one exits.
             if heard.nonce == self._above and heard.state in (JOIN, UP):
                 raise DuplicateAgent(
                     f"agent {agent.id}: another process runs this agent in run {agent.run} and is newer "
@@ -119,7 +125,8 @@ class Presence:
             agent.reject("later-life")
             agent.rise(heard.incarnation)
         elif heard.incarnation >= agent.incarnation and heard.state in (JOIN, UP):
-            # The process with the larger nonce exits, so both decide alike in any order of delivery.
+            # Two processes claim this agent. The one with the larger nonce exits, so both decide alike in any
+            # order of delivery.
             if heard.nonce < self._nonce:
                 raise DuplicateAgent(
                     f"agent {agent.id}: another process already runs this agent in run {agent.run} "

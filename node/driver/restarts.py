@@ -1,4 +1,4 @@
-"""Count and rate-limit the restarts that neighbours cause.
+"""Count and limit how often an agent's neighbours make it restart its computation.
 
 An agent restarts its computation, and notifies its neighbours, when a neighbour announces a newer epoch,
 returns, or has lost its state. Among honest agents each restart has a real cause: a crash, a departure, a
@@ -17,13 +17,14 @@ from vicinal.node.driver.liveness import HEARTBEAT
 if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentId
 
-# The largest plausible lead of a neighbour's epoch. At ten restarts per second an honest network needs over a
-# day to get this far, so an agent that restarts at epoch 0 can still catch up. Without the bound, one message
-# could move all agents to the last possible epoch (``codec.COUNT_LIMIT``). With the bound and the rate limit,
-# that takes 2^42 messages and 70,000 years.
+# How far a neighbour's epoch number, which counts restarts of the computation, may be ahead of this agent's.
+# At ten restarts per second an honest network needs over a day to get this far, so an agent that restarts at
+# epoch 0 can still catch up. Without the bound, one message could move all agents to the last possible epoch
+# (``codec.COUNT_LIMIT``). With the bound and the rate limit, that takes 2^42 messages and 70,000 years.
 FAR = 1 << 20
-# A token bucket: BURST restarts at once, which is more than a series of crashes causes, then one per EVERY
-# seconds. An ignored epoch is announced again in the neighbour's next heartbeat.
+# The rate limit is a token bucket: it allows BURST restarts at once, then one per EVERY seconds. BURST is
+# more than a series of crashes causes. A refused restart is requested again by the neighbour's next
+# heartbeat.
 BURST, EVERY = 32, HEARTBEAT
 
 

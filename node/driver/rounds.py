@@ -31,7 +31,9 @@ if TYPE_CHECKING:
 
 
 class RoundSynchroniser(Synchroniser):
-    """The synchroniser for rounds mode."""
+    """A synchroniser that advances an agent's protocol once every neighbour's message for the round has
+    arrived.
+    """
 
     barrier = True
 
@@ -43,7 +45,9 @@ class RoundSynchroniser(Synchroniser):
         self._said_at = -math.inf
         self._repeated: dict[AgentId, float] = {}  # neighbour -> time of the last retransmission to it
         # The next two fields are reset in every round.
-        self._asked: dict[AgentId, float] = {}  # neighbour -> time of the request; nan if it was repeated
+        # Maps each neighbour to the time at which it was asked to retransmit, or to nan if it was asked
+        # repeatedly.
+        self._asked: dict[AgentId, float] = {}
         self._overdue: set[AgentId] = set()  # neighbours known to have sent this round's message
 
     @property
@@ -57,17 +61,17 @@ class RoundSynchroniser(Synchroniser):
         return self._pacer.deadline < math.inf
 
     def clear(self) -> None:
-        """See ``Synchroniser``."""
+        """Discard the buffered messages of the current and the next round."""
         self._now, self._next = {}, {}
 
     def replay(self, left: StoredState) -> None:
-        """See ``Synchroniser``."""
+        """Feed the rounds logged before a restart to the protocol, without publishing its output."""
         for payloads in left.log:
             messages = [codec.decode(payload) for payload in payloads]
             self.agent.conversation.replay({message.src: message for message in messages})
 
     def said(self, now: float) -> None:
-        """See ``Synchroniser``."""
+        """Record that the agent is sending a new round's message, and reset the retransmission timer."""
         self._said_at = now
         if self._asked or self._overdue:
             self._asked.clear()
@@ -75,14 +79,18 @@ class RoundSynchroniser(Synchroniser):
         self._pacer.begin(now)
 
     def resume(self, now: float) -> None:
-        """See ``Synchroniser``."""
+        """Retransmit the agent's latest messages after a restart or reconnection, since they may have been
+        lost.
+        """
         if self.agent.joined:
             self.again()
             self._pacer.lost(now)
             self._pacer.restart(now)
 
     def told(self, src: AgentId, words: int) -> None:
-        """See ``Synchroniser``."""
+        """Handle the news that neighbour ``src`` has sent ``words`` messages. If its message for this round
+        was sent but has not arrived, schedule a retransmission request.
+        """
         if words > self.agent.round and src not in self._now:
             self._overdue.add(src)
             self._pacer.overtaken(self.agent.clock())
@@ -105,8 +113,8 @@ class RoundSynchroniser(Synchroniser):
         else:
             agent.reject("ahead")
             if agent.incarnation and agent.playing and agent.may_restart(src):
-                # The restored state is outdated, and neighbours no longer hold the messages needed to catch
-                # up.
+                # This agent restarted from an outdated state, and its neighbours no longer hold the messages
+                # that it needs to catch up. Restart the computation.
                 agent.open_epoch()
             return
         if src in slot:
@@ -136,7 +144,7 @@ class RoundSynchroniser(Synchroniser):
                 agent.keep_snapshot()
 
     def _all_accepted(self) -> bool:
-        """Drop invalid messages and return whether the round is still complete.
+        """Drop this round's invalid messages, and return whether a message from every neighbour remains.
 
         A dropped message may be a forgery, so the agent waits for the neighbour's retransmission.
         """
@@ -178,12 +186,14 @@ class RoundSynchroniser(Synchroniser):
             self._answer(newest.src)
 
     def answered(self, src: AgentId) -> None:
-        """See ``Synchroniser``."""
+        """Update the round-trip estimate when a neighbour answers a retransmission request."""
         if src in self._asked:
             self._pacer.answered(self.agent.clock() - self._asked.pop(src))
 
     def _repeat(self, j: AgentId, now: float, *, asks: bool) -> None:
-        """Retransmit the last two messages to one neighbour, as a request or as a reply."""
+        """Retransmit this agent's last two messages to neighbour ``j``. If ``asks`` is true, also request
+        that the neighbour retransmit its own.
+        """
         agent = self.agent
         self._repeated[j] = now
         topic, payloads = agent.conversation.said_to(j)
@@ -193,7 +203,8 @@ class RoundSynchroniser(Synchroniser):
             agent.repeat([(topic, codec.encode_again(asks, payloads))] * self._pacer.times)
 
     def _answer(self, j: AgentId) -> None:
-        """Answer a request, unless the messages were sent so recently that they are still in transit.
+        """Answer a neighbour's retransmission request, unless the messages were sent so recently that they
+        may still be in transit.
 
         After recent losses the first request is always answered, since the original may be lost too.
         """

@@ -47,12 +47,16 @@ class Status:
 
     @property
     def rules(self) -> str:
-        """The hash of the public rules, without the launch id."""
+        """The hash of the rules that all agents share. This is ``digest`` without its suffix, the id of the
+        launch.
+        """
         return self.digest.partition("~")[0]
 
     @property
     def seal(self) -> str:
-        """The launch id; see ``AgentConfig.seal``."""
+        """The id of this launch, which distinguishes it from earlier runs with the same run id. See
+        ``AgentConfig.seal``.
+        """
         return self.digest.partition("~")[2]
 
     def pack(self) -> bytes:
@@ -62,7 +66,9 @@ class Status:
 
 
 def sealed(digest: str, seal: str) -> str:
-    """Combine the hash of the rules with the launch id, if there is one."""
+    """Return the ``digest`` field of a status: the hash of the agents' shared rules, followed by ``seal``,
+    the unique id of this launch. If ``seal`` is empty, return the hash alone.
+    """
     return f"{digest}~{seal}" if seal else digest
 
 
@@ -82,7 +88,8 @@ def read(payload: bytes) -> Status:
 
 def _read(payload: bytes) -> Status:
     said = codec.unpack(payload)
-    match {"words": 0, **said} if type(said) is dict else said:  # 0.1.0 sends no message count
+    # Version 0.1.0 sends no message count (`words`), so default it to 0.
+    match {"words": 0, **said} if type(said) is dict else said:
         case {
             # Match the type first, because comparing a literal with an array raises.
             "state": str("join" | "up" | "done" | "gone" | "down" | "quit") as state,

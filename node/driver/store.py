@@ -20,10 +20,12 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from pathlib import Path
 
-VERSION = 3  # format 2 lacks the digest of the agent's inputs, and is still read
+# The file format version. Version 2, which lacks the hash of the agent's inputs, can still be read.
+VERSION = 3
 _LOG_VERSION = 2
-_HEAD = struct.Struct("<II")  # length, crc32
-# A log entry holds one round's messages, each at most codec.SIZE_LIMIT.
+_HEAD = struct.Struct("<II")  # the header of each file entry: its length and its CRC-32
+# The size limit of one log entry, in bytes. An entry holds one round's messages, each at most
+# codec.SIZE_LIMIT.
 ENTRY_LIMIT = 1 << 28
 
 
@@ -37,7 +39,7 @@ class StoreMismatch(OSError):
 
 @dataclass(slots=True)
 class StoredState:
-    """The contents of an agent's store.
+    """The data that an agent saves for crash recovery: a protocol snapshot and the messages received since.
 
     Attributes:
         epoch: the epoch of the stored computation.
@@ -68,45 +70,50 @@ class Store(Protocol):
     """
 
     def load(self) -> tuple[int, StoredState | None]:
-        """Return the last incarnation number (or -1) and its state (or None if missing or unreadable)."""
+        """Return the saved incarnation (restart) number and the saved state. The number is -1 if none was
+        saved, and the state is None if it is missing or unreadable.
+        """
 
     def begin(self, incarnation: int) -> None:
-        """Store the number of a new incarnation."""
+        """Save the agent's new incarnation number, which grows each time the agent restarts."""
 
     def reset(self, saved: StoredState) -> None:
-        """Replace everything by a snapshot with an empty log."""
+        """Replace the saved state with this snapshot, and empty the log of received messages."""
 
     def append(self, heard: Sequence[bytes]) -> None:
-        """Add one round's messages to the log."""
+        """Add the messages received in one round to the crash-recovery log."""
 
 
 class MemoryStore:
-    """An in-memory store for tests and the virtual network. It survives only simulated crashes."""
+    """Crash-recovery storage in memory, for tests and the virtual network. It survives only simulated
+    crashes.
+    """
 
     def __init__(self) -> None:
         self.incarnation = -1
         self.saved: StoredState | None = None
 
     def load(self) -> tuple[int, StoredState | None]:
-        """See ``Store``."""
+        """Return the saved incarnation (restart) number and state, or (-1, None) if nothing was saved."""
         return self.incarnation, self.saved
 
     def begin(self, incarnation: int) -> None:
-        """See ``Store``."""
+        """Remember the agent's new incarnation number, which grows each time the agent restarts."""
         self.incarnation = incarnation
 
     def reset(self, saved: StoredState) -> None:
-        """See ``Store``."""
+        """Replace the saved state with this snapshot, and empty the log of received messages."""
         self.saved = replace(saved, log=[])
 
     def append(self, heard: Sequence[bytes]) -> None:
-        """See ``Store``."""
+        """Add the messages received in one round to the in-memory log."""
         assert self.saved is not None
         self.saved.log.append(tuple(heard))
 
 
 class DiskStore:
-    """A store in three small files. It survives a process crash and, with ``sync``, a machine crash.
+    """An agent's crash-recovery storage, kept in three small files. It survives a process crash and, if
+    ``sync`` is set, a machine crash.
 
     Args:
         directory: the store's own folder, created with mode 0700 at the first write.
@@ -122,7 +129,7 @@ class DiskStore:
         self._log = -1
 
     def load(self) -> tuple[int, StoredState | None]:
-        """Read the last incarnation number and the stored state.
+        """Read the agent's last incarnation (restart) number and its saved state from disk.
 
         Raises:
             StoreMismatch: if the files belong to another run, agent or format version.
@@ -135,7 +142,9 @@ class DiskStore:
         return incarnation, saved
 
     def begin(self, incarnation: int) -> None:
-        """See ``Store``."""
+        """Write the agent's new incarnation (restart) number to disk. If the saved snapshot lacks the hash of
+        the agent's inputs, add it.
+        """
         self.directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         self._write("life", (incarnation,))
         snapshot = self._read("snapshot")
@@ -150,7 +159,9 @@ class DiskStore:
         self._open_log(saved, fresh=True)
 
     def append(self, heard: Sequence[bytes]) -> None:
-        """See ``Store``."""
+        """Append the messages received in one round to the log file, and flush it to disk if
+        ``sync`` is set.
+        """
         if self._log < 0:
             saved = self._saved()
             assert saved is not None, "append before any reset"
@@ -179,13 +190,17 @@ class DiskStore:
                 (str() | None) as inputs,
             ) if all(type(n) is bytes for n in newest) and all(type(j) is str for j in absent):
                 if None not in (inputs, self._inputs) and inputs != self._inputs:
-                    return None  # a replay would not reproduce the messages that the neighbours received
+                    # The agent's inputs have changed, so a replay would not reproduce the messages that its
+                    # neighbours received.
+                    return None
                 return StoredState(epoch, round_, snapshot, previous, telemetry, newest, absent)
             case _:
                 return None
 
     def _read(self, name: str) -> tuple[Any, ...] | None:
-        """Return the contents of a single-entry file, or None if it is missing, truncated or corrupt."""
+        """Read a file that holds one checksummed record, and return the record's content. Return None if the
+        file is missing, truncated or corrupt.
+        """
         try:
             data = (self.directory / name).read_bytes()
         except FileNotFoundError:
@@ -204,7 +219,7 @@ class DiskStore:
         return (*content, None) if version == 2 and name == "snapshot" else content
 
     def _write(self, name: str, content: tuple[Any, ...]) -> None:
-        """Replace a single-entry file atomically."""
+        """Atomically replace the named file with one checksummed record that holds ``content``."""
         path, temporary = self.directory / name, self.directory / f"{name}.new"
         fd = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
         try:

@@ -29,7 +29,8 @@ VERSION = 2
 # and the recorder is informed. 1 MiB holds about a minute of two numbers per round at 1,000 rounds per
 # second.
 LIMIT = 1 << 20
-# The maximum rows per batch. With 64 columns, a batch then takes a quarter of the message size limit.
+# The maximum number of measurement rows per published batch. With 64 values per row, a batch then takes a
+# quarter of the message size limit.
 ROWS = 512
 # ROWS and LIMIT apply up to this many columns. For rows k times as wide, ROWS is divided by k so that a batch
 # fits in a message, and LIMIT is multiplied by k so that the buffer holds as many rounds.
@@ -38,12 +39,16 @@ _COLUMNS = 64
 # writes and acknowledges once per second.
 AGAIN = (5.0, 40.0)
 
-Stream = tuple[int, int]  # (epoch, the incarnation that produced row 0)
+# Identifies one sequence of measurement rows: the computation's epoch number, and the agent's incarnation
+# (restart) number when it produced the first row.
+Stream = tuple[int, int]
 
 
 @dataclass(slots=True)
 class _Batch:
-    """Rows ``first`` to ``first + count - 1`` of a stream; the end of a stream counts as a row."""
+    """A batch of ``count`` consecutive measurement rows, numbered from ``first``. The marker that ends a
+    sequence of measurements counts as one row.
+    """
 
     stream: Stream
     first: int
@@ -54,7 +59,8 @@ class _Batch:
 
 
 class Telemetry:
-    """One agent's buffer of (round, time, values) rows. A change of columns starts a new batch.
+    """One agent's buffer of measurements, kept as (round, time, values) rows and published in batches. A new
+    batch starts whenever the names of the measured values change.
 
     Args:
         run, agent: the ids of the run and the agent.
@@ -81,7 +87,7 @@ class Telemetry:
         self.begin(0)
 
     def begin(self, epoch: int) -> None:
-        """Start the row stream of a new epoch."""
+        """Start a new sequence of measurements, numbered from 0, for the computation numbered ``epoch``."""
         self._close()
         self._stream: Stream = (epoch, self._incarnation)
         self._next = self._recorded = 0
@@ -89,15 +95,19 @@ class Telemetry:
         self._measured: int | None = None  # the round of the last measurement, even if it was not recorded
 
     def add(self, round_: int, record: Mapping[str, float]) -> None:
-        """Keep the measurements of a round; a row with a number that is not finite is left out."""
+        """Buffer one round's measurements if the round is due for recording. Skip all of them if any is not
+        finite.
+        """
         if not all(map(math.isfinite, record.values())):
             self.skipped += 1
             return
         self.latest.update(record)
         columns = tuple(record)
-        # Some protocols measure only every second round, so a row covers all rounds since the previous row.
+        # Some protocols measure only every second round. Count the rounds since the last measurement, so that
+        # this one is recorded if any of those rounds was due.
         since, self._measured = 1 if self._measured is None else max(1, round_ - self._measured), round_
-        # Always keep the first row with new columns, because constants are reported only once.
+        # Always record a measurement whose value names differ from the previous one's, because constants are
+        # measured only once.
         if not self._every or (columns == self._columns and round_ % self._every >= since):
             return
         if columns != self._columns or len(self._rows) >= ROWS // self._width:
@@ -106,13 +116,13 @@ class Telemetry:
             self._widen(columns)
         index, self._next = self._next, self._next + 1
         if index < self._recorded:
-            return  # this row comes from a replay and is already recorded
+            return  # This measurement was recreated during crash recovery, and the recorder already has it.
         self._rounds.append(round_)
         self._times.append(time.time())
         self._rows.append(tuple(record.values()))
 
     def __len__(self) -> int:
-        """Return the number of rows that are waiting to be published."""
+        """Return the number of measurement rows that are waiting to be published."""
         return len(self._rows) + sum(batch.count for batch in self._kept if not batch.sent)
 
     @property
@@ -154,7 +164,9 @@ class Telemetry:
         self._again_at = math.inf
 
     def recorded(self, stream: Stream, rows: int) -> None:
-        """Handle the recorder's acknowledgement of the first ``rows`` rows of a stream."""
+        """Drop the buffered batches that the recorder has acknowledged. It has written the first ``rows``
+        measurement rows of the sequence ``stream``.
+        """
         if stream == self._stream:
             self._recorded = max(self._recorded, rows)
         before = len(self._kept)
@@ -174,13 +186,16 @@ class Telemetry:
     # Crash recovery
 
     def state(self) -> bytes:
-        """Return the packed state that is stored with a snapshot; ``restore`` is the inverse."""
+        """Serialise the measurement buffer, to be saved with the agent's snapshot. ``restore`` is the
+        inverse.
+        """
         self._close()
         kept = tuple((*b.stream, b.first, b.count, b.last, b.body) for b in self._kept)
         return codec.pack((*self._stream, self._next, self._columns, kept))
 
     def restore(self, state: bytes | None, round_: int = 0) -> None:
-        """Restore the state that was saved in the given round. None restores the initial state.
+        """Restore the measurement buffer from the bytes that ``state()`` returned in the given round. If
+        ``state`` is None, start from the initial state.
 
         Raises:
             Malformed: if the bytes are not a telemetry state.

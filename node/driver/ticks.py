@@ -34,7 +34,8 @@ ANSWER_EVERY = 0.5
 
 
 class TickSynchroniser(Synchroniser):
-    """The synchroniser for asynchronous mode.
+    """A synchroniser for asynchronous mode, which advances the protocol on a timer without waiting for
+    neighbours.
 
     Args:
         agent: the agent's driver.
@@ -61,11 +62,13 @@ class TickSynchroniser(Synchroniser):
         return self._deadline
 
     def clear(self) -> None:
-        """See ``Synchroniser``."""
+        """Discard the neighbours' buffered messages when a new computation begins."""
         self._newest, self._unlogged, self._gone = {}, set(), ()
 
     def replay(self, left: StoredState) -> None:
-        """Replay the log, in which each entry holds the messages that were new at one tick."""
+        """Restore the protocol after a restart by replaying the saved message log. Each log entry holds the
+        messages that were new at one tick.
+        """
         self._note(left.newest)
         for gone, *payloads in left.log:
             self._note(payloads)
@@ -80,18 +83,18 @@ class TickSynchroniser(Synchroniser):
             self._newest[message.src] = message
 
     def lose(self, names: tuple[AgentId, ...]) -> None:
-        """See ``Synchroniser``."""
+        """Discard these neighbours' messages, and tell the protocol at the next tick that they are gone."""
         self._gone = tuple(sorted({*self._gone, *names}))
         for j in names:
             self._newest.pop(j, None)
             self._unlogged.discard(j)
 
     def remember(self, saved: StoredState) -> None:
-        """See ``Synchroniser``."""
+        """Add each neighbour's newest message to a snapshot, since the log holds only later messages."""
         saved.newest = tuple(self._newest[j].raw for j in sorted(self._newest))
 
     def said(self, now: float) -> None:
-        """See ``Synchroniser``."""
+        """Schedule the next tick when the agent sends a message."""
         if not self.agent.round:
             # Validate the messages that arrived before the protocol provided its first validator.
             for j in [j for j, message in self._newest.items() if not self._readable(message)]:
@@ -101,13 +104,15 @@ class TickSynchroniser(Synchroniser):
         self._wait(now)
 
     def resume(self, now: float) -> None:
-        """See ``Synchroniser``."""
+        """Schedule the next tick and resend the agent's last message, after a restart or reconnection."""
         if self.agent.joined:
             self._wait(now)
             self.again()
 
     def finished(self, now: float) -> None:
-        """See ``Synchroniser``."""
+        """Keep ticking after the protocol has returned, so that its last message is resent to the
+        neighbours.
+        """
         self._wait(now)
 
     def take(self, message: Message) -> None:
@@ -123,8 +128,9 @@ class TickSynchroniser(Synchroniser):
             elif message.round <= known.round:
                 return agent.reject("duplicate" if message.round == known.round else "overtaken")
         if not self._readable(message):
-            # Only a protocol that contains ``in_rounds`` is known to need messages from every neighbour.
-            # A restarted agent with a torn store rejects valid messages until a new epoch begins.
+            # Count the rejection towards a stall only if the protocol uses ``in_rounds``, and so is known to
+            # need every neighbour's messages. Do not count it after a restart: an agent whose state was only
+            # partly saved rejects valid messages until the computation starts over.
             if agent.playing and not agent.incarnation and "rounds(" in agent.conversation.kind:
                 agent.conversation.rejections.count_blocking(src, agent.clock())
             return agent.reject("body")

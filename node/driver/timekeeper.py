@@ -1,4 +1,6 @@
-"""The base class of the synchronisers for rounds mode (``rounds``) and asynchronous mode (``ticks``)."""
+"""The base class of synchronisers, which decide when an agent's protocol advances. The module ``rounds``
+implements synchronous rounds, and ``ticks`` implements asynchronous mode.
+"""
 
 from __future__ import annotations
 
@@ -54,7 +56,7 @@ class Synchroniser(abc.ABC):
         raise NotImplementedError(f"{names} are gone: expected a new epoch")
 
     def remember(self, saved: StoredState) -> None:
-        """Add to a snapshot the state that ``replay`` needs in addition to the log."""
+        """Add the synchroniser's own state to a snapshot, if ``replay`` needs more than the message log."""
         return
 
     @abc.abstractmethod
@@ -70,7 +72,9 @@ class Synchroniser(abc.ABC):
         return
 
     def asked(self, newest: Message) -> None:
-        """Handle a neighbour's request for this agent's message in the round of ``newest``."""
+        """Handle a neighbour's request to retransmit this agent's message. ``newest`` is the neighbour's own
+        latest message, whose round is the one requested.
+        """
         return
 
     def answered(self, src: AgentId) -> None:
@@ -83,7 +87,8 @@ class Synchroniser(abc.ABC):
 
     @abc.abstractmethod
     def take(self, message: Message) -> None:
-        """Handle a message from the current epoch and the sender's newest incarnation.
+        """Handle a neighbour's message. The caller has checked that it belongs to the current computation and
+        comes from the neighbour's latest process.
 
         Raises:
             AgentError: if the agent cannot go on.
@@ -95,7 +100,9 @@ class Synchroniser(abc.ABC):
 
     @abc.abstractmethod
     def tick(self, now: float) -> None:
-        """Handle the expiry of ``deadline``."""
+        """Do the work that is due at ``deadline``, such as requesting lost messages or stepping the
+        protocol.
+        """
 
     @abc.abstractmethod
     def awaited(self) -> Collection[AgentId]:

@@ -6,12 +6,12 @@ omit samples from repeated requests, since the reply could belong to any of them
 
 from __future__ import annotations
 
-# The weights of RFC 6298, section 2.3.
+# The weights of a new sample in the smoothed mean and deviation, from RFC 6298, section 2.3.
 MEAN, DEVIATION = 0.125, 0.25
 
 
 class DurationEstimate:
-    """An estimate of durations.
+    """A running estimate of the mean and deviation of a recurring duration, such as a round-trip time.
 
     Attributes:
         mean, deviation: smoothed, in seconds; 0 before the first sample.

@@ -1,1 +1,3 @@
-"""The agent process: its drivers, broker connections and reporting."""
+"""The process that runs one or more agents, connects them to the broker and reports their progress and
+results.
+"""

@@ -1,4 +1,6 @@
-"""Open an agent's store, bound to its run, its rules and its private inputs."""
+"""Open an agent's crash-recovery storage. Saved state is reused only with the same run, rules and private
+inputs.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +18,7 @@ if TYPE_CHECKING:
 
 
 def open_store(part: AgentConfig, directory: Path, *, sync: bool) -> DiskStore:
-    """Return the store of the agent with this configuration."""
+    """Return the on-disk crash-recovery storage for the agent with this configuration."""
     digest = hashlib.sha256(json.dumps([part.utility, part.hears, part.heard_by], sort_keys=True).encode())
     if isinstance(part.utility, dict) and part.utility.get("family") == "custom":
         digest.update(_read_module(part.utility.get("class", "")))
@@ -25,10 +27,13 @@ def open_store(part: AgentConfig, directory: Path, *, sync: bool) -> DiskStore:
 
 
 def _read_module(name: str) -> bytes:
-    """Return the file that holds ``module:Class``, or nothing if there is none."""
+    """Return the contents of the module file named by ``module:Class``, or empty bytes if there is no such
+    file.
+    """
     try:
         resolve(name)
     except ValueError:
-        return b""  # the protocol raises the same error, with the agent's name
+        # Ignore the failed import here. The protocol raises the same error later, with the agent's name.
+        return b""
     path = Path(getattr(sys.modules[name.partition(":")[0]], "__file__", None) or "")
     return path.read_bytes() if path.is_file() else b""

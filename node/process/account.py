@@ -12,7 +12,9 @@ if TYPE_CHECKING:
 
 
 def progress(agent: Agent) -> dict[str, Any]:
-    """Return an agent's progress report."""
+    """Return a dict that describes an agent's progress: its state, round, latest measurements, missing
+    neighbours and message counters.
+    """
     return {
         "state": agent.state,
         "round": agent.round,
@@ -30,7 +32,7 @@ def progress(agent: Agent) -> dict[str, Any]:
 
 
 def counts(agent: Agent) -> dict[str, Any]:
-    """Return the counters of the agent's current incarnation."""
+    """Return the agent's message and restart counters, counted since its process last started."""
     traffic = agent.traffic
     return {
         "incarnation": agent.incarnation,
@@ -47,7 +49,8 @@ def counts(agent: Agent) -> dict[str, Any]:
 
 
 def counts_of(part: AgentConfig, rounds: int, private: int) -> dict[str, Any]:
-    """Return the message counts that an agent stepped in lockstep would have had on a network.
+    """Return how many messages an agent would have sent and received on a network. This is for agents that
+    were simulated together in one process.
 
     Args:
         part: the agent's configuration.
@@ -81,6 +84,8 @@ def describe(agent: Agent) -> dict[str, Any]:
 
 
 def result_of(result: Any) -> dict[str, Any]:
-    """Return a protocol's result as plain data, with the component size if the result states it."""
+    """Return a protocol's result as plain data, together with the size of the agent's connected component.
+    The size is the result's ``agents`` field, or None if it has no such field.
+    """
     told = None if result is None else plain(result)
     return {"result": told, "component_size": told.get("agents") if isinstance(told, dict) else None}

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 RETRY = (0.05, 1.0)
 # The initial and maximum timeout for connecting and for subscribing, in seconds.
 PATIENCE = (5.0, 40.0)
-# The timeout for a repeated subscription, in seconds.
+# The timeout, in seconds, for subscribing to topics again in order to fetch their retained messages.
 ASK_TIMEOUT = 1.0
 
 

@@ -1,4 +1,4 @@
-"""The host, which provides I/O and timers for the drivers in one process.
+"""The host, which runs the agents of one process and provides their broker connections and timers.
 
 A host owns the broker connections, calls the drivers' timers, and forwards telemetry and results. It is
 started by ``vicinal.node.process.runner_line`` under a runner, and by ``vicinal.node.process.standalone``
@@ -35,17 +35,19 @@ from vicinal.node.protocol.imports import PROTOCOL as PROTOCOL
 from vicinal.node.protocol.imports import extend_path, resolve
 from vicinal.node.protocol.part import AgentConfig
 
-# Seconds between two passes over retransmissions, telemetry and progress. This is no longer than the initial
-# retransmission timeout. Rounds are driven by messages and do not wait for it.
+# Seconds between two passes of the loop that retransmits messages, publishes telemetry and reports progress.
+# This is no longer than the initial retransmission timeout. Rounds are driven by messages and do not wait for
+# the loop.
 BEAT = 0.05
-# After a late wake-up on a busy machine, the interval grows by LATE times the delay, up to LATEST seconds.
+# If the timer loop wakes up late on a busy machine, its next sleep is extended by LATE times the delay, but
+# by at most LATEST seconds.
 LATE, LATEST = 20.0, 0.2
-# The timer resolution during message loss, in seconds: the minimum, and the amount per hosted agent. Both are
-# well below the timeouts in ``vicinal.node.driver.pacing``.
+# While messages are being lost, the timer loop sleeps at least RESOLUTION seconds, and at least
+# CROWDED_RESOLUTION seconds per agent. Both are well below the timeouts in ``vicinal.node.driver.pacing``.
 RESOLUTION, CROWDED_RESOLUTION = 0.001, 2.5e-5
 # The maximum number of concurrent connection attempts per process.
 AT_ONCE = 16
-# The maximum number of agents per progress message. Larger hosts report their agents in turns.
+# The maximum number of agents per progress message. A process with more agents reports on them in turns.
 ACCOUNTS = 500
 PROGRESS_EVERY = 0.2
 TELEMETRY_EVERY = 0.25
@@ -100,13 +102,14 @@ class Host:
         extend_path(start.get("import_path", ()))
         self._gate = Gate(AT_ONCE)
         self._connections: list[tuple[Connection, Dispatcher, list[HostedDriver]]] = []
-        self._reported: dict[str, int] = {}  # agent -> the epoch of the result that was reported
+        # Maps each agent to the number (epoch) of the last computation whose result was sent to the runner.
+        self._reported: dict[str, int] = {}
         self._leaving = asyncio.Event()
         self._stirred = asyncio.Event()  # set if a message arrived since the last timer pass
         self.outlets: dict[str, tuple[HostedDriver, Connection]] = {}
         shared = start["shared"]
         parts = [(AgentConfig.from_dict(entry["part"]), entry.get("access")) for entry in start["agents"]]
-        rules = parts[0][0].contract  # share one copy among possibly thousands of agents
+        rules = parts[0][0].contract  # Share one copy of the common rules among possibly thousands of agents.
         parts = [(replace(p, contract=rules) if p.contract == rules else p, own) for p, own in parts]
         self._crowd = max(1 if "party" in start else len(parts), start.get("crowd", 0))
         if shared is not None:
@@ -147,14 +150,17 @@ class Host:
             protocol = _protocol(self._start["protocol"])
             players = [SingleAgent(self._driver(part, protocol, connection)) for part in parts]
         self.outlets.update((i, (player, connection)) for player in players for i in player.agents)
-        if len(players) == 1:  # a connection has one last will, so drivers that share it get none
+        # An MQTT connection has only one last will, so set it only if a single driver uses the connection.
+        if len(players) == 1:
             driver = players[0].driver
             connection.will = Will(topics.status(run, driver.id), driver.announcer.will())
         switchboard = Dispatcher(parts[0].voice, [player.driver for player in players])
         self._connections.append((connection, switchboard, players))
 
     def _party(self, together: dict[str, Any], parts: list[AgentConfig], connection: Connection) -> HostGroup:
-        """Create a group that runs all agents of this host behind one driver."""
+        """Create a group that steps all agents of this process together and communicates as a single network
+        node.
+        """
         members = {part.agent: part for part in sorted(parts, key=lambda part: part.agent)}
         make = partial(resolve(together["block"]), protocol=_protocol(self._start["protocol"]))
         player = HostGroup(members, together["host"], together["homes"], together["hosts"], make)
@@ -162,7 +168,9 @@ class Host:
         return player
 
     def _driver(self, part: AgentConfig, protocol: ProtocolOf, connection: Connection) -> Agent:
-        """Create an agent's driver, restoring it from its store if there is one."""
+        """Create the driver that runs an agent's protocol, restoring the agent's saved state if
+        there is any.
+        """
         directory = self._start.get("stores", {}).get(part.agent)
         store = None
         if directory is not None:
@@ -173,7 +181,8 @@ class Host:
             connection.publish,
             time.monotonic,
             f"{time.time_ns():016x}{secrets.token_hex(8)}",
-            # If the store is lost, the wall clock supplies an incarnation number that still increases.
+            # A restarted agent needs a higher incarnation number than before. If its saved number is lost,
+            # the wall clock supplies one.
             forgotten=time.time_ns() if self._start.get("life", 0) else 0,
             store=store,
             crowd=self._crowd,
@@ -211,7 +220,9 @@ class Host:
             for connection, _, players in self._connections:
                 for player in players:
                     if player.driver.state is JOINING or not self.recorded:
-                        continue  # a joining agent has no telemetry, and may be a duplicate process
+                        # An agent that is still starting has no telemetry, and this process may be a
+                        # duplicate of the real one.
+                        continue
                     _publish(player, connection, time.monotonic(), last=True)
                 await connection.close()
 
@@ -236,7 +247,9 @@ class Host:
             self._leaving.set()
 
     def _report(self, player: HostedDriver) -> None:
-        """Send a finished driver's results to the runner, once per epoch."""
+        """Send the results of a driver's agents to the runner if they have finished. They are sent once, and
+        again only if the computation has restarted.
+        """
         driver = player.driver
         there = driver.state in (LINGERING, GONE) and not driver.quitted
         if there and self._reported.get(driver.id) != driver.epoch:
@@ -262,7 +275,9 @@ class Host:
         self._stirred.set()
 
     def take_receipts(self, message: dict[str, Any]) -> None:
-        """Handle a notice that the recorder has written rows, has (re)connected, or has stopped."""
+        """Handle a notice about the recorder, which saves the agents' measurements. Drop the measurements
+        that it has written, resend the rest if it has (re)connected, and discard all if it has stopped.
+        """
         self._listened.set()
         self._stirred.set()
         telemetry = {i: own for player in self._players for i, own in player.telemetry.items()}
@@ -290,7 +305,9 @@ class Host:
             await asyncio.sleep(BEAT)
 
     async def _beat(self) -> None:
-        """Resend, publish telemetry, report progress and results, until every agent has left."""
+        """Run the timer loop until every agent has left. Each pass fires the agents' due timers, publishes
+        telemetry, and reports progress and results.
+        """
         pairs = [(player, connection) for connection, _, players in self._connections for player in players]
         drivers = [player.driver for player in self._players]
         free = sum(driver.free for driver in drivers)
@@ -329,7 +346,8 @@ class Host:
                 if not self.recorded or now - (ending or now) > RECORD_PATIENCE:
                     return
                 if ending is None:
-                    # end the telemetry streams, then await the acknowledgement
+                    # Mark the end of each agent's telemetry in the next pass, then wait for the recorder to
+                    # acknowledge it.
                     ending, next_telemetry = now, now
                 elif all(own.settled for player in self._players for own in player.telemetry.values()):
                     return

@@ -1,4 +1,5 @@
-"""The two ways to host agents: one driver per agent, or one driver for a whole host group.
+"""The two ways to run agents in a process. Either each agent has its own driver, which sends and receives its
+messages, or all agents of the process share one.
 
 Both give the host the same interface: a driver, and reports for each agent.
 """
@@ -26,7 +27,8 @@ if TYPE_CHECKING:
 
 
 class HostedDriver(Interface):
-    """A driver together with the agents that it runs.
+    """The interface to a driver, which runs a protocol over the network, and to the one or more agents that
+    it serves.
 
     Attributes:
         driver: the driver that sends and receives for these agents.
@@ -43,11 +45,13 @@ class HostedDriver(Interface):
         """The telemetry buffer of each recorded agent."""
 
     def links(self, agents: Set[tuple[AgentId, AgentId]]) -> Set[tuple[AgentId, AgentId]]:
-        """Translate links between agents into links between drivers."""
+        """Translate links between agents into links between the drivers that send and receive for those
+        agents.
+        """
         ...
 
     def progress(self, agent: AgentId) -> dict[str, Any]:
-        """Return an agent's progress report."""
+        """Return an agent's current state, round, latest measurements and message counters."""
         ...
 
     def counts(self, agent: AgentId) -> dict[str, Any]:
@@ -55,45 +59,46 @@ class HostedDriver(Interface):
         ...
 
     def describe(self, agent: AgentId) -> dict[str, Any]:
-        """Return an agent's final report."""
+        """Return a finished agent's result, active neighbours and message counters."""
         ...
 
 
 class SingleAgent:
-    """An agent with a driver of its own. See ``HostedDriver``."""
+    """An agent that sends and receives through a driver of its own. It implements ``HostedDriver``."""
 
     def __init__(self, driver: Agent) -> None:
         self.driver = driver
 
     @property
     def agents(self) -> Sequence[AgentId]:
-        """See ``HostedDriver``."""
+        """A tuple that holds only this agent's id."""
         return (self.driver.id,)
 
     @property
     def telemetry(self) -> Mapping[AgentId, Telemetry]:
-        """See ``HostedDriver``."""
+        """This agent's telemetry buffer, keyed by its id."""
         return {self.driver.id: self.driver.telemetry}
 
     def links(self, agents: Set[tuple[AgentId, AgentId]]) -> Set[tuple[AgentId, AgentId]]:
-        """See ``HostedDriver``."""
+        """Return the links between agents unchanged, since each agent is its own network node."""
         return agents
 
     def progress(self, agent: AgentId) -> dict[str, Any]:
-        """See ``HostedDriver``."""
+        """Return the agent's current state, round, latest measurements and message counters."""
         return progress(self.driver)
 
     def counts(self, agent: AgentId) -> dict[str, Any]:
-        """See ``HostedDriver``."""
+        """Return the agent's message counters."""
         return counts(self.driver)
 
     def describe(self, agent: AgentId) -> dict[str, Any]:
-        """See ``HostedDriver``."""
+        """Return the finished agent's result, active neighbours and message counters."""
         return describe(self.driver)
 
 
 class HostGroup:
-    """All agents of a host, run behind a single driver. See ``HostedDriver``.
+    """All agents of one process (the host), which communicate with other processes as a single network node.
+    It implements ``HostedDriver``.
 
     Messages between members are counted as if they had been sent. The host's actual bytes, retransmissions
     and dropped messages are attributed to the first member.
@@ -132,18 +137,23 @@ class HostGroup:
 
     @property
     def agents(self) -> Sequence[AgentId]:
-        """See ``HostedDriver``."""
+        """The ids of all agents in this process, sorted."""
         return tuple(self._members)
 
     def protocol(self, own: AgentConfig, resume: Any) -> Protocol:
-        """Create the protocol that the host's driver runs with the active hosts."""
+        """Create the protocol that steps this process's agents and exchanges their messages with the
+        neighbouring processes listed in ``own``.
+        """
         observe = partial(self._observe, own.epoch)
-        # hosts - 1 bounds the diameter of the host graph, even after hosts have failed.
+        # The stopping rule needs a bound on the diameter of the graph of host processes. Their number minus
+        # one is such a bound, even after some have failed.
         stopping = counters(self._hosts - 1)
         return party(own, self._members, self._homes, self._make, observe, stopping)
 
     def links(self, agents: Set[tuple[AgentId, AgentId]]) -> Set[tuple[AgentId, AgentId]]:
-        """Translate cut links to host links. A cut between two members isolates the whole host."""
+        """Translate cut links between agents into cut links between their host processes. A cut between two
+        agents of this process isolates the whole process.
+        """
         own = {**self._homes, **dict.fromkeys(self._members, self.seat.agent)}
         cut = {(own.get(i, ""), own.get(j, "")) for i, j in agents}
         if (self.seat.agent, self.seat.agent) in cut:
@@ -174,7 +184,7 @@ class HostGroup:
             telemetry.begin(epoch)
 
     def progress(self, agent: AgentId) -> dict[str, Any]:
-        """See ``HostedDriver``."""
+        """Return one agent's progress. Its state and round are those of the whole group."""
         driver, abroad = self.driver, self._abroad.get(agent, ())
         suspects = driver.suspects()
         awaited = driver.waiting_for() if abroad else ()
@@ -194,7 +204,9 @@ class HostGroup:
         }
 
     def counts(self, agent: AgentId) -> dict[str, Any]:
-        """See ``HostedDriver``."""
+        """Return one agent's message counters, as if it had sent its own messages. The group's bytes,
+        retransmissions and dropped messages are attributed to the agent with the smallest id.
+        """
         rounds = self._ended.rounds.get(agent, 0) if self._ended else self.driver.round
         own = counts(self.driver)
         if agent != self._first:
@@ -202,7 +214,7 @@ class HostGroup:
         return {**own, **counts_of(self._members[agent], rounds, self._private[agent])}
 
     def describe(self, agent: AgentId) -> dict[str, Any]:
-        """See ``HostedDriver``."""
+        """Return a finished agent's result, active neighbours and message counters."""
         ended, driver = self._ended, self.driver
         absent = self._absent(agent)
         part = self._members[agent]

@@ -1,4 +1,6 @@
-"""The format of progress and result reports that agents publish when there is no runner."""
+"""The format in which agents publish their progress and results on the broker. It is used when no runner
+process collects them directly.
+"""
 
 from __future__ import annotations
 
@@ -52,7 +54,7 @@ _PROGRESS: Mapping[str, type | tuple[type, ...]] = {
 
 
 def pack(what: str, content: Mapping[str, Any]) -> bytes:
-    """Encode a report; ``read`` is the inverse.
+    """Encode an agent's progress, result or failure for publishing; ``read`` is the inverse.
 
     Args:
         what: ``progress``, ``result`` or ``failed``.
@@ -62,7 +64,8 @@ def pack(what: str, content: Mapping[str, Any]) -> bytes:
 
 
 def read(payload: bytes, agent: str) -> tuple[str, dict[str, Any]]:
-    """Decode and validate a report. The fields of the protocol's own result are not checked.
+    """Decode and validate an agent's published progress, result or failure. The fields inside the protocol's
+    own result are not checked.
 
     Args:
         payload: the published bytes.

@@ -1,4 +1,4 @@
-"""The main loop of a host process, and its control socket to the runner.
+"""The main loop of a process that hosts agents, and its control socket to the runner that launched it.
 
 The control socket is the only source of the agents' configurations. It carries JSON lines. The runner sends
 ``start``, ``leave`` (agents that must leave permanently), ``cut`` (all links that are cut) and ``end`` (every
@@ -58,7 +58,8 @@ async def _serve(control: socket.socket) -> int:
                     host.take_receipts(message)
 
     start: dict[str, Any] = {}
-    while start.get("type") != "start":  # the runner's broadcasts may precede the start message
+    # Skip any messages that the runner sent to all processes before this process's start message.
+    while start.get("type") != "start":
         line = await reader.readline()
         if not line:
             return 1  # the runner exited before sending the start message
@@ -110,12 +111,14 @@ def _encode_numpy(value: object) -> Any:
 
 
 def main(control: socket.socket) -> int:
-    """Run a host until its agents have left or the runner has exited. Return the exit code."""
+    """Run this process's agents until they have left or the runner has exited. Return the exit code."""
     return run(_serve(control))
 
 
 def run(serving: Coroutine[Any, Any, int]) -> int:
-    """Run a host's main coroutine with a tuned garbage collector and the preferred event loop."""
+    """Run an agent process's main coroutine, with less frequent garbage collection and on uvloop if it is
+    enabled.
+    """
     # Imported objects are permanent and rounds create no reference cycles. Collecting less often saves a
     # tenth of the CPU time per round.
     gc.freeze()

@@ -1,4 +1,5 @@
-"""Run a host without a runner, for example in a container: ``python -m vicinal.node --part FILE``.
+"""Run a process of agents without a supervising runner, for example in a container. The command is ``python
+-m vicinal.node --part FILE``.
 
 FILE holds the start message (see ``vicinal.node.process.host.Host``) and is the only configuration. Progress
 and results are published on ``<run>/<agent>/report``, which only the judge may read. Results are also printed
@@ -38,8 +39,8 @@ from vicinal.node.protocol.errors import AgentError
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-# Reports can be lost, so they are repeated every REPEAT seconds. Large hosts stretch this to at most SELDOM
-# seconds, which is well within the judge's stall timeout.
+# Published progress and results can be lost, so they are repeated every REPEAT seconds. A process with many
+# agents stretches this to at most SELDOM seconds, well before the run would be judged stalled.
 REPEAT, SELDOM = 3.0, 15.0
 ALIVE_EVERY = 2.0
 _ENDING = (signal.SIGTERM, signal.SIGINT)
@@ -111,7 +112,7 @@ def _parser() -> argparse.ArgumentParser:
 
 
 def read(path: Path) -> dict[str, Any]:
-    """Read a start message.
+    """Read the start message, the JSON object that configures this process's agents and broker connection.
 
     Raises:
         BadPart: naming the file and the problem.
@@ -129,7 +130,8 @@ def read(path: Path) -> dict[str, Any]:
 
 
 class Standalone:
-    """A host that runs without a runner.
+    """A process of agents that has no supervising runner, and publishes its progress and results on the
+    broker.
 
     Args:
         start: the start message.
@@ -178,7 +180,8 @@ class Standalone:
         except BrokerError:
             raise  # the failure cannot be published without a broker
         except Exception as error:
-            # Publish any other failure for the judge before re-raising it.
+            # Publish any other failure before re-raising it, so that the client that checks the run sees the
+            # cause.
             await self._tell_failure(error)
             raise
         finally:
@@ -191,7 +194,9 @@ class Standalone:
         return 0
 
     def _tell(self, message: dict[str, Any]) -> None:
-        """Handle a message that the host would send to a runner. Only results are used."""
+        """Receive a message that ``Host`` would normally send to the runner process. Queue an agent's result
+        for publishing, and ignore all other messages.
+        """
         if message["type"] != "result":
             return
         agent = message["agent"]
@@ -218,7 +223,9 @@ class Standalone:
                     last = links
 
     async def _report(self) -> None:
-        """Publish progress periodically and results immediately. Release the host after the last result."""
+        """Publish the agents' progress periodically and their results immediately. Once all results are
+        published, allow the process to exit, unless ``--stay`` was given.
+        """
         run, said, due = self._start["run"], set[str](), 0.0
         repeat = min(SELDOM, REPEAT * pace_of(len(self._host.outlets)))
         while True:
@@ -235,7 +242,9 @@ class Standalone:
                 elif result is None and again:
                     connection.publish(topic, report.pack(report.PROGRESS, player.progress(agent)))
             if not self._stay and len(said) == len(self._host.outlets):
-                self._host.recorded = False  # the recorder cannot publish, so no acknowledgement will come
+                # Do not wait for telemetry acknowledgements, since the recorder has no permission to publish
+                # them.
+                self._host.recorded = False
                 self._host.release()
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(due - time.monotonic()):

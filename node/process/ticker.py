@@ -40,7 +40,7 @@ async def ticking(agents: Sequence[Agent], clock: Callable[[], float]) -> None:
         agent = agents[k]
         if now >= agent.deadline:
             agent.tick(now)
-        # Poll finished agents, since a new epoch may restart them.
+        # Keep polling finished agents, since they run again if the computation restarts.
         heapreplace(due, (now + LOOK_EVERY if agent.state is GONE else max(agent.deadline, now), k))
         if now - began > SLICE:
             await asyncio.sleep(0.0)

@@ -1,4 +1,5 @@
-"""The protocol interface, protocol combinators and the lockstep reference simulation.
+"""The interface of agent protocols, functions that combine protocols, and a simulation that runs them round
+by round without a network.
 
 Import the common names from here: ``from vicinal.node.protocol import AgentId, Heard, Say, together``.
 """

@@ -1,4 +1,6 @@
-"""Adapt protocols without a ``resume`` parameter to the driver."""
+"""Wrap protocols that have no ``resume`` parameter, so that all protocols can be called with a saved
+snapshot.
+"""
 
 from __future__ import annotations
 
@@ -12,10 +14,13 @@ if TYPE_CHECKING:
 
 
 def add_resume(protocol: Callable[..., Protocol]) -> Callable[..., Protocol]:
-    """Return a function of (config, snapshot), also for a protocol that takes only a config."""
+    """Return a version of ``protocol`` that can be called with (config, snapshot). If the protocol takes only
+    a config, the wrapper ignores the snapshot; otherwise the protocol is returned unchanged.
+    """
 
     def from_start(config: AgentConfig, resume: Any = None) -> Protocol:
-        # The driver ignores snapshots that pass through `yield from`, so it recovers by replaying its log.
+        # `resume` is not needed: snapshots that pass through `yield from` are never saved, so a restarted
+        # agent recovers by replaying its message log.
         return (yield from protocol(config))
 
     try:

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 @dataclass(slots=True)
 class BlockMessages:
-    """The messages that the members of a block send in one round.
+    """The messages sent in one round by a block, a group of agents that are stepped together in one process.
 
     Attributes:
         kind: the message kind, which is the same for all members.
@@ -40,7 +40,8 @@ class BlockMessages:
 
 
 class MemberMessages(Mapping[AgentId, Say]):
-    """A mapping from member to message that builds entries on demand, since few messages leave the block.
+    """A lazy mapping from each agent of a group to its outgoing message. Messages are built on demand, since
+    few of them are sent outside the group.
 
     Args:
         members: member -> its index.
@@ -63,12 +64,15 @@ class MemberMessages(Mapping[AgentId, Say]):
         return len(self._members)
 
 
-Outside = Mapping[AgentId, Say]  # messages that members receive from agents outside the block
-Block = Generator[BlockMessages, Outside, Mapping[AgentId, Any]]  # returns member -> result
+# The messages that a group of agents receives from agents outside the group, by sender.
+Outside = Mapping[AgentId, Say]
+# A generator that steps a group of agents together, and returns each agent's result by id.
+Block = Generator[BlockMessages, Outside, Mapping[AgentId, Any]]
 
 
 def all_or_none(over: Flags, round_: int) -> bool:
-    """Return whether the members stop in this round.
+    """Return True if all agents of a group stop in this round, and False if none does. ``over`` holds one
+    flag per agent.
 
     Raises:
         Misaligned: if only some of them stop.
@@ -97,10 +101,10 @@ def one_by_one(
     """
     members = [(i, tuple(sorted(hears[i]))) for i in sorted(protocols)]
     round_ = 0
-    spoke = dict.fromkeys(protocols, 0)  # the round in which each member last yielded
+    spoke = dict.fromkeys(protocols, 0)  # the round in which each agent's protocol last yielded
     changed = set(protocols)  # agents whose message differs from the previous round's
     says: dict[AgentId, Say] = {}
-    arriving: dict[AgentId, Any] = {}  # each member's broadcast as a receiver would decode it
+    arriving: dict[AgentId, Any] = {}  # each agent's broadcast as a receiver would decode it
     for i, _ in members:
         try:
             says[i] = next(protocols[i])
@@ -167,7 +171,9 @@ def _transmit(say: Say, body: Any, sender: AgentId, round_: int) -> Any:
 def _validate(
     say: Say, receiver: AgentId, round_: int, heard: Heard, arriving: Mapping[AgentId, Any]
 ) -> None:
-    """Raise AgentError if the receiver rejects a member's message. The driver validates all other senders."""
+    """Raise AgentError if the receiver's validators reject a message from an agent in the same group.
+    Messages from other agents are validated when they arrive over the network.
+    """
     if say.accepts is not None:
         for j in heard.said:
             if j in arriving and (reason := find_rejection(say, receiver, round_, j, arriving[j])):

@@ -23,8 +23,12 @@ class DuplicateAgent(AgentError):
 
 
 class ContractMismatch(AgentError):
-    """A neighbour was configured with different public rules."""
+    """A neighbour was configured with different rules, such as the mechanism or its parameters, although all
+    agents must share them.
+    """
 
 
 class Diverged(ArithmeticError):
-    """The numbers in the messages grow without bound. Impossible if best response is a contraction."""
+    """The numbers in the agents' messages grow without bound. This cannot happen if the agents' best-response
+    map is a contraction.
+    """

@@ -1,4 +1,5 @@
-"""Run a computation asynchronously, with its round-based phases piggybacked on the same messages.
+"""Run a computation asynchronously. Its set-up and its stopping rule still need rounds, so their messages are
+attached to those of the computation.
 
 Two phases need rounds: the set-up (discovering agents and distances, agreeing on parameters) and the stopping
 rule. They form one unbroken sequence of rounds, because an agent that left the sequence early could leave its
@@ -34,7 +35,9 @@ class SetupDecision(Generic[T]):
 
 @dataclass(frozen=True, slots=True)
 class StopDecision:
-    """The decision that all agents stop in this round of the piggybacked protocol, counted from 0."""
+    """The stopping rule's decision that all agents stop. ``round`` is the final round, counted from 0 over
+    the rounds of the set-up and the stopping rule.
+    """
 
     round: int
 
@@ -109,7 +112,8 @@ def _keeping_rounds(plan: AsynchronousPlan[Any], resume: tuple[int, Any, Any] | 
             said.body,
             kind=said.kind,
             accepts=said.accepts,
-            # Repeat the decision in every round, so that an agent resumed from this snapshot gets it too.
+            # Tell the main protocol in every round that the set-up is done, or that it must stop. An agent
+            # resumed from this round's snapshot then learns it too.
             report=SetupDecision(found) if said.report is None else StopDecision(round_ - 1),
             snapshot=(round_, packed, said.snapshot),
         )
@@ -143,7 +147,8 @@ def _working(plan: AsynchronousPlan[Any], resume: tuple[Any, int, Any] | None = 
         )
         if isinstance(heard.verdict, StopDecision):
             stopped = heard.verdict.round
-        # Validate again: messages that arrived while this agent was still waiting were not checked.
+        # Validate the messages here, since those that arrived while this agent was waiting for the set-up
+        # were not checked.
         bodies = {
             j: body
             for j, body in heard.said.items()

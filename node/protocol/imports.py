@@ -11,8 +11,8 @@ from vicinal.node.protocol._user_code import locate
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-# The default protocol, used unless the start message names another. It is called with an AgentConfig and a
-# snapshot or None.
+# The protocol that agents run unless their process's configuration names another. It is called with an
+# AgentConfig and a snapshot or None.
 PROTOCOL = "vicinal.interface.registry:protocol_of"
 
 

@@ -1,4 +1,5 @@
-"""A synchroniser written as a protocol, which runs a round-based protocol in asynchronous mode.
+"""An adapter that lets a round-based protocol run among asynchronous agents, by numbering its messages and
+waiting for every neighbour's.
 
 ``together`` combines two protocols in the same messages. ``in_rounds`` gives one of them its own rounds when
 the driver provides none, so that a round-based stopping rule can end an asynchronous run.
@@ -20,12 +21,16 @@ Snapshot = tuple[int, Any, Any, Any, tuple[str, ...]]
 
 
 def newest(old: Any, new: Any) -> Any:
-    """Keep the newer of two reports. Used with the window stopping rule."""
+    """Return the newer of two estimates that an agent produced within one round of the stopping rule. This is
+    the ``fold`` function for the ``windows`` rule.
+    """
     return new
 
 
 def throughout(old: Any, new: Any) -> bool:
-    """Report convergence only if both reports do. Used with the counter stopping rule."""
+    """Combine two convergence flags, so that an agent counts as converged only if it was so throughout a
+    round. This is the ``fold`` function for the ``counters`` stopping rule.
+    """
     return bool(old) and bool(new)
 
 
@@ -91,7 +96,8 @@ def in_rounds(
                 unheard = [j for j in unheard if j not in heard.gone]
             if heard.report is not None:
                 report = heard.report if report is None else fold(report, heard.report)
-            # A message from one round ahead has not had its newer body validated, so validate it now.
+            # Validate the messages again. If one arrived while its sender was a round ahead, its body for the
+            # current round has not been checked yet.
             readable = _accepts(round_, say.accepts)
             bodies = {j: body for j, body in heard.said.items() if body[0] >= round_ and readable(body, j)}
             if not all(j in bodies for j in peers):
@@ -122,6 +128,8 @@ def _accepts(round_: int, inner: Accepts | None) -> Accepts:
             case 1:
                 return inner is None or inner(body[2], src)
             case ahead:
-                return ahead < 0  # old messages are ignored; a lead of two rounds is impossible
+                # Accept messages of past rounds, which are then ignored. No neighbour can be two or more
+                # rounds ahead.
+                return ahead < 0
 
     return accepts

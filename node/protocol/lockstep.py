@@ -23,8 +23,8 @@ if TYPE_CHECKING:
 
 __all__ = ["CHECKED", "Heard", "LockstepResult", "Misaligned", "Protocol", "Say", "play", "run"]
 
-# Number of agents whose first message of each kind is fully encoded as a check. A sample is enough because
-# all agents send the same format.
+# To check that messages could be sent over a network, the first message of each kind is encoded for this many
+# agents. A sample is enough because all agents send the same format.
 CHECKED = 100
 
 
@@ -70,7 +70,8 @@ def run(
 
 
 def play(block: Block, observe: Callable[[int, BlockMessages], None]) -> LockstepResult:
-    """Step a block that contains all agents of the network until it returns.
+    """Run ``block``, a generator that steps all agents of the network together, until it returns their
+    results.
 
     The first messages of each kind are encoded to check that they could be transmitted.
 

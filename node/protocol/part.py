@@ -77,11 +77,15 @@ class AgentConfig:
 
     @property
     def voice(self) -> str:
-        """The run identifier in message headers: the run id combined with the launch id."""
+        """The run identifier in message headers. It is the run id, followed by ``seal``, the unique id of
+        this launch, if that is set.
+        """
         return f"{self.run}~{self.seal}" if self.seal else self.run
 
     def context(self, exchange: str) -> str:
-        """Return a name for a message exchange that is unique across runs and epochs."""
+        """Return a name for a message exchange that is unique across runs and across restarts of the
+        computation.
+        """
         return f"{self.run}/{self.epoch}/{exchange}"
 
     @property

@@ -1,4 +1,5 @@
-"""Host groups: run all agents of a host as a single node in a network of hosts.
+"""Run all agents of one process (a *host*) as a group, which acts as a single node in a network of such
+processes.
 
 Messages between members stay in the process. Each round, a host bundles all messages for agents on other
 hosts into one, and each receiver validates its own entries. Two hosts are neighbours if any of their agents
@@ -26,7 +27,7 @@ Observe = Callable[[int, BlockMessages], None]
 
 @dataclass(slots=True)
 class HostGroupResult:
-    """The results of the agents in a host group.
+    """The results of all agents that ran as a group in one process.
 
     Attributes:
         results: member -> its protocol's return value.
@@ -42,7 +43,8 @@ class HostGroupResult:
 def seat(
     host: AgentId, members: Mapping[AgentId, AgentConfig], homes: Mapping[AgentId, AgentId]
 ) -> AgentConfig:
-    """Return the configuration of a host as a node in the network of hosts.
+    """Return the configuration with which a host process acts as a single network node. Its neighbours are
+    the other processes that run neighbours of its agents.
 
     Args:
         host: the host's name.
@@ -72,7 +74,8 @@ def party(
     observe: Observe,
     stopping: Protocol,
 ) -> Generator[Say, Heard, HostGroupResult]:
-    """Run this host's agents until the agents of all hosts have finished, and return their results.
+    """Run this process's agents until the agents of all processes have finished. Return the local agents'
+    results.
 
     Args:
         own: the host's configuration (see ``seat``), restricted to the hosts that are present.
@@ -84,8 +87,8 @@ def party(
     there = {*own.hears, *own.heard_by}
     gone = frozenset(j for j, host in homes.items() if host not in there)
     present = {i: _without(part, gone, own.epoch) for i, part in members.items()}
-    # If hosts are missing, members with no path between them inside this host may be in different components
-    # and finish in different rounds, so they are stepped separately.
+    # If neighbouring processes are missing, the graph may be disconnected, and its components may finish in
+    # different rounds. In that case, step each locally connected set of agents separately.
     groups = list(_connected(present)) if gone else [present]
     ended = HostGroupResult()
     playing = [_Group(group, make(group), observe, ended) for group in groups]
@@ -122,7 +125,8 @@ def party(
 
 
 class _Group:
-    """A block of local agents, with its links to agents on other hosts.
+    """A set of agents that are stepped together in this process, with their links to agents in other
+    processes.
 
     Attributes:
         over: whether the members have finished.
@@ -149,21 +153,25 @@ class _Group:
         self._go_on(lambda: next(block))
 
     def words(self) -> tuple[Any, ...]:
-        """Return the broadcasts for other hosts as (kind, (member, body) pairs[, shared element])."""
+        """Return this round's broadcasts for agents in other processes, as the message kind and a tuple of
+        (sender, body) pairs. If the bodies are marked as sharing their first element, it is sent once, as a
+        third item.
+        """
         bodies = tuple([(i, self.says[i].body) for i in self._heard])
         if self.spoken.shared and bodies:
             return self.spoken.kind, tuple((i, own) for i, (_, own) in bodies), bodies[0][1][0]
         return self.spoken.kind, bodies
 
     def told(self) -> Iterator[tuple[AgentId, AgentId, Any]]:
-        """Yield (sender, receiver, body) for each direct message to an agent on another host."""
+        """Yield (sender, receiver, body) for each direct message to an agent in another process."""
         for i, say in self.says.items():
             for j, word in say.to.items():
                 if j not in self._members:
                     yield i, j, word
 
     def step(self, outside: Mapping[AgentId, tuple[str, Say]]) -> None:
-        """Deliver one round of messages to the members.
+        """Deliver one round of messages from other processes to this group's agents, and advance them by a
+        round.
 
         Raises:
             Misaligned: if agents of other hosts are in another protocol.
@@ -200,7 +208,9 @@ def _accepts(
     body: Any,
     host: AgentId,
 ) -> bool:
-    """Return whether a host's bundle holds one valid message from each agent that a member expects."""
+    """Validate the combined broadcasts from another process. They must include one valid message from each of
+    its agents that a local agent listens to.
+    """
     # This runs in every round, so it avoids ``match`` class patterns, which are slow.
     if type(body) is not tuple or len(body) != 2 or type(body[0]) is not tuple:
         return False
@@ -241,7 +251,9 @@ def _readable(group: _Group, src: AgentId, word: Any) -> bool:
 def _accepts_told(
     playing: Sequence[_Group], homes: Mapping[AgentId, AgentId], told: Any, host: AgentId
 ) -> bool:
-    """Return whether every direct message in a host's bundle passes its receiver's validator."""
+    """Return whether every direct message from another process passes the validator of the local agent that
+    it addresses.
+    """
     if type(told) is not tuple:
         return False
     for entry in told:
@@ -259,7 +271,9 @@ def _accepts_told(
 
 
 def _without(part: AgentConfig, gone: frozenset[AgentId], epoch: int) -> AgentConfig:
-    """Return a member's configuration for an epoch that excludes the agents in ``gone``."""
+    """Return an agent's configuration for the computation numbered ``epoch``, with the agents in ``gone``
+    removed from its neighbours.
+    """
     if gone.isdisjoint(part.hears) and gone.isdisjoint(part.heard_by):
         return part if part.epoch == epoch else replace(part, epoch=epoch)
     return replace(
@@ -272,7 +286,7 @@ def _without(part: AgentConfig, gone: frozenset[AgentId], epoch: int) -> AgentCo
 
 
 def _connected(members: Mapping[AgentId, AgentConfig]) -> Iterator[dict[AgentId, AgentConfig]]:
-    """Yield the connected components of the graph restricted to this host's agents."""
+    """Yield the connected components of the graph restricted to the agents in this process."""
     left = dict(members)
     while left:
         start = next(iter(left))

@@ -81,16 +81,20 @@ class Heard:
 
     @property
     def decision(self) -> Any:
-        """The stop decision of the piggybacked protocol, or None to continue."""
+        """The decision of the stopping rule that runs alongside this protocol (see ``together``). None means
+        that the protocol should continue.
+        """
         return self.verdict
 
 
 Protocol = Generator[Say, Heard, Any]  # the return value is the agent's result
-Factory = Callable[[Any], Protocol]  # called with a snapshot, or None for a fresh start
+# A function that creates a protocol. It takes a snapshot to resume from, or None for a fresh start.
+Factory = Callable[[Any], Protocol]
 
 
 def together(main: Factory, side: Factory, resume: tuple[Any, Any, Any] | None = None) -> Protocol:
-    """Piggyback a side protocol on a main protocol. Broadcasts and direct messages become pairs.
+    """Run a side protocol, such as a stopping rule, in the same messages as a main protocol. Each broadcast
+    and direct message becomes a pair with one part from each protocol.
 
     In each round the side protocol is stepped first, with the main protocol's newest report. The main
     protocol follows, with the side protocol's newest report as its decision; a decision is never withdrawn.
@@ -118,7 +122,9 @@ def together(main: Factory, side: Factory, resume: tuple[Any, Any, Any] | None =
                 verdict = yours.report
             both = mine.snapshot is not None and yours.snapshot is not None
             now = (mine.accepts, yours.accepts, mine.accepts_told, yours.accepts_told)
-            if now != checks:  # most protocols use the same validators in every round
+            # Rebuild the combined validators only if they changed. Most protocols use the same ones in every
+            # round.
+            if now != checks:
                 checks = now
                 accepts = paired(mine.accepts, yours.accepts)
                 accepts_told = paired(or_none(mine.accepts_told), or_none(yours.accepts_told))
@@ -135,7 +141,8 @@ def together(main: Factory, side: Factory, resume: tuple[Any, Any, Any] | None =
                 snapshot=(mine.snapshot, yours.snapshot, report) if both else None,
                 survives=mine.survives and yours.survives,
             )
-            # Split the pairs in two passes. This is faster than a generic split and keeps senders sorted.
+            # Split the received (main, side) message pairs with one pass per protocol. This is faster than a
+            # generic split and keeps senders sorted.
             told = heard.told
             half = Heard(
                 {j: body[1] for j, body in heard.said.items()},
@@ -167,7 +174,9 @@ def together(main: Factory, side: Factory, resume: tuple[Any, Any, Any] | None =
 
 
 def or_none(accepts: Accepts | None) -> Accepts | None:
-    """Extend a validator to accept None, since either half of a paired direct message may be missing."""
+    """Extend a validator to accept None. When two protocols share a direct message, one of them may have
+    nothing to send.
+    """
     return None if accepts is None else lambda told, src: told is None or accepts(told, src)
 
 

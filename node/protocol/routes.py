@@ -1,4 +1,6 @@
-"""An agent's routing table: the distances and next hops that the goods mechanisms need."""
+"""An agent's routing table: its distance and next hop to every agent. The mechanisms that allocate goods need
+it.
+"""
 
 from __future__ import annotations
 
@@ -37,21 +39,22 @@ class Routes:
     _exponents: Vector = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
-        # Cache the exponents, because parameter selection reads them many times.
+        # Compute the result of `exponents()` once, because choosing a mechanism's parameters reads it many
+        # times.
         hops = [max(1, self.distance[r] - 1) for r in self.agents if r != self.me]
         exponents = np.array(hops, dtype=np.float64)
         exponents.flags.writeable = False
         object.__setattr__(self, "_exponents", exponents)
 
     def pack(self) -> tuple[Any, ...]:
-        """Return the table as plain values; ``unpack`` is the inverse."""
+        """Return the routing table as plain tuples; ``unpack`` is the inverse."""
         distances = tuple(self.distance[r] for r in self.agents)
         hops = tuple(self.hop[r] for r in self.agents)
         return (self.me, self.agents, distances, hops, self.echo, self.diameter)
 
     @classmethod
     def unpack(cls, values: tuple[Any, ...]) -> Routes:
-        """Inverse of ``pack``."""
+        """Rebuild a routing table from the output of ``pack``."""
         me, agents, distances, hops, echo, diameter = values
         return cls(
             me,
@@ -63,7 +66,8 @@ class Routes:
         )
 
     def exponents(self) -> Vector:
-        """Return e(i, r) = max(1, d(i,r) - 1) for the N-1 other agents r, in the order of ``agents``.
+        """Return max(1, d - 1) for each other agent, where d is its distance in hops, in the order of
+        ``agents``. These are the exponents e(i, r) of the mechanism's parameter xi.
 
         A neighbour's proxy of itself carries one factor xi, hence 1 and not 0 at distance one.
         """

@@ -47,7 +47,9 @@ class Segments:
         return Segments(self.owner[kept], self.count)
 
     def only(self, kept: Flags) -> tuple[Segments, Flags]:
-        """Return the selected lists, renumbered, and a mask of their items."""
+        """Keep only the lists for which ``kept`` is true. Return them renumbered from 0, with a mask that
+        marks their items in the original item array.
+        """
         items = kept[self.owner]
         return Segments((np.cumsum(kept) - 1)[self.owner[items]], int(kept.sum())), items
 
@@ -78,7 +80,7 @@ class Segments:
 
 
 class Edges(Segments):
-    """The incoming edges of a group of agents: one list per member, sorted by sender as in ``Heard``.
+    """The incoming edges of a group of agents. Each agent has one list of edges, sorted by the sender's id.
 
     Args:
         hears: member -> its in-neighbours. All arrays use this order of members.
@@ -98,5 +100,7 @@ class Edges(Segments):
         super().__init__(np.array([number[i] for i, _ in self.pairs], dtype=np.intp), len(hears))
 
     def heard(self, own: Vector, outside: Sequence[float]) -> Vector:
-        """Return the value received on each edge, given one broadcast value per member and outside agent."""
+        """Return, for each edge, the value that its sender broadcast. ``own`` holds the values of the group's
+        agents, and ``outside`` those of the senders outside the group.
+        """
         return np.append(own, outside)[self.speaker]

@@ -52,7 +52,9 @@ def optional(shape: Callable[[Any], bool]) -> Shape:
 
 
 def row(*shapes: Callable[[Any], bool]) -> Shape:
-    """Return a validator for tuples with one element per given shape."""
+    """Return a validator for fixed-length tuples, whose k-th element must pass the k-th validator in
+    ``shapes``.
+    """
     count, numbered = len(shapes), tuple(enumerate(shapes))
 
     def fits(value: Any, src: str = "") -> bool:
@@ -67,7 +69,9 @@ def row(*shapes: Callable[[Any], bool]) -> Shape:
 
 
 def many(shape: Callable[[Any], bool], least: int = 0, most: int = sys.maxsize) -> Shape:
-    """Return a validator for tuples of ``least`` to ``most`` elements that all have the same shape."""
+    """Return a validator for tuples of ``least`` to ``most`` elements, each of which must pass the validator
+    ``shape``.
+    """
 
     def fits(value: Any, src: str = "") -> bool:
         if type(value) is not tuple or not least <= len(value) <= most:

@@ -13,13 +13,19 @@ if TYPE_CHECKING:
 
 
 class PartlyLinear(Quadratic):
-    """A ``Quadratic`` whose theta may be 0."""
+    """A quadratic utility whose quadratic coefficient theta may be 0 for some goods, making it linear in
+    them.
+    """
 
     def __post_init__(self) -> None:
-        Quadratic(np.where(self.theta == 0.0, -1.0, self.theta), self.sigma)  # validates everything else
+        # Run the base class's parameter checks on a copy in which each zero theta is replaced by a valid
+        # value.
+        Quadratic(np.where(self.theta == 0.0, -1.0, self.theta), self.sigma)
 
     def demand(self, price: Vector, ridge: Vector | float = 0.0) -> Vector:
-        """Return the smallest optimal demand. For a linear good it is +inf below sigma and -inf otherwise."""
+        """Return the smallest optimal demand at this price. If the objective is linear in a good, demand is
+        +inf when the price is below the marginal value sigma, and -inf otherwise.
+        """
         slope = 2.0 * self.theta - ridge
         unlimited = np.where(price < self.sigma, np.inf, -np.inf)
         return np.asarray(np.divide(price - self.sigma, slope, out=unlimited, where=slope != 0.0))

@@ -1,4 +1,6 @@
-"""Utilities with a floor and a ceiling on the share, such as the charging limits of a battery."""
+"""Utilities with a lower and an upper bound on the agent's allocation, such as the charging limits of a
+battery.
+"""
 
 from __future__ import annotations
 
@@ -54,15 +56,19 @@ class BoundedUtility:
 
     @property
     def curvature(self) -> tuple[Vector, Vector]:
-        """The curvature bounds of the inner utility. At a floor or ceiling, demand ignores the price."""
+        """The curvature bounds of the wrapped, unrestricted utility. They do not reflect that demand stops
+        responding to the price at a floor or ceiling.
+        """
         return self.inner.curvature
 
     def value(self, x: Vector) -> float:
-        """Return v(x), even if x is slightly outside the bounds."""
+        """Return the utility of the allocation x, even if x is slightly outside the bounds."""
         return self.inner.value(x)
 
     def gradient(self, x: Vector) -> Vector:
-        """Return grad v(x), without the multipliers of the bounds."""
+        """Return the gradient of the unrestricted utility at x. It includes no Lagrange multipliers for the
+        bounds.
+        """
         return self.inner.gradient(x)
 
     def demand(self, price: Vector, ridge: Vector | float = 0.0) -> Vector:

@@ -24,8 +24,8 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Vector
     from vicinal.node.utilities.inversion import Gradient
 
-# The probe distance, relative to max(1, |x|). It is small enough to be local, and large enough to measure the
-# curvature to about 4e-9 (1 + |gradient|).
+# The step at which the curvature around a point x is measured, relative to max(1, |x|). It is small enough to
+# be local, and large enough to measure the curvature to about 4e-9 (1 + |gradient|).
 NEAR = 2.0**-13
 
 
@@ -43,7 +43,8 @@ class GradientChecker:
         self._last: tuple[Vector, Vector] | None = None
 
     def gradient(self, x: Vector) -> Vector:
-        """Return the gradient at x, after comparing it with the gradient at the previous point.
+        """Return the gradient at x. Check that its change since the previously evaluated point respects the
+        utility's declared curvature bounds.
 
         Raises:
             CurvatureLeft: if the curvature between the two is outside the declared bounds.
@@ -66,8 +67,9 @@ class GradientChecker:
             return g
         values, vectors = np.linalg.eigh(-differences(self.gradient, x, g, NEAR))
         lowest, highest = float(self._curvature[0].min()), float(self._curvature[1].max())
-        # Each column of this Hessian averages over a different segment, so its eigenvalues prove nothing. Its
-        # eigenvectors only suggest directions to test.
+        # Each column of the finite-difference Hessian averages over a different segment, so its eigenvalues
+        # cannot prove that the curvature bounds are violated. Its eigenvectors only suggest directions to
+        # test.
         for value, direction in ((values[0], vectors[:, 0]), (values[-1], vectors[:, -1])):
             if not lowest <= value <= highest:
                 self._last = x, g

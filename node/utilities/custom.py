@@ -23,7 +23,8 @@ if TYPE_CHECKING:
 
     from vicinal.node.protocol.numbers import Matrix, Vector
 
-# The step over which value differences are compared with gradients. A small step exposes a wrong gradient.
+# The step in x for checking that a utility's values agree with its gradient. A small step exposes a wrong
+# gradient.
 _PROBE = 2.0**-6
 
 
@@ -51,7 +52,8 @@ class UserUtility(Protocol):
         ...
 
 
-# Between these marginal values the gradient is inverted to a relative accuracy. Below, squares underflow.
+# If prices and marginal values lie between these two magnitudes, demand is solved to a relative instead of an
+# absolute accuracy. Below the smaller one, their squares would underflow.
 _NO_PRICE, _SMALL_PRICE = 1e-100, 1e-3
 
 
@@ -120,7 +122,8 @@ class Custom:
         return self._vector("gradient", self._call("gradient", x.copy()), x)
 
     def demand(self, price: Vector, ridge: Vector | float = 0.0) -> Vector:
-        """Solve grad v(x) - ridge x = price for x, to within 1e-12 (1 + |price|) or rounding.
+        """Return the demand at this price: the x that solves grad v(x) - ridge x = price for the utility v.
+        The residual is at most 1e-12 (1 + |price|), or the rounding error if that is larger.
 
         Raises:
             CurvatureLeft: if the declared bounds do not hold where the gradient is evaluated.
@@ -179,7 +182,9 @@ class Custom:
         self.demand(g)
 
     def _start(self, price: Vector, ridge: Vector) -> Vector:
-        """Return the starting point of the inversion: the user's ``demand`` if defined, otherwise 0."""
+        """Return the initial guess for solving for the demand: the result of the user's ``demand`` method if
+        there is one, otherwise 0.
+        """
         if not self._proposes:
             return np.zeros(self.goods)
         return self._vector("demand", self._call("demand", price.copy(), ridge.copy()), price)

@@ -39,7 +39,8 @@ class CurvatureLeft(UtilityError):
 
 
 class NotInverted(UtilityError):
-    """The equation grad v(x) - ridge x = price could not be solved to the required accuracy.
+    """The demand at a price could not be found to the required accuracy. The demand is the x that solves grad
+    v(x) - ridge x = price for the utility v.
 
     Attributes:
         price: the price, shape (K,).
@@ -47,7 +48,8 @@ class NotInverted(UtilityError):
     """
 
     def __init__(self, price: Vector, x: Vector, residual: Vector, allowed: Vector) -> None:
-        # Report the good that exceeds its tolerance most. NaN counts as the worst.
+        # Name the good whose residual is largest relative to its tolerance. A NaN residual counts as the
+        # largest.
         k = int(np.argmax(np.nan_to_num(np.abs(residual) / allowed, nan=np.inf)))
         self.price, self.residual = price, float(abs(residual[k]))
         super().__init__(

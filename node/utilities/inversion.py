@@ -1,4 +1,5 @@
-"""Numerical solution of grad v(x) - ridge x = price for a strictly concave v with known curvature bounds.
+"""Compute an agent's demand x numerically, by solving grad v(x) - ridge x = price. The utility v is strictly
+concave with known curvature bounds, and ``ridge`` weights a quadratic penalty on x.
 
     x = argmax v(x) - price.x - sum_k ridge_k x_k^2 / 2
 
@@ -39,7 +40,9 @@ STEP = 2.0**-26
 
 
 def goal(price: Vector) -> Vector:
-    """Return the tolerance on the residual of each good, shape (K,)."""
+    """Return, for each good, the residual allowed when solving for the demand at this price. The shape is
+    (K,).
+    """
     return TOLERANCE * (1.0 + np.abs(price))
 
 
@@ -75,7 +78,8 @@ def invert_separable(
     g = gradient(x)
     r = g - ridge * x - price
     visited = [(x, g, r)]
-    far = x + r / low * (1.0 + STEP)  # beyond the root even after rounding
+    # The far end of the search bracket, widened so that it lies beyond the root even after rounding.
+    far = x + r / low * (1.0 + STEP)
     below, above = np.minimum(x, far), np.maximum(x, far)
     slope, earlier = np.sqrt(low * high), r
     for step in range(1, LIMIT + 1):
@@ -93,7 +97,7 @@ def invert_separable(
         if done.any() or not moves.all():
             moves &= ~done
             if not moves.any():
-                break  # every open bracket has shrunk to adjacent floats
+                break  # for every unsolved good, the bracket around the root has shrunk to adjacent floats
             new = np.where(moves, new, x)
         g = gradient(new)
         r_new = g - ridge * new - price
@@ -102,7 +106,8 @@ def invert_separable(
         x, r = new, r_new
         visited.append((x, g, r))
         below, above = np.where(r > 0, x, below), np.where(r < 0, x, above)
-    # Take the best point visited for each good, and accept it if rounding explains its residual.
+    # The target accuracy was not reached. For each good, take the visited point with the smallest residual,
+    # and accept it if rounding explains that residual.
     points, gradients, residuals = (np.array(rows) for rows in zip(*visited, strict=True))
     chosen = np.argmin(np.abs(residuals), axis=0), np.arange(price.size)
     x, g = points[chosen], gradients[chosen]
@@ -111,7 +116,7 @@ def invert_separable(
 
 
 def _granted(price: Vector, x: Vector, residual: Vector, allowed: Vector) -> Vector:
-    """Return x if its residual is finite and at most ``allowed``.
+    """Return the solution x if its residual is finite and at most ``allowed``, and raise an error otherwise.
 
     Raises:
         NotInverted: otherwise.

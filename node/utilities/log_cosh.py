@@ -28,7 +28,8 @@ _STEPS = 100
 
 @dataclass(frozen=True, slots=True)
 class LogCosh:
-    """The log-cosh utility defined in the module docstring. All attributes have shape (K,).
+    """A utility that is a quadratic minus a log-cosh term, so that its curvature peaks at ``centre``. The
+    module docstring gives the formula. All attributes have shape (K,), one entry per good.
 
     Attributes:
         low, high: bounds of -v'', 0 < low <= high.
@@ -68,11 +69,15 @@ class LogCosh:
 
     @property
     def curvature(self) -> tuple[Vector, Vector]:
-        """The tight bounds (low, high) on -v''. The lower one is approached far from the centre."""
+        """The tight bounds (low, high) on the utility's curvature -v''. The curvature approaches ``low`` for
+        amounts far from ``centre``.
+        """
         return self.low, self.high
 
     def value(self, x: Vector) -> float:
-        """Return v(x), summed exactly over goods. The formulas avoid overflow, and cancellation near 0."""
+        """Return the utility of the allocation x, summed exactly over goods. The log-cosh term is evaluated
+        without overflow for large arguments and without cancellation for small ones.
+        """
         u = np.abs((x - self.centre) / self.width)
         near = np.log1p(2.0 * np.square(np.sinh(0.5 * np.minimum(u, 1.0))))  # cosh u = 1 + 2 sinh(u/2)^2
         log_cosh = np.where(u < 1.0, near, u + np.log1p(np.exp(-2.0 * u)) - math.log(2.0))
@@ -80,18 +85,22 @@ class LogCosh:
         return math.fsum(((self.sigma - 0.5 * self.low * x) * x - bend).tolist())
 
     def gradient(self, x: Vector) -> Vector:
-        """Return v'(x) = sigma - low x - (high - low) w tanh((x - m) / w)."""
+        """Return the marginal utility of each good: sigma - low x - (high - low) width tanh((x - centre) /
+        width).
+        """
         bend = (self.high - self.low) * self.width * np.tanh((x - self.centre) / self.width)
         return np.asarray(self.sigma - self.low * x - bend)
 
     def demand(self, price: Vector, ridge: Vector | float = 0.0) -> Vector:
-        """Solve v'(x) - ridge x = price for every good, to within 1e-12 (1 + |price|) or rounding.
+        """Return the demand at this price: the x that solves v'(x) - ridge x = price for every good. The
+        residual is at most 1e-12 (1 + |price|), or the rounding error if that is larger.
 
         Raises:
             NotInverted: if it cannot be found, because a number overflows.
         """
         ridges = np.broadcast_to(np.asarray(ridge, dtype=np.float64), price.shape)
-        # K is usually small, and then Python floats are twenty times as fast as arrays.
+        # Solve each good separately. There are usually few goods, and Python floats are then twenty times as
+        # fast as arrays.
         x = np.array(
             [
                 _solve(*numbers)
@@ -139,6 +148,6 @@ def _solve(
             break
         u += rise
     x = centre + width * math.copysign(u, beta)
-    # A final Newton step in x recovers the digits lost above when |m| is much larger than |x|.
+    # A final Newton step in x recovers the digits lost to cancellation when |centre| is much larger than |x|.
     t = math.tanh((x - centre) / width)
     return x + (sigma - price - slope * x - gap * width * t) / (slope + gap * (1.0 - t * t))

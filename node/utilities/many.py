@@ -36,7 +36,7 @@ class UtilityBatch:
         self._sigma = np.array([v.sigma for _, v in quadratic]).reshape(shape)
 
     def gradient(self, x: Matrix) -> Matrix:
-        """Return grad v_i(x_i) for every agent i, shape (n, K)."""
+        """Return the gradient of each agent's utility at its own allocation, as n agents by K goods."""
         found = np.empty_like(x)
         if self._theta.size:
             found[self._rows] = 2.0 * self._theta * x[self._rows] + self._sigma
@@ -44,7 +44,9 @@ class UtilityBatch:
         return found
 
     def demand(self, price: Matrix, ridge: Matrix | Vector | float = 0.0) -> Matrix:
-        """Return ``Utility.demand`` of every agent at its own price and ridge, shape (n, K)."""
+        """Return each agent's demand at its own price and quadratic penalty ``ridge``, as n agents by K
+        goods. See ``Utility.demand``.
+        """
         found = np.empty_like(price)
         ridges = np.broadcast_to(ridge, price.shape)
         if self._theta.size:

@@ -49,11 +49,13 @@ class Quadratic:
 
     @property
     def curvature(self) -> tuple[Vector, Vector]:
-        """The bounds on -v'', which both equal -2 theta."""
+        """The lower and upper bound on the utility's curvature -v''. It is constant, so both equal
+        -2 theta.
+        """
         return -2.0 * self.theta, -2.0 * self.theta
 
     def value(self, x: Vector) -> float:
-        """Return v(x), summed exactly over goods."""
+        """Return the utility of the allocation x, summed exactly over goods."""
         return math.fsum(((self.theta * x + self.sigma) * x).tolist())
 
     def gradient(self, x: Vector) -> Vector:
@@ -67,7 +69,7 @@ class Quadratic:
 
 @dataclass(frozen=True, slots=True)
 class QuadraticForm:
-    """The utility v(x) = x'Hx/2 + sigma'x.
+    """A quadratic utility of interdependent goods: v(x) = x'Hx/2 + sigma'x, with the Hessian matrix H.
 
     Attributes:
         hessian: H, shape (K, K), negative definite. Asymmetry due to rounding is averaged out.
@@ -77,7 +79,8 @@ class QuadraticForm:
     hessian: Matrix
     sigma: Vector
     _eigenvalues: Vector = field(init=False, repr=False, compare=False)
-    # Caches the inverse for the last ridge, because a contract always uses the same ridge.
+    # Caches the inverse of H - diag(ridge) for the last `ridge` passed to `demand`, because a mechanism with
+    # fixed parameters always passes the same one.
     _factor: list[tuple[bytes, Matrix, Matrix]] = field(
         init=False, repr=False, compare=False, default_factory=list
     )
@@ -110,19 +113,21 @@ class QuadraticForm:
 
     @property
     def separable(self) -> bool:
-        """Whether H is diagonal."""
+        """Whether the utility is a sum over single goods, which is the case if its Hessian is diagonal."""
         return not np.any(self.hessian - np.diag(np.diag(self.hessian)))
 
     @property
     def curvature(self) -> tuple[Vector, Vector]:
-        """The extreme eigenvalues of -H, repeated for all goods. For a diagonal H, each good's entry."""
+        """The lower and upper curvature bound of each good. If the Hessian H is diagonal, both equal the
+        good's entry of -H. Otherwise they are the smallest and largest eigenvalue of -H.
+        """
         if self.separable:
             own = -np.diag(self.hessian)
             return own, own
         return np.full(self.goods, self._eigenvalues[0]), np.full(self.goods, self._eigenvalues[-1])
 
     def value(self, x: Vector) -> float:
-        """Return v(x), summed exactly."""
+        """Return the utility of the allocation x, with its terms summed exactly."""
         return math.fsum(
             [*(0.5 * self.hessian * np.outer(x, x)).ravel().tolist(), *(self.sigma * x).tolist()]
         )
@@ -132,7 +137,9 @@ class QuadraticForm:
         return np.asarray(_times(self.hessian, x) + self.sigma)
 
     def demand(self, price: Vector, ridge: Vector | float = 0.0) -> Vector:
-        """Return (H - diag(ridge))^{-1} (price - sigma), refined once to reduce the residual to rounding."""
+        """Return the demand at this price, (H - diag(ridge))^{-1} (price - sigma) with the Hessian H. One
+        step of iterative refinement reduces the residual to rounding error.
+        """
         key = np.asarray(ridge, dtype=np.float64).tobytes()
         if not self._factor or self._factor[0][0] != key:
             matrix = self.hessian - np.diag(np.broadcast_to(ridge, self.sigma.shape))

@@ -92,7 +92,7 @@ async def broker(server: Any, grants: dict[str, access.Grant]) -> AsyncIterator[
 
 @pytest.fixture
 async def make(library: Any) -> AsyncIterator[Callable[..., Client]]:
-    """Make clients that are closed after the test."""
+    """Yield a function that creates MQTT test clients, and close those clients after the test."""
     made: list[Client] = []
 
     def build(address: Address, will: Will | None = None) -> Client:

@@ -1,4 +1,6 @@
-"""The embedded broker starts, explains start-up failures, and never outlives its owning process."""
+"""Test that the embedded broker starts, explains start-up failures, and never outlives the process that
+started it.
+"""
 
 from __future__ import annotations
 

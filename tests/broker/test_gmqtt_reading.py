@@ -1,4 +1,4 @@
-"""The gmqtt fast path reassembles packets however the byte stream is split."""
+"""Test that the gmqtt transport reassembles MQTT packets however the byte stream is split."""
 
 from __future__ import annotations
 
@@ -220,7 +220,9 @@ async def test_goodbye_to_a_peer_that_has_just_reset_the_connection():
 
 
 def test_who_may_not_write_for_a_while_goes_on_reading():
-    """A full socket must pause only writing, or two peers that write to each other would deadlock."""
+    """Test that a full socket pauses only writing and not reading. Otherwise two peers that write to each
+    other would deadlock.
+    """
 
     async def paused() -> list[bytes]:
         received: list[bytes] = []

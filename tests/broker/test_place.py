@@ -1,4 +1,4 @@
-"""The broker's files go to a folder with enough space, preferably in memory."""
+"""Test that the embedded broker's files go to a folder with enough space, preferably in memory."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from vicinal.broker.transport import BrokerError
 
 @pytest.fixture
 def places(tmp_path, monkeypatch):
-    """Substitute temporary folders for the in-memory and on-disk locations."""
+    """Substitute temporary folders for the in-memory and on-disk locations of the broker's files."""
     memory, disk = tmp_path / "memory", tmp_path / "disk"
     memory.mkdir()
     disk.mkdir()

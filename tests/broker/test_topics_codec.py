@@ -1,4 +1,6 @@
-"""Topics and messages survive a round trip, and invalid input raises only the documented error."""
+"""Test that topics and messages survive encoding and decoding, and that invalid input raises only the
+documented error.
+"""
 
 from __future__ import annotations
 
@@ -104,11 +106,11 @@ def survives(payload: bytes) -> None:
 
 
 @given(st.binary(max_size=200))
-@example(b"\x91" * 100_000)  # nesting
+@example(b"\x91" * 100_000)  # arrays nested 100,000 levels deep
 @example(b"\xdd\xff\xff\xff\xff")  # an array header that announces four billion missing values
 @example(b"\x81\x80\x00")  # a map as a key
 @example(b"\xd4\x01\x05")  # an array of five dimensions
-@example(b"\xc7\x05\x01\x01\x00\x00\x00\x20")  # values missing
+@example(b"\xc7\x05\x01\x01\x00\x00\x00\x20")  # a float array with a shape but no values
 @example(b"\xd6\xff\x00\x00\x00\x00")  # a timestamp
 @example(b"\xc7\x0c\xff" + b"\xff" * 12)  # an impossible timestamp
 @example(b"\xc7\x11\x01\x04" + b"\x00\x00\x00\x00" + b"\xff" * 12)  # an empty array with huge dimensions
@@ -226,7 +228,7 @@ def test_two_of_the_largest_messages_can_be_said_again_and_more_is_malformed():
     assert error.value.kind == "oversized"
 
 
-# Excessive nesting
+# Tests of values that are nested too deeply
 
 
 def nested(opening: bytes, depth: int) -> bytes:
@@ -235,7 +237,9 @@ def nested(opening: bytes, depth: int) -> bytes:
 
 @pytest.mark.parametrize("opening", [b"\x91", b"\x81\xa1a"], ids=["arrays", "maps"])
 def test_values_nested_too_deeply_are_malformed_wherever_they_stand(opening):
-    """The depths cover Python's recursion limit (300 to 1,000 levels) and MessagePack's (1,024)."""
+    """Test that too deeply nested values are rejected in every part of a message. The depths cover Python's
+    recursion limit (300 to 1,000 levels) and MessagePack's (1,024).
+    """
     for depth in (codec.NEST_LIMIT + 1, 200, 400, 800, 1000, 1020, 1500, 100_000):
         value = nested(opening, depth)
         in_body = b"\x99\xa1r\xa1a\0\0\0\0\xa1k" + value + b"\xc0"

@@ -95,7 +95,7 @@ async def test_will_is_published_when_the_connection_breaks(connect, broker):
         await a.until(lambda: a.lost)
     c = await connect("b")
     await c.transport.subscribe([status])
-    await c.until_received(status, b"down")  # retained
+    await c.until_received(status, b"down")  # the last will is retained, so a late subscriber gets it
 
 
 async def test_no_will_after_a_goodbye_and_what_was_published_before_it_arrives(connect):
@@ -132,7 +132,8 @@ async def test_forbidden_publish_does_not_arrive(connect):
     for forged in (topics.say(RUN, "c"), topics.to(RUN, "c", "b"), topics.status(RUN, "c")):
         a.transport.publish(forged, b"forged")
         a.transport.publish(forged, b"forged", retain=True)
-    a.transport.publish(SAY_A, b"marker")  # a sender's messages keep their order
+    # A sender's messages keep their order, so any forged message would arrive before this marker.
+    a.transport.publish(SAY_A, b"marker")
     await b.until_received(SAY_A, b"marker")
     assert b.received == [(SAY_A, b"marker")]
     assert not a.lost
@@ -146,7 +147,7 @@ async def test_forbidden_subscription_brings_nothing(connect, server, snoop):
         with pytest.raises(NotPermitted, match=r"agent-c.*subscribe to") as error:
             await c.transport.subscribe([snoop])
         assert snoop in str(error.value)
-    else:  # Mosquitto acknowledges, and filters when it delivers
+    else:  # Mosquitto acknowledges a forbidden subscription, but delivers no forbidden messages on it
         await c.transport.subscribe([snoop])
     a.transport.publish(SAY_A, b"secret")
     a.transport.publish(topics.status(RUN, "a"), b"secret", retain=True)
@@ -327,7 +328,8 @@ def test_a_flood_on_one_connection_leaves_the_loop_to_everything_else(library, l
                 counting.cancel()
                 await flooded.close()
                 await other.close()
-        # One loop iteration may dispatch two batches: the backlog of one read and the start of the next.
+        # One event loop iteration may dispatch two batches of TURN messages: those left from one socket read,
+        # and the first of the next read.
         assert max(heard_in.values()) <= 2 * TURN
 
     with asyncio.Runner(loop_factory=factory) as runner:

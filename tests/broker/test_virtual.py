@@ -1,4 +1,4 @@
-"""The virtual network behaves like a broker, and a seed reproduces its history."""
+"""Test that the virtual network behaves like a broker, and that the same seed gives the same deliveries."""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
-"""Fixtures for real fault injection. As in ``tests.processes``, they check that no process outlives
-a test.
+"""Fixtures for tests that inject faults into real processes. As in ``tests.processes``, they check that no
+process outlives a test.
 """
 
 from __future__ import annotations

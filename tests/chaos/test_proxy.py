@@ -59,7 +59,9 @@ def only_down(weather: RandomDelivery) -> Any:
 
 
 async def say(net: Net, count: int, last: bytes = b"end") -> list[bytes]:
-    """Send ``count`` messages from a and return those that b receives. A fault-free topic marks the end."""
+    """Publish ``count`` messages through the proxy, and return those that the subscriber receives. A final
+    message on a topic without faults tells the subscriber when to stop waiting.
+    """
     b = await net.connect(READER, SAY, STATUS)
     a = await net.connect(SPEAKER)
     for k in range(count):
@@ -148,7 +150,8 @@ async def test_a_cut_connection_is_seen_on_both_sides():
         n.proxy.cut()
         await a.until(lambda: a.lost)
         b = await n.connect(READER, STATUS)
-        await b.until_received(STATUS, b"down")  # retained: the broker published the will
+        # The broker published the disconnected client's last will and retained it for this late subscriber.
+        await b.until_received(STATUS, b"down")
 
 
 async def test_a_killed_broker_is_seen_through_the_proxy_and_found_again():
@@ -219,7 +222,7 @@ async def test_what_is_held_back_is_bounded(monkeypatch):
 
 
 async def test_whoever_sends_to_a_reader_that_does_not_read_has_to_wait():
-    acknowledgements = b"\x40\x02\x00\x00" * 16384  # packets that pass untouched
+    acknowledgements = b"\x40\x02\x00\x00" * 16384  # MQTT PUBACK packets, which the proxy forwards unchanged.
     pong = b"\xd0\x00"
     async with (
         fake_server(pong, then="deaf") as target,

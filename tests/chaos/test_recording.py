@@ -25,7 +25,9 @@ BACK = "recovery.restart=true"
 
 
 def rows(directory: Path, epoch: int = 0) -> dict[tuple[str, int, str], float]:
-    """Return (agent, round, name) -> value for one epoch of the record."""
+    """Return a run's recorded measurements, keyed by (agent, round, name). Only those from the given attempt
+    at the computation (``epoch``) are included.
+    """
     got = record.read(directory)
     columns = zip(got.agent, got.round, got.name, got.value, got.epoch, strict=True)
     return {(got.agents[i], int(r), got.names[k]): float(v) for i, r, k, v, e in columns if e == epoch}

@@ -177,7 +177,7 @@ async def test_faults_that_the_run_was_too_short_for_are_named(spy: Spy):
 
 async def test_a_flood_of_malformed_messages_is_counted_and_costs_no_memory(spy: Spy, tmp_path: Path):
     loaded = load_scenario("star-9", PLAIN)
-    # Flood the hub using the credentials of one of its neighbours.
+    # Flood the star's central agent with malformed messages, using the credentials of one of its neighbours.
     hub, neighbour = "a00", "a01"
     # Use enough rounds that the run outlasts the flood.
     parts = {i: replace(p, contract={"rounds": 10**8}) for i, p in loaded.parts("flood").items()}
@@ -204,9 +204,10 @@ async def test_a_flood_of_malformed_messages_is_counted_and_costs_no_memory(spy:
         target = topics.to("flood", neighbour, hub)
         flooding = asyncio.create_task(flood(spy.address, spy.grants[f"agent-{neighbour}"], target, sent))
         async with ending(flooding):
-            # Rounds must continue during the flood.
+            # The agents must keep completing rounds while the malformed messages arrive.
             await until(lambda: sent[0] > 5000 and heard[-1][0] > heard[0][0] + 100)
-        # Where a client or the broker cannot keep up, messages may be lost.
+        # Require only 90% of the malformed messages to be counted, since an overloaded client or broker may
+        # lose some.
         await until(lambda: heard[-1][1] > 0.9 * sent[0])
         before, after = heard[0], heard[-1]
         await until(lambda: heard[-1][0] > after[0])

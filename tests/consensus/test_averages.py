@@ -23,14 +23,16 @@ def worst(net, x):
     return max(abs(say.report - mean_of(x)) for say in net.says.values())
 
 
-# Ratio -------------------------------------------------------------------------------------------------
+# Tests of ratio consensus
 
 
 def check_mass(net, x):
-    """Assert y + sum S - sum RS = x, and likewise for z, in every agent's snapshot."""
+    """Assert that ratio consensus conserves mass at every agent. Its numerator y, plus all that it sent,
+    minus all that it received, must equal its input. The same balance for its denominator z must equal 1.
+    """
     for i, say in net.says.items():
         y, z, *_, links = say.snapshot
-        # Each tick adds one rounding error to each of a link's four sums.
+        # The tolerance allows one rounding error per tick in each of the four running sums kept for a link.
         largest = 1.0 + max((abs(v) for _, *sums in links for v in sums), default=0.0)
         rounding = 2.0**-52 * largest * (1 + net.ticks)
         assert y + math.fsum(s - rs for _, s, _, rs, _ in links) == pytest.approx(x[i], abs=rounding)
@@ -103,7 +105,9 @@ def test_two_neighbours_that_crash_together_twice_leave_the_mean_as_it_was():
 
 
 def test_plain_reset_of_the_readers_sums_would_be_noticed():
-    """Negative control: a restart that keeps y but resets the sent sums must give a wrong mean."""
+    """Check that these tests can fail: an agent that restarts with its numerator y, but forgets the running
+    sums that it has sent, must cause a wrong mean.
+    """
     hears = network("er")
     x = inputs(hears, 3)
     net = Lossy({i: ratio(x[i], hears[i]) for i in hears}, hears)
@@ -187,11 +191,13 @@ def test_a_private_part_that_cannot_be_read_is_as_good_as_lost(told):
         assert one.send(Heard({"b": (0, 2.0)}, {"b": told})).to == other.send(Heard({"b": (0, 2.0)})).to
 
 
-# Flow updating -----------------------------------------------------------------------------------------
+# Tests of flow updating
 
 
 def test_flows_are_antisymmetric_whenever_no_message_is_in_flight():
-    """Agents step one at a time and receive all earlier messages, so none is in flight."""
+    """Test that the two agents of a link hold opposite flows. Agents step one at a time and receive all
+    earlier messages, so no message is in flight.
+    """
     hears = network("er")
     x = inputs(hears, 7)
     protocols = {i: flow_updating(x[i], hears[i]) for i in hears}
@@ -222,7 +228,7 @@ def test_a_restarted_agent_lets_its_neighbours_memory_of_the_flow_stand():
     assert say.snapshot[3][0][:2] == ("b", -0.25)
 
 
-# Metropolis --------------------------------------------------------------------------------------------
+# Tests of Metropolis averaging
 
 
 @pytest.mark.parametrize("accelerated", [False, True])

@@ -1,4 +1,6 @@
-"""Tests of the convergecast's aggregates, and of stopping by counters on its tree."""
+"""Test the aggregation of values over a spanning tree (convergecast), and the stopping rule that uses that
+tree.
+"""
 
 from __future__ import annotations
 
@@ -48,8 +50,8 @@ def test_sums_maxima_and_largest_are_exact_and_the_same_everywhere(data, graph, 
             assert part.agents == len(theirs)
             assert part.total == tuple(math.fsum(own[r][k] for r in theirs) for k in range(2))
             values = sorted((own[r][4] for r in theirs), reverse=True)
-            # The list includes this subtree's share of the overall top values, and may include more of its
-            # values.
+            # A subtree's list of largest values must include those of its values that rank among the largest
+            # overall. It may include more of the subtree's values.
             assert set(part.largest[0]) <= set(values)
             assert all(v in part.largest[0] for v in values if v > got.largest[0][-1])
     assert len(set(log.left.values())) == 1
@@ -99,11 +101,13 @@ def test_accounts_of_another_form_are_not_accepted():
     assert not say.accepts(("a", 0, "a", None, (good, "c", -1)), "b")
 
 
-# Stopping on the tree -----------------------------------------------------------------------------------
+# Tests of the stopping rule on the spanning tree
 
 
 def stopping(graph, scripts, slack=0):
-    """Run scripted reports with tree counters, and return the stop round and the depth used."""
+    """Run the ``tree_counters`` stopping rule with a scripted sequence of convergence flags for each agent.
+    Return the round in which the agents stop, and the tree depth given to the rule.
+    """
     trees = lockstep.run({i: tree_sum(i, ()) for i in graph}, hears(graph)).results
 
     def agent(i):
@@ -127,7 +131,8 @@ def test_all_stop_in_one_round_never_early_and_two_depths_after_rest(data, graph
     def fine(t):
         return all(at(script, t) for script in scripts.values())
 
-    # Detecting convergence takes depth rounds, and announcing the stop takes depth more.
+    # Detecting convergence takes as many rounds as the tree is deep, and announcing the stop takes as many
+    # again.
     assert fine(k - 2 * depth)
     quiet = max((t for t in range(14) if not fine(t)), default=-1) + 1
     assert k <= quiet + 2 * depth
@@ -146,7 +151,9 @@ def test_on_a_balanced_tree_it_takes_half_of_what_counters_take():
 
 
 def test_a_depth_that_is_too_small_breaks_the_guarantee():
-    """Negative control: with too small a depth, the root stops before all agents have converged."""
+    """Test that the root stops before all agents have converged if the stopping rule is given too small a
+    tree depth. This shows that the other tests can fail.
+    """
     graph = named(nx.path_graph(6))
     scripts = {i: [True] for i in graph} | {"n05": [False] * 9 + [True]}
     trees = lockstep.run({i: tree_sum(i, ()) for i in graph}, hears(graph)).results

@@ -1,4 +1,6 @@
-"""The default tolerance of averages, stalls, and the check of reported fields."""
+"""Test the default stopping tolerance of averaging, the detection of stalls, and the check of the fields in
+agents' results.
+"""
 
 from dataclasses import replace
 from statistics import fmean

@@ -1,4 +1,4 @@
-"""Averages of weighted arrays, on directed and time-varying graphs, against NumPy."""
+"""Test that weighted averages of arrays match NumPy's, including on directed and time-varying graphs."""
 
 import runpy
 from pathlib import Path
@@ -13,7 +13,8 @@ from vicinal.interface.errors import ScenarioError
 RING = nx.cycle_graph(5)
 DIRECTED = nx.DiGraph([(0, 1), (1, 2), (2, 3), (3, 4), (4, 0), (0, 2)])
 SEQUENCE = [[[0, 1], [2, 3]], [], [[1, 2], [3, 4], [4, 0]]]
-# The coordinates differ in unit and offset, and one is constant.
+# Each of the five agents has a 2 x 2 input. Its entries differ in scale and offset, and one is equal at all
+# agents.
 VALUES = np.random.default_rng(0).random((5, 2, 2)) * [[1e-9, 1e6], [1.0, 0.0]] + [[0.0, 0.0], [1e6, 3.0]]
 WEIGHTS = [2e-9, 0.0, 1e-9, 7e-9, 1e-9]
 ASYNCHRONOUS = {"synchrony.mode": "free", "synchrony.tick": 0.01}

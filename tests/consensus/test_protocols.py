@@ -37,7 +37,7 @@ GRAPH = random_graph(7, 3, directed=False)
 HEARS = hears(GRAPH)
 X = {i: 0.1 * k - 0.2 for k, i in enumerate(sorted(GRAPH))}
 
-# name -> agent -> factory
+# The protocols under test. PROTOCOLS[name](agent)(snapshot) creates that agent's generator.
 PROTOCOLS = {
     "ratio": lambda i: lambda r: ratio(X[i], HEARS[i], max_rounds=12, resume=r),
     "ratio under counters": lambda i: lambda r: ratio(X[i], HEARS[i], 1.0, 1e-3, max_rounds=12, resume=r),
@@ -199,7 +199,7 @@ def test_trimmed_runs_refuse_too_small_a_degree():
         lockstep.run({i: consensus(part(i, rules)) for i in GRAPH}, HEARS)
 
 
-# Scenarios ---------------------------------------------------------------------------------------------
+# Tests of consensus scenarios
 
 
 def test_drawn_values_come_from_the_seed_and_load_again(tmp_path):
@@ -282,7 +282,7 @@ def test_the_yardstick_is_exact_and_refuses_nonsense():
 
 
 def test_lost_rounds_are_not_counted_by_max_rounds_alone():
-    """A run that ends at ``max_rounds`` reports that it did not converge."""
+    """Test that a run that ends at ``max_rounds`` reports that it did not converge."""
     rules = {"primitive": "ratio", "stopping": {"tolerance": 1e-9, "max_rounds": 4}}
     ended = lockstep.run({i: consensus(part(i, rules)) for i in GRAPH}, HEARS)
     assert not any(r.satisfied for r in ended.results.values())

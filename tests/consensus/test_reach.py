@@ -1,4 +1,6 @@
-"""Tests that both the runner and the agents detect a given diameter that is too small."""
+"""Test that both the runner and the agents notice when the user specifies too small a diameter for
+the graph.
+"""
 
 from __future__ import annotations
 

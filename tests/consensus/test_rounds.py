@@ -1,4 +1,4 @@
-"""Compare rounds to convergence with reference values, for the protocols and their NumPy versions."""
+"""Test that the consensus protocols, and NumPy models of them, converge in the expected number of rounds."""
 
 from __future__ import annotations
 
@@ -29,7 +29,9 @@ BY_NUMPY = ("minimum", "ratio", "flow")
 
 
 def cells(*, lossless: bool, primitives: tuple[str, ...], within: float):
-    """Return the test cases whose rounds, weighted by graph size, are at most ``within``."""
+    """Return the test cases for these consensus algorithms that are cheap enough to run. A case's cost is its
+    expected number of rounds times a factor for the graph's size, and must not exceed ``within``.
+    """
     sizes = {"ring": 3, "grid": 33}
     return [
         pytest.param(*cell, id="-".join(map(str, cell[:3])))
@@ -46,7 +48,7 @@ def test_without_loss_the_median_is_the_specified_one_to_the_round(primitive, gr
         rounds_by_numpy(primitive, network(graph), inputs(network(graph), seed), 0.0, 1, None)[0]
         for seed in range(SEEDS[graph])
     ]
-    # The reference medians were rounded to whole numbers, in either direction.
+    # Allow half a round, because the expected medians were rounded up or down to whole numbers.
     assert abs(statistics.median(found) - expected) <= 0.5, found
 
 
@@ -70,10 +72,11 @@ def test_metropolis_takes_the_specified_rounds_to_the_round(primitive, graph, pe
 def test_where_messages_are_lost_the_median_over_draws_is_within_five_per_cent(
     primitive, graph, percent, expected
 ):
-    # Use most samples for the minimum, whose rounds vary most and are cheapest to count.
+    # Draw the most samples for minimum consensus, whose round count varies most and is cheapest to simulate.
     draws = 400 if primitive == "minimum" else 50 if expected < 200 else 10
     mean, low, high = interval(primitive, graph, percent / 100, draws)
-    # For small counts, 5 % is less than one round, so also accept a reference within the 95 % interval.
+    # For small round counts, 5 % is less than one round. So also pass if the expected count lies within the
+    # samples' 95 % interval.
     assert abs(mean / expected - 1) <= 0.05 or low <= expected <= high, (mean, low, high)
 
 
@@ -90,5 +93,6 @@ def test_both_accounts_agree_where_the_same_messages_are_lost(primitive, graph, 
         primitive, listens, x, loss, 1, lambda count: np.array([[rng.random() for _ in range(count)]])
     )
     by_generators = rounds_of(primitive, listens, x, loss, 7)
-    # The protocol sums flows exactly and NumPy sequentially, which may change the count by one round.
+    # Flow updating may differ by one round, because the protocol sums flows exactly and the NumPy model sums
+    # them sequentially.
     assert abs(by_numpy[0] - by_generators) <= (primitive == "flow")

@@ -1,4 +1,4 @@
-"""Tests of the results and round counts of the bundled consensus scenarios."""
+"""Test the results and round counts of the consensus scenarios that ship with vicinal."""
 
 from __future__ import annotations
 
@@ -14,7 +14,8 @@ from vicinal.node.protocol import Say, lockstep
 from vicinal.runner import run
 from vicinal.topologies import bundled, load_scenario
 
-# scenario -> (diameter, total rounds, rounds of the primitive, its rounds until all were within 1e-9)
+# The expected figures of each scenario: the graph's diameter, the total rounds, the rounds of the consensus
+# algorithm alone, and that algorithm's rounds until all estimates were within 1e-9 of the mean.
 PINNED = {
     "consensus-chebyshev-ring-100": (50, 602, 499, 408),
     "consensus-chebyshev-tree-31": (8, 178, 159, 146),
@@ -30,7 +31,8 @@ PINNED = {
 
 
 def play(name: str, *overrides: str) -> tuple[Any, lockstep.LockstepResult, int | None, int | None]:
-    """Run a scenario in lockstep, and return it with its result and two counts of rounds.
+    """Simulate a scenario without a network. Return the loaded scenario, its result, and two counts of the
+    rounds that the estimates took to converge.
 
     The counts run until the sent estimates, and the local estimates of flow updating, are first within 1e-9.
     """
@@ -91,7 +93,7 @@ def test_medians_over_the_seeds_of_the_values_are_the_specified_rounds(name, pri
     for seed in range(SEEDS[graph]):
         _, _, said, own = play(name, f"environment.seed={seed}")
         found.append(own if primitive == "flow" else said)
-    # The median of ten counts may be a half-integer.
+    # Allow half a round, because the median of ten round counts may be a half-integer.
     assert abs(statistics.median(found) - SPEC[primitive][graph][0]) <= 0.5, found
 
 

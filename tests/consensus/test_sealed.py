@@ -34,7 +34,9 @@ def agent(me, value):
 
 
 def alone(graph, values, **more):
-    """Build the protocols without discovery. Phases of N - 1 rounds let conflicting records meet."""
+    """Build each agent's commit-and-reveal protocol, with all ids known in advance. With N agents, each phase
+    lasts N - 1 rounds, so that a cheater's conflicting messages reach the other agents.
+    """
     ids, far = tuple(sorted(graph)), len(graph) - 1
     return {i: sealed(i, values[i], ids, far, drawn_secret(1, i), "run/0", **more) for i in ids}
 
@@ -105,7 +107,9 @@ def test_a_commitment_tells_nothing_without_its_secret():
 
 
 def test_whoever_has_seen_an_exchange_can_open_none_of_those_that_follow():
-    """State loss restarts the exchange with the same values, but the commitments must differ."""
+    """Test that commitments differ when an exchange is repeated with the same values, after an agent has lost
+    its state.
+    """
     said = {}
 
     def life(part, resume=None):
@@ -179,7 +183,9 @@ def test_second_thoughts_come_too_late():
 
 
 def test_a_copied_commitment_opens_nothing():
-    """Agent b copies a neighbour's messages under its own id, to match a value that it does not know."""
+    """Test that agent b is caught if it copies a neighbour's commitment and revealed value under its own id,
+    to match a value that it does not know.
+    """
 
     def copycat(src, dst, kind, round_, said):
         return ("b", *said["a"][1:]) if src == "b" and round_ in (0, 4) else said[src]

@@ -1,4 +1,6 @@
-"""Tests that windows and ``in_rounds`` stop all agents together and never too early."""
+"""Test that the ``windows`` stopping rule stops all agents together and never too early, and that
+``in_rounds`` preserves this for asynchronous agents.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +31,9 @@ def diameter(graph):
 
 
 def scripted(reports):
-    """Report the scripted values, repeating the last, and return the stop round counted from 0."""
+    """Act as a protocol that passes one value of ``reports`` per round to the stopping rule, repeating the
+    last value. Return the round, counted from 0, in which the rule stops it.
+    """
     k = 0
     while True:
         heard = yield Say(k, kind="scripted", report=reports[min(k, len(reports) - 1)], snapshot=k)
@@ -59,7 +63,8 @@ def test_windows_stop_all_in_one_round_at_a_boundary_and_never_early(data, graph
         values = [at(script, t) for script in scripts.values()]
         return VETO not in values and max(values) - min(values) <= 0.5
 
-    # The windows' starting values are the reports of the last round before them.
+    # The stopping rule works in windows of `bound` rounds. Each window tests the estimates from the round
+    # just before it begins.
     boundaries = range(bound - 1, k + 1, bound)
     assert fine(k - bound)
     assert not any(fine(t) for t in boundaries if t < k - bound)
@@ -68,7 +73,9 @@ def test_windows_stop_all_in_one_round_at_a_boundary_and_never_early(data, graph
 
 
 def test_a_window_shorter_than_the_diameter_breaks_the_guarantee():
-    """Negative control: with a window that is too short, only some agents stop."""
+    """Test that only some agents stop if estimates are flooded for fewer rounds than the graph's diameter.
+    This shows that the other tests can fail.
+    """
     graph = nx.relabel_nodes(nx.path_graph(7).to_directed(), {k: f"n{k}" for k in range(7)})
     scripts = {i: [0.0 if i == "n0" else 1.0] for i in graph}
     net = Lossy(

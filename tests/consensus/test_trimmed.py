@@ -1,4 +1,6 @@
-"""Tests that trimmed averaging stays in the honest range, and that non-robust graphs are refused."""
+"""Test that trimmed averaging stays within the range of the honest agents' inputs, and that graphs that
+cannot tolerate the Byzantine agents are refused.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +19,9 @@ from vicinal.node.protocol import Heard, lockstep
 
 
 def with_liars(graph, x, f, liars, rounds, seed):
-    """Return the honest values after each round. Byzantine agents send each neighbour a random value."""
+    """Run trimmed averaging, and return the honest agents' estimates after each round. The Byzantine agents
+    in ``liars`` send each neighbour a random value.
+    """
     rng = random.Random(seed)
     honest = {i: trimmed(x[i], f) for i in graph if i not in liars}
     says = {i: next(g) for i, g in honest.items()}
@@ -51,7 +55,9 @@ def test_f_liars_never_move_anybody_out_of_the_honest_range_and_the_honest_agree
 
 
 def test_more_liars_than_declared_break_the_range():
-    """Negative control: two Byzantine agents with f = 1 push estimates out of the honest range."""
+    """Test that two Byzantine agents push estimates outside the range of the honest inputs if the protocol
+    tolerates only one. This shows that the other tests can fail.
+    """
     graph = named(nx.complete_graph(7))
     x = dict.fromkeys(graph, 0.5)
     history = with_liars(graph, x, 1, {"n00", "n01"}, 20, 0)
@@ -66,7 +72,9 @@ def test_trim_drops_at_most_f_on_either_side_of_the_own_value():
 
 
 def brute(listens, r):
-    """Test for a cut directly from the definition, by trying all pairs of disjoint sets."""
+    """Return whether the graph has two disjoint sets in which every agent has fewer than ``r`` in-neighbours
+    outside its own set. All pairs of sets are tried.
+    """
     agents = sorted(listens)
     sets = [set(c) for k in range(1, len(agents)) for c in itertools.combinations(agents, k)]
     closed = [s for s in sets if all(len(set(listens[i]) - s) < r for i in s)]
@@ -119,7 +127,8 @@ def test_a_large_graph_of_high_degree_is_proven_robust():
 
 
 def two_communities(n, r, seed):
-    """Build two dense communities in which no agent has r neighbours outside its own.
+    """Build a graph with two dense communities, whose agents each have fewer than ``r`` neighbours outside
+    their own community.
 
     A sixth of the agents belong to neither community and have no such limit.
     """

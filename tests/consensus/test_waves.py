@@ -1,4 +1,4 @@
-"""Repeated sums on a spanning tree."""
+"""Test ``run_wave``, which sums arrays over all agents along a spanning tree."""
 
 import networkx as nx
 import numpy as np
@@ -17,7 +17,9 @@ WAVES = {
 
 
 def restarting(agent):
-    """Run a wave, and rebuild it from its snapshot in every round."""
+    """Run one agent's part of a sum over the spanning tree, recreating its protocol from a snapshot in every
+    round.
+    """
     snapshot = None
     while True:
         protocol = run_wave(TREES[agent], WAVES[agent], resume=snapshot)

@@ -1,4 +1,6 @@
-"""The fixtures accept the same graphs, functions and return values as ``vicinal.run``."""
+"""Test that vicinal's pytest fixtures accept the same graphs, functions and return values as
+``vicinal.run``.
+"""
 
 import networkx as nx
 import numpy as np

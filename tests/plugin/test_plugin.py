@@ -1,4 +1,4 @@
-"""Tests that use the pytest fixtures as documented."""
+"""Test the fixtures of vicinal's pytest plugin by using them as the documentation describes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Every kind of run reports a rejected message with its receiver, round, body and sender."""
+"""Test that every way of running a protocol reports a rejected message with its receiver, round, body and
+sender.
+"""
 
 import math
 
