@@ -1,4 +1,4 @@
-"""Fill in the optional fields of agents' results, and check the declared ones."""
+"""Fill in the optional fields of agents' results, and check that no field of the outcome is missing."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 def complete_results(mechanism: Mechanism, results: Results, graph: nx.DiGraph, rounds: int) -> Results:
-    """Return the results of one connected component with defaults for the fields of ``AgentResult``."""
+    """Return the results of one connected component's agents, with unset ``AgentResult`` fields filled in."""
     if all(_is_complete(mechanism, result) for result in results.values()):
         return results
     defaults = {
@@ -33,7 +33,9 @@ def complete_results(mechanism: Mechanism, results: Results, graph: nx.DiGraph, 
 
 
 def complete_reports(mechanism: Mechanism, reports: Reports, graph: nx.DiGraph) -> Reports:
-    """Return the agents' final reports with their results completed, component by component."""
+    """Return the agents' final reports, with defaults for the optional fields that their results leave unset.
+    Defaults such as the number of agents are computed separately for each connected component.
+    """
     finished = {agent: report for agent, report in reports.items() if report["result"] is not None}
     for agent, report in finished.items():
         if not isinstance(report["result"], dict):

@@ -1,4 +1,4 @@
-"""The names and column layout of a run's outcome, and the table built from them.
+"""Build the table of a run's outcome, with one row per agent and the user's names for agents and goods.
 
 ``describe_outcome`` needs the scenario and returns JSON data, which is stored with the result.
 ``build_table`` needs only that data and the result's numbers, so it runs no code of the mechanism.
@@ -28,7 +28,7 @@ UNMATCHED = "(unmatched)"
 
 
 class NodeKeyedDict(dict[str, Any]):
-    """Values by agent id that can also be indexed with the nodes of the user's graph."""
+    """A dict keyed by agent id that also accepts the agent's node in the user's graph as a key."""
 
     def __init__(self, values: Any = (), ids: Mapping[Any, str] | None = None) -> None:
         super().__init__(values)
@@ -41,7 +41,9 @@ class NodeKeyedDict(dict[str, Any]):
 
 
 def index_by_node(numbers: dict[str, Any], nodes: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the numbers with every per-agent dict also accepting the graph's nodes as keys."""
+    """Return a result's numbers, with each dict that is keyed by agent id wrapped so that it also accepts the
+    nodes of the user's graph as keys.
+    """
     ids = {node: agent for agent, node in nodes.items() if node != agent}
     return {
         key: NodeKeyedDict(x, ids) if ids and isinstance(x, dict) and x and x.keys() <= nodes.keys() else x
@@ -50,7 +52,9 @@ def index_by_node(numbers: dict[str, Any], nodes: Mapping[str, Any]) -> dict[str
 
 
 def describe_columns(outcome: OutcomeSpec, goods: Sequence[str] = ()) -> dict[str, Any]:
-    """Return the layout that follows from the declared columns and the names of the goods."""
+    """Return the default layout of the outcome table as JSON data, given the columns that the mechanism
+    declares and the names of the goods.
+    """
     layout = [
         _ColumnLayout(column.name, column.key, "payment")
         if column is outcome.payment
@@ -71,7 +75,9 @@ def describe_columns(outcome: OutcomeSpec, goods: Sequence[str] = ()) -> dict[st
 def describe_outcome(
     loaded: LoadedScenario, numbers: Mapping[str, Any], parts: Sequence[Component]
 ) -> dict[str, Any]:
-    """Return the layout, the user's names and the agents' utilities; empty if no outcome is declared."""
+    """Return the JSON data needed to display a run's outcome table: the column layout, the user's names for
+    agents and goods, and the agents' utilities. It is empty if the mechanism declares no outcome columns.
+    """
     outcome = loaded.family._declared_outcome
     if outcome is None:
         return {}
@@ -95,7 +101,9 @@ def describe_outcome(
 def _compute_utilities(
     loaded: LoadedScenario, outcome: OutcomeSpec, numbers: Mapping[str, Any]
 ) -> dict[str, float]:
-    """Return each agent's utility in money, where the mechanism has payments and the utility is defined."""
+    """Return each agent's utility for its allocation, in money. Agents whose utility is undefined are
+    omitted, and the dict is empty for a mechanism without payments.
+    """
     if outcome.allocation is None or outcome.payment is None:
         return {}
     amounts = numbers.get(outcome.allocation.key, {})
@@ -108,7 +116,9 @@ def _compute_utilities(
 
 
 def build_table(stored: Mapping[str, Any], numbers: Mapping[str, Any]) -> OutcomeTable:
-    """Combine the data from ``describe_outcome`` with a result's numbers."""
+    """Build the table of each agent's outcome from a result's numbers and the layout that
+    ``describe_outcome`` returned.
+    """
     declared = {name: numbers.get(key) or {} for name, key in stored["declared"]}
     agents = sorted({agent for values in declared.values() for agent in values})
     labels, roles = stored.get("labels", {}), stored.get("roles", {})
@@ -144,7 +154,9 @@ def tabulate_quantities(quantities: Iterable[Quantity]) -> OutcomeTable:
 def _name_entries(
     layout: _ColumnLayout, agent: str, value: Any, labels: Mapping[str, str]
 ) -> Iterator[tuple[str, Any]]:
-    """Split one agent's value into (entry name, cell) pairs. A scalar has the entry name ""."""
+    """Split one agent's value in a column of the outcome table into (name, cell) pairs, such as one per good.
+    A scalar gives a single pair with the name "".
+    """
     names = layout.own_names.get(agent, layout.names)
     if layout.of_agents:
         names = [labels.get(name, name) for name in names]

@@ -17,12 +17,15 @@ if TYPE_CHECKING:
     from vicinal.interface.game import Results
     from vicinal.topologies import LoadedScenario
 
-# The relative limit for mechanisms without a stopping tolerance, and the least for all others.
+# The fraction by which rounding may push the total use above a capacity. A mechanism's stopping tolerance
+# replaces this limit if it is larger.
 _ROUNDING = 1e-9
 
 
 def measure_shared_capacity(loaded: LoadedScenario, components: Sequence[Results]) -> dict[str, Any] | None:
-    """Return the numbers of the most overused resource; None if no two components use the same one."""
+    """Return the total use and the capacity of the resource that the components of a split network together
+    overuse the most. Return None if no two components use the same resource.
+    """
     if len(components) < 2:
         return None
     game = loaded.game()
@@ -54,7 +57,9 @@ def _suggest_remedy(loaded: LoadedScenario) -> str | None:
 
 
 def judge_shared_capacity(numbers: Mapping[str, Any]) -> Check:
-    """Return the law for the numbers of ``measure_shared_capacity``."""
+    """Return a check that fails if the components of a split network together exceed a resource's capacity.
+    ``numbers`` comes from ``measure_shared_capacity``.
+    """
     excess, tolerance, remedy = numbers["excess"], numbers["tolerance"], numbers["remedy"]
     value, flaw = f"{numbers['used']:.6g} of {numbers['capacity']:.6g}", None
     if excess > tolerance:

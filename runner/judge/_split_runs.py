@@ -43,17 +43,21 @@ class _RestrictedScenario(LoadedScenario):
         return self.whole.family
 
     def contract(self) -> dict[str, Any]:
-        """Return the rules with the capacity that these agents had, if they are one component."""
+        """Return the public rules for this subset of agents. If the subset is connected, the rules state the
+        capacity that a component of its size could use. Otherwise they are those of the whole scenario.
+        """
         rules = self.whole.contract()
         return component_rules(rules, len(self.graph)) if nx.is_weakly_connected(self.graph) else rules
 
 
 def find_components(loaded: LoadedScenario, reports: Reports) -> list[list[str]]:
-    """Return the connected components of the agents with up-to-date reports, as sorted lists."""
+    """Return the network's final connected components as sorted lists of agent ids. An agent is omitted if
+    its final report is outdated because its neighbours restarted the computation without it.
+    """
     events = loaded.spec.faults.event if loaded.spec.faults is not None else ()
     absences = [(i, j) for i, report in reports.items() for j in report["absent"] if j in reports]
-    # j finished together with i, and i has since restarted without it. Across a partition each counts the
-    # other absent, and their epochs are unrelated.
+    # Agent j's report is outdated if j finished together with i, and i has since restarted without j. If each
+    # considers the other absent, the network was partitioned and their epochs cannot be compared.
     outdated = {
         j for i, j in absences if i not in reports[j]["absent"] and reports[j]["epoch"] < reports[i]["epoch"]
     }
@@ -71,13 +75,16 @@ def find_components(loaded: LoadedScenario, reports: Reports) -> list[list[str]]
 
 
 def find_stranded(loaded: LoadedScenario, reports: Reports) -> dict[str, str]:
-    """Return the reason for each agent that has no result, or one that other participants have discarded."""
+    """Map each agent that ended without a valid result to the reason. Such an agent either computed no
+    result, or holds one that the other participants have since discarded.
+    """
     stranded = {
         i: report.get("stranded") or "no reason given"
         for i, report in reports.items()
         if report["result"] is None
     }
-    # Malformed or contradictory results are left to the accounts check, which names the agent and field.
+    # Ignore malformed or contradictory results here. The ``accounts`` check, which validates the agents'
+    # final reports, names the agent and the field at fault.
     with suppress(RunFailed, LookupError, TypeError, ValueError, OverflowError):
         for component in components_of(
             reports, loaded.graph.edges, free=loaded.spec.synchrony.mode == "free"
@@ -88,7 +95,9 @@ def find_stranded(loaded: LoadedScenario, reports: Reports) -> dict[str, str]:
 
 
 def _played_graph(loaded: LoadedScenario, reports: Reports, agents: Collection[str]) -> nx.DiGraph:
-    """Return the graph among these agents, without the edges that both ends had given up."""
+    """Return the communication graph among these agents, without the edges whose two agents each reported the
+    other as absent.
+    """
     graph = nx.DiGraph()
     graph.add_nodes_from(sorted(agents))
     graph.add_edges_from(
@@ -129,7 +138,9 @@ def _restrict_record(record: Record, agents: Collection[str]) -> Record:
 def judge_components(
     evidence: RecordedRun, judge: Callable[[RecordedRun], Iterable[Check]]
 ) -> Iterator[Check]:
-    """Yield each check's worst verdict over the components, then the check of their shared capacity."""
+    """Run the checks on each connected component, and yield the worst verdict of each check. If several
+    components use the same resource, also check that together they stay within its capacity.
+    """
     by_name: dict[str, list[Check]] = {}
     for component in evidence.components:
         for law in judge(component):

@@ -61,12 +61,12 @@ class Component:
 
     @property
     def size(self) -> int:
-        """The number of members."""
+        """The number of agents in the component."""
         return len(self.agents)
 
     @property
     def reported(self) -> tuple[str, ...]:
-        """The members that reported a result."""
+        """The agents of the component that reported a result."""
         return tuple(i for i in self.agents if i not in self.unheard) if self.unheard else self.agents
 
     def as_dict(self) -> dict[str, Any]:
@@ -83,7 +83,9 @@ class Component:
 
 
 def current(reports: Reports, gone: Collection[str]) -> dict[str, Mapping[str, Any]]:
-    """Return the reports, omitting departed agents whose neighbours have since restarted without them."""
+    """Return the agents' final reports that are still valid. The report of a departed agent is omitted if its
+    neighbours have since restarted the computation without it.
+    """
     stale = {
         j
         for i, report in reports.items()
@@ -95,7 +97,9 @@ def current(reports: Reports, gone: Collection[str]) -> dict[str, Mapping[str, A
 
 
 def contradiction(reports: Reports) -> str | None:
-    """Describe an inconsistency between the agents' reports, or return None if the run is settled."""
+    """Describe a disagreement between the agents' final reports about which neighbours are present or which
+    epoch (restart of the computation) they ended in. Return None if the reports agree.
+    """
     silent: dict[str, tuple[str, int]] = {}
     for i, report in reports.items():
         for j in report["neighbours"]:
@@ -156,7 +160,9 @@ def _connected(starts: Collection[str], present: Mapping[str, Collection[str]]) 
 def _with_unknown(
     present: Mapping[str, set[str]], reports: Reports, links: Collection[tuple[str, str]]
 ) -> dict[str, set[str]]:
-    """Add the edges between pairs of departed agents, which no remaining agent can report."""
+    """Return the neighbour sets ``present``, extended by the scenario's edges between two departed agents. No
+    remaining agent can report those edges.
+    """
     absent = {j for report in reports.values() for j in report["absent"]}
     more = {i: set(others) for i, others in present.items()}
     for i, j in links:
@@ -169,7 +175,8 @@ def _with_unknown(
 def _overtaken(
     start: str, group: set[str], reports: Reports, links: Collection[tuple[str, str]]
 ) -> Component | None:
-    """Return a component without a result if its result is obsolete, and None otherwise.
+    """Detect a component whose result is obsolete because some of its agents restarted the computation.
+    Return that component marked as having no result, or None if the result is not obsolete.
 
     A result is obsolete when some agents that computed it have restarted in a later epoch, and the rest could
     not learn of this because the agents between them left permanently.

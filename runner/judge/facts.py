@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class RunReports:
-    """The raw reports of a run that has ended and has not been judged yet.
+    """The agents' final reports and the timing of a run that has ended but has not been evaluated yet.
 
     Attributes:
         run: the run's id.
@@ -103,7 +103,9 @@ class RunStatistics:
 
     @property
     def trouble(self) -> str:
-        """A suffix for the verdict that counts the agents without a result; empty if all have one."""
+        """Text such as "; 2 agents have no result" to append to the run's verdict; empty if all agents have a
+        result.
+        """
         return f"; {len(self.stranded)} agents have no result" if self.stranded else ""
 
     def as_dict(self) -> dict[str, Any]:
@@ -116,7 +118,7 @@ class RunStatistics:
 def gather(
     loaded: LoadedScenario, ended: RunReports
 ) -> tuple[dict[str, Any], list[Component], dict[str, dict[str, Any]]]:
-    """Aggregate the agents' final reports.
+    """Compute a run's communication statistics and connected components from the agents' final reports.
 
     Returns:
         The fields of ``RunStatistics`` by name, the components that have a result, and their agents' results.
@@ -183,7 +185,9 @@ def gather(
 
 
 def _stopped(reports: Mapping[str, Mapping[str, Any]], ticks: int) -> int:
-    """Return the round in which the stopping rule fired, or the last tick if ``max_rounds`` ended the run."""
+    """Return the round in which the stopping rule ended an asynchronous run. If the limit ``max_rounds``
+    ended the run instead, return the number of the last tick (an agent's local step).
+    """
     stopped = {i: at for i, r in reports.items() if (at := r["result"]["stopped"]) is not None}
     return int(common("the round of the stopping rule", stopped)) if stopped else ticks - 1
 

@@ -17,7 +17,8 @@ if TYPE_CHECKING:
 
 
 def require(loaded: LoadedScenario, warn: Callable[[str], None]) -> Mapping[str, Any]:
-    """Refuse a run that is impossible, or that lacks a guarantee which the user has not waived.
+    """Refuse a scenario that the mechanism cannot run. Also refuse one in which convergence is not
+    guaranteed, unless the user has set ``mechanism.unguaranteed``.
 
     Args:
         loaded: the scenario.

@@ -75,12 +75,14 @@ class RecordedRun:
         return {agent: account["result"] for agent, account in self.accounts.items()}
 
     def judged(self) -> Result:
-        """Judge the run again, thoroughly, using only the final reports and the record."""
+        """Evaluate the run again from the agents' final reports and recorded measurements, including the slow
+        checks.
+        """
         ended = RunReports(self.run, self.mode, self.accounts, 0.0, run_dir=str(self.directory))
         return judge(self.loaded, ended, self.record, thorough=True)
 
     def missing_rounds(self) -> str | None:
-        """Return the reason why the record does not cover all agents, or None if it does."""
+        """Explain why some agents' per-round measurements were not recorded, or return None if all were."""
         if not self.loaded.spec.record.every:
             return "nothing was recorded (record.every = 0)"
         recorded = len(self.whole.recorded.intersection(self.agents))
@@ -101,7 +103,8 @@ class RecordedRun:
 
 
 def gather(directory: Path, *, code: bool = True) -> RecordedRun:
-    """Read a run's directory. With ``code=False``, stored data stands in for the user's code.
+    """Load a finished run from its directory. With ``code=False``, the user's Python code is not run, and
+    data stored with the run is used in its place.
 
     Raises:
         UserError: if the directory is missing, incomplete, still being written or in an unknown format, if

@@ -29,9 +29,11 @@ if TYPE_CHECKING:
     from vicinal.runner.show.frame import Library
     from vicinal.topologies import LoadedScenario
 
-# In asynchronous mode each agent counts these separately, so they need not agree.
+# The round counters in an agent's result. In asynchronous mode each agent counts on its own, so they may
+# differ between agents.
 _COUNTS = ("play_rounds", "rounds")
-# The views build on this module, so the convenience methods of ``Result`` look them up by name.
+# The display and export functions that ``Result`` calls. Their modules import this one, so they are given as
+# import paths to avoid a cycle.
 _VIEWS = {
     "html": "vicinal.runner.show.notebook:html_of",
     "frame": "vicinal.runner.show.frame:framed",
@@ -64,7 +66,8 @@ class Result(RunStatistics):
     nodes: dict[str, Any] = field(default_factory=dict, compare=False)
     stalled: str | None = None
     notices: list[str] = field(default_factory=list, compare=False)
-    _family: Mechanism | None = field(default=None, compare=False)  # see LoadedScenario._stand_in
+    # If set, this object is used instead of loading the mechanism by name; see LoadedScenario._stand_in.
+    _family: Mechanism | None = field(default=None, compare=False)
     presentation: dict[str, Any] = field(default_factory=dict, compare=False)
 
     def __repr__(self) -> str:
@@ -80,7 +83,7 @@ class Result(RunStatistics):
         )
 
     def _count_negative_shares(self) -> int:
-        """Count the shares that are negative by more than the accuracy of the run."""
+        """Count the allocated amounts that are negative by more than the run's tolerance can explain."""
         shares = [x for q in self.quantities if q.share for own in q.values.values() for x in own]
         accuracy = (self.numbers.get("tolerance") or 0.0) * max(map(abs, shares), default=0.0)
         return sum(x < -accuracy for x in shares)
@@ -116,7 +119,7 @@ class Result(RunStatistics):
         return str(resolve(_VIEWS["csv"])(self, path, of))
 
     def plot(self, what: str | Sequence[str] | None = None, *, ax: Any = None, **more: Any) -> Any:
-        """Plot the run from its record. See ``vicinal.plot``, which can also compare several runs.
+        """Plot the run's recorded measurements. See ``vicinal.plot``, which can also compare several runs.
 
         >>> result.plot("allocations", ax=axes)  # doctest: +SKIP
         >>> result.plot(width="column", out="figure.pdf")  # doctest: +SKIP
@@ -134,7 +137,7 @@ class Result(RunStatistics):
     def of_play(
         cls, mechanism: str, whole: Component, first: Mapping[str, Any], numbers: Mapping[str, Any]
     ) -> Result:
-        """Create a result without communication statistics, for protocols that were stepped directly."""
+        """Create a result without message statistics, for protocols that were executed without a network."""
         rounds = whole.rounds or 0
         return cls(
             run="",
@@ -174,7 +177,7 @@ class Result(RunStatistics):
 
     @property
     def checks(self) -> list[Check]:
-        """The checks with their verdicts, including numbers that are only displayed."""
+        """The run's checks with their verdicts, including informational ones that neither pass nor fail."""
         shared = self.numbers.get("shared_capacity")
         return [*self.family.checks(self), *([judge_shared_capacity(shared)] if shared else [])]
 
@@ -262,7 +265,8 @@ def judge(
     if played is None:
         played = max(int(r["play_rounds"]) for r in results.values()) if "play_rounds" in first else 0
     unsatisfied = sum(not r["satisfied"] for r in results.values())
-    # A judge may know a more specific reason than the agents do.
+    # Prefer the reason for a stall that ``Mechanism.judge`` gives; it may be more specific than the agents'
+    # reasons.
     reasons = (numbers.pop("stalled", None), *(r.get("stalled") for r in results.values()))
     result = Result(
         **facts,
@@ -283,7 +287,9 @@ def judge(
 
 
 def _evaluate(mechanism: Mechanism, run: FinishedRun) -> dict[str, Any]:
-    """Return the numbers from the mechanism's judge, and the declared outcome of a user's mechanism."""
+    """Return the numbers that ``Mechanism.judge`` computes for a run. For a user-defined mechanism, add the
+    agents' values in the outcome columns that it declares.
+    """
     columns = {}
     if mechanism._declared_outcome is not None and not mechanism._bundled:
         from vicinal.interface._defaults import collect_columns

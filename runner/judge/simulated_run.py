@@ -28,7 +28,9 @@ Check = Callable[[Mapping[AgentId, AgentConfig], Mapping[AgentId, Any], Records]
 def lawful(
     parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
 ) -> Iterator[str]:
-    """Yield a violation for a wrong agent count or diameter, and for each failed check of the mechanism."""
+    """Yield an error message if the agents reported a wrong number of agents or graph diameter, and one for
+    each of the mechanism's checks that the run fails.
+    """
     first, size = next(iter(results.values())), (len(parts), diameter(parts))
     reported = getattr(first, "agents", None), getattr(first, "diameter", None)
     if any(value not in (None, actual) for value, actual in zip(reported, size, strict=True)):
@@ -39,7 +41,9 @@ def lawful(
 def kept(
     parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
 ) -> Iterator[str]:
-    """Yield a violation for each failed check of the mechanism, provided that all agents converged."""
+    """Yield an error message for each of the mechanism's checks that the run fails. Yield nothing if some
+    agent did not converge.
+    """
     rules = dict(next(iter(parts.values())).contract)
     family, graph = plugins.family(rules["mechanism"]), graph_of(parts)
     plain = complete_results(family, {i: asdict(results[i]) for i in sorted(results)}, graph, len(records))

@@ -1,4 +1,4 @@
-"""The agent's side of a bare protocol: call the user's generator and wrap its return value."""
+"""Run a bare protocol, which is a user's generator function without a mechanism class, inside an agent."""
 
 from __future__ import annotations
 
@@ -18,19 +18,22 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class ReturnValue(AgentResult):
-    """The value that a bare protocol returned, as JSON data."""
+    """The value that a user's protocol function returned at one agent, as JSON data."""
 
     value: Any
 
 
 def run_agent(config: AgentConfig, resume: Any = None) -> Protocol:
-    """Run the function that the rules name, with the user's own private input and rules in its config."""
+    """Run the user's protocol function, named in ``config.rules``, for one agent. The function receives a
+    configuration with the private input and the public parameters that the user supplied.
+    """
     function = resolve(config.rules["function"])
     rules = {"stopping": config.rules["stopping"], **config.rules["rules"]}
     config = replace(config, utility=copy.deepcopy(config.private["value"]), contract=copy.deepcopy(rules))
     resumable = "resume" in inspect.signature(function).parameters
     protocol = function(config, resume=resume) if resumable else function(config)
-    # The driver ignores snapshots that pass through `yield from`, so messages are forwarded one by one.
+    # Forward the messages one by one. The driver that executes this generator would ignore the state
+    # snapshots attached to messages that pass through `yield from`.
     try:
         say = next(protocol)
         while True:

@@ -1,4 +1,6 @@
-"""The runner's side of a bare protocol: record, plot and sweep a generator that has no mechanism class."""
+"""Wrap a bare protocol, which is a user's generator function without a mechanism class, so that the runner
+can record, plot and sweep it like any mechanism.
+"""
 
 from __future__ import annotations
 
@@ -49,7 +51,8 @@ class BareProtocol(Mechanism):
     }
 
     def classes(self, spec: Scenario) -> Mapping[str, str]:
-        # A run of a script's own function must still open in other processes, which cannot import it.
+        # Do not list a function defined in ``__main__``. Other processes cannot import it, but must still be
+        # able to open the stored run.
         function = spec.mechanism.function
         return {} if function.startswith("__main__:") else {"mechanism.function": function}
 

@@ -1,4 +1,4 @@
-"""A chart of an outcome over periods of time, which figures and the page draw."""
+"""The data for a chart of a run's outcome per time period, drawn in figures and on the web page."""
 
 from __future__ import annotations
 

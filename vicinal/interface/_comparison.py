@@ -1,4 +1,4 @@
-"""The numerical comparison that all judges share: independent of units, and safe at zero."""
+"""Relative errors for checking the results of all mechanisms, independent of units and defined at zero."""
 
 from __future__ import annotations
 
@@ -30,7 +30,8 @@ def relative(error: float, *scales: float) -> float:
 
 
 def relative_difference(actual: ArrayLike, expected: ArrayLike, *scales: float) -> float:
-    """Return the largest difference between two arrays, relative to ``expected`` and ``scales``.
+    """Return the largest difference between two arrays, divided by the largest magnitude in ``expected`` and
+    ``scales``.
 
     ``actual`` does not contribute to the scale, so a wrong value cannot widen its own tolerance. The result
     is infinite if the shapes differ.

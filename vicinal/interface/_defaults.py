@@ -1,4 +1,6 @@
-"""The default evaluation of a run, for mechanisms that declare their outcome and have no judge."""
+"""The default evaluation of a run, for mechanisms that declare their outcome columns and do not override
+``Mechanism.judge``.
+"""
 
 from __future__ import annotations
 
@@ -25,12 +27,14 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.result import Result
 
 REPLAY = "replay"
-# A replay on another machine may round differently.
+# The tolerance for comparing a stored outcome with a rerun. Another machine may round differently.
 REPLAY_TOLERANCE = 1e-9
 
 
 def collect_columns(outcome: OutcomeSpec, run: FinishedRun) -> dict[str, Any]:
-    """Return the outcome's columns by their keys, and the names of the recorded measurements."""
+    """Collect each outcome column from the agents' results, as column key -> agent -> value. The additional
+    key ``recorded_names`` lists the measurements recorded during the run.
+    """
     numbers: dict[str, Any] = {
         column.key: {agent: _to_lists(result[column.name]) for agent, result in run.results.items()}
         for column in outcome.columns
@@ -39,12 +43,12 @@ def collect_columns(outcome: OutcomeSpec, run: FinishedRun) -> dict[str, Any]:
 
 
 def _to_lists(value: Any) -> Any:
-    """Return a value as it reads back from JSON, so that every way of running gives the same types."""
+    """Convert a value to JSON and back, so that its types are the same in every execution mode."""
     return json.loads(json.dumps(value, default=lambda array: array.tolist()))
 
 
 def evaluate(outcome: OutcomeSpec | None, run: FinishedRun) -> dict[str, Any]:
-    """Compare the welfare with the optimum, if the environment has one.
+    """Compare the run's welfare with the optimal welfare, if the environment defines an optimal allocation.
 
     The comparison uses welfare and not amounts, because several allocations are optimal when agents tie.
     """
@@ -70,7 +74,9 @@ def evaluate(outcome: OutcomeSpec | None, run: FinishedRun) -> dict[str, Any]:
 
 
 def list_checks(result: Result) -> Iterator[Check]:
-    """Yield the efficiency check for the numbers that ``evaluate`` returned."""
+    """Yield the check that the run's welfare, as computed by ``evaluate``, is close to the optimal
+    welfare.
+    """
     if "welfare_error" not in result.numbers:
         yield unchecked(EFFICIENCY, "no optimum is defined to compare the outcome with")
         return
@@ -81,7 +87,7 @@ def list_checks(result: Result) -> Iterator[Check]:
 
 
 def list_quantities(outcome: OutcomeSpec, result: Result) -> Iterator[Quantity]:
-    """Yield a quantity for each numeric column of the outcome and for each recorded measurement."""
+    """Yield a ``Quantity`` to display for each numeric outcome column and each recorded measurement."""
     recorded = dict.fromkeys(result.numbers.get("recorded_names", ()))
     for column in outcome.columns:
         values = {agent: flatten(value) for agent, value in result.numbers.get(column.key, {}).items()}

@@ -1,4 +1,6 @@
-"""Suggest a mechanism for a name that is a synonym, a setting or a misspelling."""
+"""Suggest the intended mechanism when the user types a synonym, a misspelling or the value of one of its
+options instead of its name.
+"""
 
 from __future__ import annotations
 

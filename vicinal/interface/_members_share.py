@@ -1,4 +1,5 @@
-"""``recovery.capacity = "members"``: a component with n of the N agents uses n/N of every capacity.
+"""Divide capacities among the components of a split network. With ``recovery.capacity = "members"``, a
+connected component with n of the N agents uses n/N of every capacity.
 
 The agents count their component, scale the capacity in the rules, and then run the mechanism unchanged.
 Components are disjoint, so their shares add up to at most the whole.
@@ -17,12 +18,14 @@ if TYPE_CHECKING:
 
     from vicinal.node.protocol import AgentConfig, Protocol
 
-# In the rules: {"key": the rule that holds the capacity, "agents": N}.
+# The key of the public rules that enables capacity scaling. Its value is {"key": the name of the rule that
+# holds the capacity, "agents": the total number of agents}.
 MEMBERS_SHARE = "members_share"
 
 
 def component_rules(rules: Mapping[str, Any], members: int) -> dict[str, Any]:
-    """Return the rules for a component of this size. Applying it to its own result changes nothing.
+    """Return the public rules with the capacity scaled to a connected component of this size. Rules that do
+    not ask for scaling, or are already scaled, are returned unchanged.
 
     Raises:
         ValueError: if there are more members than the scenario has agents.
@@ -40,7 +43,9 @@ def component_rules(rules: Mapping[str, Any], members: int) -> dict[str, Any]:
 def start_protocol(
     factory: Callable[[AgentConfig, Any], Protocol], part: AgentConfig, resume: Any
 ) -> Protocol:
-    """Return the mechanism's protocol, limited to the members' share if the rules ask for that."""
+    """Start an agent's protocol. If the public rules enable capacity scaling, the protocol allocates only the
+    share of the agent's connected component; otherwise it allocates the full capacity.
+    """
     return _run_on_share(factory, part, resume) if MEMBERS_SHARE in part.rules else factory(part, resume)
 
 

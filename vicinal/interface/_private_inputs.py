@@ -35,7 +35,9 @@ class PrivateInputsSection(Section):
 
 
 class PrivateInputs(Environment):
-    """Give each agent its input as ``config.private["value"]``. A ``DirectMechanism`` defines utilities."""
+    """The environment that gives each agent its input from the scenario as ``config.private["value"]``. It
+    has no utility function of its own; a ``DirectMechanism`` supplies one.
+    """
 
     kind = PRIVATE_INPUTS
     section = PrivateInputsSection
@@ -84,7 +86,7 @@ def _find_input_type(mechanism: type) -> Any:
 
 
 def _validate(adapter: TypeAdapter[Any], agent: AgentId, value: Any) -> Any:
-    """Return an input as the JSON data that its agent receives, or raise ``Invalid``."""
+    """Check the type of an agent's private input and return the input as JSON data, or raise ``Invalid``."""
     try:
         text = json.dumps(value, allow_nan=False)
     except (TypeError, ValueError):

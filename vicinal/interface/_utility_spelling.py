@@ -1,4 +1,6 @@
-"""The spelling of utilities that all environments share: ``theta`` and ``sigma``, or ``w`` and ``s``."""
+"""The parameter names that identify a utility function in every environment: ``theta`` and ``sigma`` for a
+quadratic utility, or ``w`` and ``s`` for a logarithmic one.
+"""
 
 from __future__ import annotations
 
@@ -11,6 +13,8 @@ PARAMETERS = {"quadratic": {"theta", "sigma"}, "log": {"w", "s"}}
 
 
 def infer_family(utility: Mapping[str, Any]) -> Any:
-    """Return the stated family of a utility, or else the one that its parameters imply, or else None."""
+    """Return the functional form of a utility, such as quadratic. Use its ``family`` key if present, and
+    otherwise infer the form from the parameter names. Return None if they match no form.
+    """
     implied = (family for family, names in PARAMETERS.items() if utility and utility.keys() <= names)
     return utility.get("family", next(implied, None))

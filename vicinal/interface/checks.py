@@ -45,7 +45,7 @@ class Check:
 
     @property
     def text(self) -> str:
-        """The number, formatted for display."""
+        """The check's measured value, formatted for display."""
         if self.value or self.number is None:
             return self.value
         return f"{self.number:.9g}" if self.verdict == "shown" else f"{self.number:.1e}"
@@ -61,7 +61,9 @@ class Check:
         return found
 
     def within(self, tolerance: float) -> Check:
-        """Return the check judged by another tolerance. A check without a judged number is unchanged."""
+        """Return a copy of the check that passes or fails by the given tolerance. A check that does not
+        compare a number with a tolerance is returned unchanged.
+        """
         if self.number is None or self.tolerance is None or self.verdict not in ("pass", "fail"):
             return self
         reason = f"{self.reason}; tolerance set by the user"
@@ -71,13 +73,15 @@ class Check:
 def measured(
     name: str, number: float, tolerance: float, reason: str, flaw: str | None = None, **more: str
 ) -> Check:
-    """Return a check that passes if ``number <= tolerance`` and there is no flaw. NaN fails."""
+    """Return a check that passes if ``number <= tolerance``. It always fails if the number is NaN or if
+    ``flaw`` describes another defect.
+    """
     good = flaw is None and number <= tolerance
     return Check(name, "pass" if good else "fail", number, tolerance, reason, flaw, **more)
 
 
 def shown(name: str, number: float | None, reason: str = "", **more: str) -> Check:
-    """Return a number that is displayed without a verdict."""
+    """Return an informational check, which displays a number and neither passes nor fails."""
     return Check(name, "shown", number, None, reason, **more)
 
 

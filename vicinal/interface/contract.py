@@ -18,7 +18,8 @@ if TYPE_CHECKING:
 
 View = TypeVar("View")
 
-# Under this key an agent remembers its own messages beside its neighbours'. No agent's id is empty.
+# The key for an agent's own messages in dicts that are otherwise keyed by neighbour id. It cannot collide
+# with an id, because ids are never empty.
 OWN: AgentId = ""
 
 
@@ -57,13 +58,15 @@ class Contract(Protocol[View]):
         ...
 
     def view(self, said: Mapping[AgentId, Matrix]) -> View:
-        """Extract the values that the contract needs from the neighbours' messages, without the
-        agent's own.
+        """Extract from the neighbours' messages the values that ``outcome`` and ``best_response`` need. The
+        agent's own message is not used.
         """
         ...
 
     def best_response(self, view: View) -> Matrix:
-        """Return the unique message that maximises v_i(x_i) - t_i, given the neighbours' messages."""
+        """Return the unique message that maximises the agent's utility minus its tax, v_i(x_i) - t_i, given
+        the neighbours' messages.
+        """
         ...
 
     def outcome(self, message: Matrix, view: View) -> Outcome:
@@ -71,8 +74,8 @@ class Contract(Protocol[View]):
         ...
 
     def residual(self, reply: Matrix, message: Matrix, view: View) -> float:
-        """Return the distance of a message from the best response, in the norm in which the dynamics
-        contract.
+        """Return the distance between the agent's message and its best response, measured in the norm in
+        which the best-response map is a contraction.
 
         The residuals of all agents must combine to the norm of beta(m) - m, where beta is the best-response
         map.
@@ -89,7 +92,8 @@ class Contract(Protocol[View]):
         ...
 
     def spread(self, remembered: Callable[[AgentId], float]) -> float:
-        """Bound the distance between remembered messages and the newest ones, in the norm of ``residual``.
+        """Return an upper bound on how far the past messages that the learning dynamics remember are from the
+        newest messages, in the norm of ``residual``.
 
         Learning dynamics with memory need this. Together, the agents' bounds must cover every message entry.
 

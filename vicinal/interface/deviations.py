@@ -21,7 +21,7 @@ class DeviationModel:
 
     @property
     def strategies(self) -> Mapping[str, type[Any]]:
-        """The available ``Strategy`` classes by name; by default the bundled ones."""
+        """The available ``Strategy`` classes by name; by default those that ship with vicinal."""
         from vicinal.interface.strategies import STRATEGIES
 
         return STRATEGIES
@@ -37,8 +37,8 @@ class DeviationModel:
         raise NotImplementedError
 
     def naive(self, game: Game, liars: Mapping[AgentId, Any]) -> Mapping[AgentId, float]:
-        """Return the payoffs of the same deviations without the mechanism's incentives, if there is a
-        baseline.
+        """Return the payoffs that the deviating agents would get under a naive allocation rule without the
+        mechanism's incentives. The mapping is empty if the mechanism defines no such baseline.
         """
         return {}
 

@@ -69,7 +69,7 @@ class DirectMechanism(Mechanism, Generic[T]):
     outcome: ClassVar[OutcomeSpec | None] = OutcomeSpec(payment=Column("payment"))
     deviations: ClassVar[DeviationModel | None] = _Misreports()
     stop_text = "finished"
-    _agent_config: AgentConfig  # set only at an agent
+    _agent_config: AgentConfig  # set only on the instance that an agent runs, not on the runner's
 
     def protocol(self, agent: AgentId, private: T, routes: Routes) -> Generator[Say, Heard, AgentResult]:
         """Run one agent and return its result, usually an ``Allocation``.
@@ -92,11 +92,13 @@ class DirectMechanism(Mechanism, Generic[T]):
         return None
 
     def misreport(self, private: T, factor: float) -> T:
-        """Return the input of an agent that overstates by ``factor``. By default, scale every float in it."""
+        """Return the private input that an agent reports when it overstates by ``factor``. By default,
+        multiply every float in the true input by ``factor``.
+        """
         return cast("T", _scale(private, factor))
 
     def _prepare_inputs(self, spec: Scenario, inputs: dict[str, PrivateInput]) -> dict[str, PrivateInput]:
-        """Return the agents' inputs after any further validation and additions."""
+        """Let a subclass validate or extend the agents' private inputs. By default, return them unchanged."""
         return inputs
 
     def rules(self, spec: Scenario) -> Rules:
@@ -116,7 +118,9 @@ def _instantiate(rules: Mapping[str, Any]) -> DirectMechanism[Any]:
 
 
 def _run_agent(config: AgentConfig, resume: None = None, strategy: Strategy | None = None) -> Protocol:
-    """Discover the graph and run the mechanism's protocol. A restarted agent replays both from its log."""
+    """Discover the communication graph, then run the mechanism's protocol for one agent. After a crash, the
+    agent replays both phases from its message log.
+    """
     mechanism, private = _instantiate(config.rules), copy.deepcopy(config.private["value"])
     mechanism._agent_config = config
     if strategy is not None and type(strategy) is not Strategy:  # the base class is the honest strategy

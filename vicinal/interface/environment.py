@@ -41,17 +41,20 @@ class Environment:
     agent_table: ClassVar[str | None] = None
     all_want: ClassVar[bool] = True
     capacity_rule: ClassVar[str | None] = None
-    # For ``vicinal.compare``: the keys with which the section describes non-negative shares of at most one
-    # capacity, or None if it cannot; and whether its mechanisms allocate without knowing the utilities.
+    # Two settings for ``vicinal.compare``. ``_sharing_keys`` holds the ``[environment]`` keys that make
+    # agents share one capacity, with non-negative shares that sum to at most that capacity; it is None if the
+    # environment cannot express this. ``_ignores_utilities`` is true if the environment's mechanisms allocate
+    # without knowing the utilities.
     _sharing_keys: ClassVar[Mapping[str, Any] | None] = None
     _ignores_utilities: ClassVar[bool] = False
 
     def shared(self, capacities: Mapping[str, float], agents: Sequence[AgentId]) -> dict[str, Any]:
-        """Return the section's keys for agents that share the given amount of each named good."""
+        """Return the ``[environment]`` settings in which the agents share the given amount of each good."""
         return {"capacities": list(capacities.values())}
 
     def match_names(self, section: dict[str, Any], table: NamedValues) -> Mapping[AgentId, Any]:
-        """Convert values that a program gives by name into the agents' entries under ``agent_table``.
+        """Convert per-agent values that a Python caller labelled by name, such as by good, into the entries
+        of the scenario's table of agents (``agent_table``).
 
         By default a single column is the entry itself, and several become lists in one common order.
         ``section`` is the environment before validation, and may be changed. Raises Invalid.
@@ -66,13 +69,14 @@ class Environment:
         return None
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[AgentId, PrivateInput]:
-        """Return each agent's private input, given or sampled. Raise ``Invalid`` for errors in the
-        scenario.
+        """Return each agent's private input, read from the scenario or sampled at random. Raise ``Invalid``
+        for errors in the scenario.
         """
         raise NotImplementedError(f"environment {self.kind!r} has no build()")
 
     def resolve(self, spec: Scenario, own: Mapping[AgentId, PrivateInput]) -> dict[str, Any]:
-        """Return the sections to store in ``resolved.json``, with sampled or loaded values written out.
+        """Return the scenario sections to store in the run's ``resolved.json``, with explicit values in place
+        of any that were sampled or read from other files.
 
         Loading them again must give the same private inputs. By default the sections are stored as given,
         which is enough unless ``build`` reads other files.
@@ -80,7 +84,9 @@ class Environment:
         return {}
 
     def classes(self, spec: Scenario) -> Mapping[str, str]:
-        """Return scenario key -> ``module:Class`` for the user's classes; see ``Mechanism.classes``."""
+        """Return the user-defined classes that the environment needs, as scenario key -> ``module:Class``.
+        See ``Mechanism.classes``.
+        """
         return {}
 
     def among(self, game: Game, agents: Iterable[AgentId]) -> Game:
@@ -88,11 +94,14 @@ class Environment:
         return game.among(agents)
 
     def why_indivisible(self, game: Game) -> str | None:
-        """Return why a component cannot play on its members' share of the capacity, or None if it can."""
+        """Explain why the capacity cannot be divided among the components of a split network in proportion to
+        their sizes. Return None if it can be divided.
+        """
         return None if self.capacity_rule else f'environment.kind = "{self.kind}" has no common capacity'
 
     def capacity_use(self, game: Game, results: Results) -> Mapping[str, tuple[float, float]]:
-        """Return resource -> (how much these agents use, its capacity in the whole game).
+        """Map each resource to a pair: the amount that the agents in ``results`` use, and the resource's
+        capacity in the whole game.
 
         It is called for each component of a split network. By default the resources are the legend's links.
         """
@@ -127,7 +136,9 @@ class Environment:
         return "[environment]  private", own
 
     def _name_entries(self, spec: Scenario) -> dict[str, list[str]]:
-        """Return additions to ``Legend.names`` that the scenario has but the agents' rules do not."""
+        """Return display names for the entries of outcome vectors, in the format of ``Legend.names``. This
+        covers names that appear in the scenario but are not sent to the agents.
+        """
         return {}
 
     def legend(self, game: Game) -> Legend:

@@ -36,7 +36,9 @@ class Problem:
         return f"{self.key}: {self.got}; expected {self.expected}"
 
     def blaming(self, origin: Mapping[str, str]) -> Problem:
-        """Return the problem with the command-line option that set its key added, if an option did."""
+        """Add "(from OPTION)" to this problem if a command-line option set the offending key. Otherwise
+        return the problem unchanged.
+        """
         for key, option in origin.items():
             if self.key == key or self.key.startswith((f"{key}.", f"{key}[")):
                 return replace(self, got=f"{self.got} (from {option})")
@@ -105,8 +107,8 @@ def listed(names: Sequence[str], most: int = 8) -> str:
 
 
 def not_everybody(key: str, given: Collection[str], agents: Sequence[str], each: str) -> list[Problem]:
-    """Return the errors of a table that must have exactly one entry per agent. ``each`` describes
-    an entry.
+    """Return errors for the unknown and missing agents in a scenario table that needs exactly one entry per
+    agent. ``each`` describes the expected entry in the error message.
     """
     problems = [
         Problem(

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 Rules = dict[str, Any]  # public parameters as JSON data, the same for every agent
 PrivateInput = dict[str, Any]  # JSON data that only one agent receives
 Results = Mapping[str, Mapping[str, Any]]  # each agent's final result as plain data
-Amounts = Mapping[str, Sequence[float]]  # the numbers of each agent or link
+Amounts = Mapping[str, Sequence[float]]  # a vector, such as an allocation, per agent or link
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,7 +100,7 @@ class FinishedRun:
 
 @dataclass(frozen=True, slots=True)
 class Precheck:
-    """The findings of the check that precedes a run.
+    """The findings of a mechanism's check, before a run, of whether it can solve the scenario.
 
     Attributes:
         title: the heading of ``facts`` in ``vicinal show``.

@@ -1,4 +1,4 @@
-"""The quantities and names that tables, figures and the page display."""
+"""Descriptions of a run's values, and names of its goods and links, for tables, figures and the web page."""
 
 from __future__ import annotations
 
@@ -56,7 +56,9 @@ class Quantity:
 
     @property
     def off(self) -> float | None:
-        """The final distance from the targets, or None if there are no targets."""
+        """The largest difference between a final value and its reference value in ``targets``, or None
+        without targets. If ``relative`` is set, it is divided by the largest absolute target.
+        """
         wanted = {name: self.targets[name] for name, x in self.values.items() if x and name in self.targets}
         if not wanted:
             return None

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from vicinal.runner.record.parquet import Record
     from vicinal.topologies.model import Scenario
 
-# The kind of the default environment.
+# The ``environment.kind`` of mechanisms that declare no environment of their own.
 PRIVATE_INPUTS = "private-inputs"
 
 
@@ -107,7 +107,7 @@ class Mechanism:
         """Raise ``Invalid`` if the mechanism cannot run on this graph."""
 
     def classes(self, spec: Scenario) -> Mapping[str, str]:
-        """Return scenario key -> ``module:Class`` for the user's classes that the section names.
+        """Return the user-defined classes named in ``[mechanism]``, as scenario key -> ``module:Class``.
 
         The runner and the agents import them from the scenario's folder. Only ``check`` is called before they
         are importable.
@@ -115,8 +115,8 @@ class Mechanism:
         return {}
 
     def rules(self, spec: Scenario) -> Rules:
-        """Return the public rules: by default the section's keys, the protocol's path and the
-        stopping rule.
+        """Return the public rules that every agent receives. By default these are the settings in
+        ``[mechanism]``, the protocol's import path and the stopping rule.
         """
         stopping = spec.stopping.model_dump(include={"tolerance", "max_rounds"}, exclude_none=True)
         own = spec.mechanism.model_dump(mode="json", exclude={"name"}, exclude_none=True)
@@ -153,16 +153,20 @@ class Mechanism:
 
     @property
     def _declared_outcome(self) -> OutcomeSpec | None:
-        """``outcome``, unless a subclass written for version 0.1 uses that name for something else."""
+        """The ``outcome`` attribute if it is an ``OutcomeSpec``, and None otherwise. Subclasses written for
+        version 0.1 may use that attribute name for something else.
+        """
         return self.outcome if isinstance(self.outcome, OutcomeSpec) else None
 
     @property
     def _bundled(self) -> bool:
-        """Whether this mechanism is or extends a bundled one, whose judge recomputes the outcome itself."""
+        """Whether this mechanism ships with vicinal or extends one that does. The ``judge`` method of such a
+        mechanism recomputes the outcome itself.
+        """
         return any(base.__module__.startswith("vicinal.mechanisms.") for base in type(self).__mro__)
 
     def silent(self, rules: Rules) -> bool:
-        """Return whether the agents may record nothing, so that a run without a record is complete."""
+        """Return whether a run is complete even if its agents recorded no per-round measurements."""
         return self._declared_outcome is not None and not self._bundled
 
     def upgraded(self, found: Mapping[str, Any]) -> dict[str, Any]:
@@ -170,7 +174,7 @@ class Mechanism:
         return dict(found)
 
     def counted(self, record: Record, found: Mapping[str, Any]) -> Record:
-        """Return the record without any rounds after the outcome was determined.
+        """Return the recorded measurements, without any rounds after the one that determined the outcome.
 
         Args:
             found: the contents of ``result.json``.
@@ -178,15 +182,17 @@ class Mechanism:
         return record
 
     def quantities(self, found: Result) -> Iterable[Quantity]:
-        """Return the quantities that tables, figures and the page show. The first measures convergence."""
+        """Return the quantities, such as allocations and prices, that tables, figures and the web page show.
+        Convergence plots show the error of the first quantity in the list.
+        """
         from vicinal.interface._defaults import list_quantities
 
         outcome = self._declared_outcome
         return () if outcome is None else list_quantities(outcome, found)
 
     def target(self, game: Game) -> Quantity | None:
-        """Return the first quantity with only its targets set, so that the page can show a run in
-        progress.
+        """Return the values that a run should converge to, or None if they are unknown. The web page uses
+        them during the run. They have the form of the first item of ``quantities``, without final values.
         """
         return None
 

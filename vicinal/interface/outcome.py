@@ -67,7 +67,8 @@ class Column:
 
 @dataclass(frozen=True, kw_only=True)
 class OutcomeSpec:
-    """The columns of a mechanism's outcome, declared separately from its convergence measure.
+    """The declaration of which fields of the agents' results form a mechanism's outcome, such as allocation
+    and payment. It is independent of the quantity that measures convergence.
 
     Attributes:
         payment: the column with the money that an agent pays, or None for a mechanism without money.
@@ -78,7 +79,8 @@ class OutcomeSpec:
     payment: Column | None
     allocation: Column | None = Column("allocation")
     extra: tuple[Column, ...] = ()
-    # ``module:function`` from (game, components) to ``_ColumnLayout``s, for outcomes other than amounts.
+    # For outcomes other than amounts of goods: the ``module:function`` that lays out the outcome table. It
+    # takes (game, components) and returns one ``_ColumnLayout`` per column.
     _layout: str = field(default="", repr=False)
 
     @property
@@ -89,7 +91,8 @@ class OutcomeSpec:
 
 @dataclass(frozen=True)
 class _ColumnLayout:
-    """The instructions for turning the result's attribute ``key`` into a ``NamedColumn``.
+    """A description of how to display the ``Result`` attribute named ``key`` as a column of the outcome
+    table.
 
     Attributes:
         names: the names of a vector's entries, or of the options that a choice or an action indexes.
@@ -120,7 +123,7 @@ class NamedColumn:
     entries: Mapping[str, Mapping[str, Any]]
 
     def row(self, agent: str) -> dict[str, Any]:
-        """Return one agent's cells by entry."""
+        """Return one agent's values in this column, keyed by the name of the good, option or stage."""
         return {entry: cells[agent] for entry, cells in self.entries.items() if agent in cells}
 
     @property
@@ -132,7 +135,7 @@ class NamedColumn:
 
     @property
     def unanimous(self) -> bool:
-        """Whether all agents have the same cells."""
+        """Whether all agents have the same values in this column."""
         return all(len(set(map(repr, cells.values()))) == 1 for cells in self.entries.values())
 
 

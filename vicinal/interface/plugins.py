@@ -1,4 +1,4 @@
-"""Find mechanisms and environments by name: bundled, in installed packages, or next to the scenario.
+"""Find mechanisms and environments by name: in vicinal, in installed packages, or next to the scenario.
 
 A bundled folder lists its plugins in ``__init__.py``, as ``FAMILIES = {"name": "module:Class"}`` and
 ``ENVIRONMENTS``. Other packages use the entry-point groups ``vicinal.mechanisms`` and
@@ -34,9 +34,10 @@ HEAVY = ("pydantic", "networkx", "pyarrow", "matplotlib", "rich", "vicinal.runne
 # The default environment and mechanism.
 USUAL = "private-goods"
 
-# The package that is searched for bundled plugins.
+# The package that contains vicinal's built-in mechanisms and environments.
 _BUNDLED = "vicinal.mechanisms"
-# These plugins only carry a user's code, so they are not listed among the mechanisms and environments.
+# These plugins are adapters for a user's own code, so lists of the available mechanisms and environments omit
+# them.
 _ADAPTERS = {
     ("mechanisms", "protocol"): "vicinal.interface._bare_protocol:BareProtocol",
     ("environments", PRIVATE_INPUTS): "vicinal.interface._private_inputs:PrivateInputs",
@@ -79,7 +80,7 @@ def _places(kind: str) -> Mapping[str, _Place]:
 
 @functools.cache
 def _entry_points() -> Any:
-    """Return the entry points of all groups. A lookup reads a file of every installed package."""
+    """Return the entry points of all installed packages. This reads a file of every package."""
     from importlib.metadata import entry_points  # imported late: it loads `socket` and about 60 modules
 
     return entry_points()
@@ -134,7 +135,7 @@ def family(name: str) -> Mechanism:
             )
     if not hasattr(found, "protocols"):
         raise BadFamily(f"{what} has no protocols; declare them, or subclass DirectMechanism")
-    # A test checks the imports of the bundled mechanisms.
+    # Check only third-party protocols for slow imports. The test suite checks the built-in ones.
     imported = list(found.protocols.values()) if place.source != "vicinal" else []
     if imported:
         from vicinal.interface.direct import DirectMechanism
@@ -162,7 +163,9 @@ def environment(kind: str) -> Environment:
 
 
 def _apply_defaults(plugin: Mechanism | Environment, key: str, name: str) -> None:
-    """Give a plugin the name that it was found by and a derived section, unless it declares its own."""
+    """Fill in a plugin's name and the model of its scenario section, unless it declares them. The name
+    defaults to the one that it was looked up by, and the model is derived from its annotated attributes.
+    """
     from vicinal.interface.section import _derive_section
 
     if not hasattr(plugin, key):
@@ -172,19 +175,21 @@ def _apply_defaults(plugin: Mechanism | Environment, key: str, name: str) -> Non
 
 
 def sections(name: str) -> tuple[type[Section], ...]:
-    """Return the distinct models of the section ``environment`` or ``mechanism``."""
+    """Return the pydantic models with which the registered plugins validate the scenario section ``name``
+    (``environment`` or ``mechanism``), without duplicates.
+    """
     if name == "environment":
         return tuple(dict.fromkeys(environment(kind).section for kind in kinds()))
     return tuple(dict.fromkeys(family(each).section for each in names()))
 
 
 def reproductions() -> Mapping[str, _Place]:
-    """Return the locations of the reproductions that ``vicinal reproduce`` offers, by name."""
+    """Return, by name, the locations of the plugins that reproduce papers for ``vicinal reproduce``."""
     return _places("reproductions")
 
 
 def reproduction(name: str) -> Reproduction:
-    """Return the reproduction with this name. Raises the same errors as ``family``."""
+    """Return the named plugin that reproduces a paper's results. Raises the same errors as ``family``."""
     found: Reproduction = _made(_place("reproductions", name), object)
     return found
 
@@ -215,7 +220,9 @@ def _made(place: _Place, kind: type[Any]) -> Any:
 
 
 def heavy(module: str) -> str | None:
-    """Return the first ``HEAVY`` import at the top of a module or of the sibling modules that it imports."""
+    """Find a slow-loading dependency (see ``HEAVY``) that a module imports at top level, directly or through
+    other modules of its package. Return None if there is none.
+    """
     package, seen, todo = module.partition(".")[0], set[str](), [module]
     while todo:
         name = todo.pop()

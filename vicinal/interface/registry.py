@@ -1,4 +1,6 @@
-"""Find the protocol that a run's public rules select. Agents import this module, so it loads lazily."""
+"""Find the protocol that a run's public rules select. Every agent imports this module, so protocols are
+imported only when they are needed.
+"""
 
 from __future__ import annotations
 
@@ -16,8 +18,9 @@ if TYPE_CHECKING:
 
 _ALLOCATE = ("goods.agent:allocate", "goods.free_play:allocate_freely")
 _NETWORK = ("network.agent.protocol:network", None)
-# Mechanism -> (protocol in rounds, asynchronous protocol). Other mechanisms name their protocol under the
-# rule ``life``. These cannot, because existing stores hold a digest of their rules.
+# Mechanism name -> (synchronous protocol, asynchronous protocol). Other mechanisms name their protocol under
+# the key ``life`` of their public rules. The ones listed here cannot gain that key, because agents' saved
+# recovery state holds a hash of the rules.
 _LIVES: Mapping[str, tuple[str, str | None]] = {
     "private-goods": _ALLOCATE,
     "public-goods": _ALLOCATE,
@@ -25,7 +28,8 @@ _LIVES: Mapping[str, tuple[str, str | None]] = {
     "consensus": ("consensus.agent:consensus", "consensus.agent:consensus_freely"),
     **dict.fromkeys(("unicast", "multicast", "linear"), _NETWORK),
 }
-# The protocols of deviating agents for the same mechanisms, called with (config, resume, strategy).
+# Mechanism name -> the protocol that a deviating agent runs, called with (config, resume, strategy). It
+# covers mechanisms from ``_LIVES``.
 _LYING: Mapping[str, str] = {
     **dict.fromkeys(("private-goods", "public-goods"), "goods.strategies:allocating"),
     "summary": "summary.strategies:scaling",
@@ -33,15 +37,17 @@ _LYING: Mapping[str, str] = {
 }
 
 
-# Protocol -> the module of its vectorised implementation, which runs all agents of a host as one group. The
-# module provides ``fits(config)``, which says whether it supports the rules, ``block`` and ``longest``.
+# Protocol -> the module of its vectorised implementation, which runs all agents of one process as a group.
+# The module provides ``fits`` (whether it supports a configuration), ``block`` (creates the group) and
+# ``longest`` (bounds the message size).
 _TOGETHER: Mapping[str, str] = {
     "summary.agent:scalable": "summary.block",
     "goods.agent:allocate": "goods.block",
     "consensus.agent:consensus": "consensus.block",
     "trading.agent:trading": "trading.arrays.block",
 }
-# These protocols start with a census, in which a group sends the ids of all agents.
+# These protocols start by counting the agents. In that phase, a group of agents in one process sends the ids
+# of all agents.
 _COUNTED = ("consensus.agent:consensus", "trading.agent:trading")
 
 
@@ -65,7 +71,8 @@ def life_of(contract: Mapping[str, Any], *, free: bool = False) -> str:
 
 
 def lying(contract: Mapping[str, Any]) -> str:
-    """Return the path of a deviating agent's protocol, for a mechanism whose rules have no ``life`` key.
+    """Return the import path of the protocol that a deviating agent runs. This serves the built-in mechanisms
+    whose public rules do not name their protocol under the key ``life``.
 
     Raises:
         ValueError: for a mechanism without strategies.
@@ -88,7 +95,8 @@ def protocol_of(part: AgentConfig, resume: Any = None) -> Protocol:
 def block_of(
     parts: Mapping[AgentId, AgentConfig], protocol: Callable[[AgentConfig, Any], Protocol] = protocol_of
 ) -> Block:
-    """Return a group of agents that are stepped together, vectorised if their mechanism supports that.
+    """Return an object that advances several agents of one process together, round by round. It uses the
+    mechanism's vectorised implementation if there is one, and each agent's own protocol otherwise.
 
     Args:
         parts: each member's configuration. All must have the same public rules.
@@ -106,7 +114,8 @@ def block_of(
 
 
 def longest(part: AgentConfig, agents: int) -> int | None:
-    """Return the most bytes that one member of a group sends per round, or None if there is no known bound.
+    """Return an upper bound on the bytes that one agent sends per round when it runs in a group with the
+    other agents of its process. Return None if no bound is known.
 
     Args:
         part: the member's configuration.
@@ -117,11 +126,13 @@ def longest(part: AgentConfig, agents: int) -> int | None:
 
 
 def longest_shared(parts: Mapping[AgentId, AgentConfig]) -> int:
-    """Return the most bytes per round that a group sends once on behalf of all its members."""
+    """Return an upper bound on the bytes per round that a group of agents in one process sends jointly, in
+    addition to each agent's own data.
+    """
     return sum(len(i) + 2 for i in parts) if _life(next(iter(parts.values()))) in _COUNTED else 0
 
 
 def _life(part: AgentConfig) -> str:
     if MEMBERS_SHARE in part.rules:
-        return MEMBERS_SHARE  # this wrapper has no vectorised implementation
+        return MEMBERS_SHARE  # the protocol that scales the capacity has no vectorised implementation
     return life_of(part.rules, free=part.free).removeprefix("vicinal.mechanisms.")

@@ -68,7 +68,9 @@ class Reproduction(Protocol):
     """
 
     def play(self, wish: ReproduceOptions) -> None:
-        """Run all cases and store the measurements in ``wish.out``. Raises UserError or RunFailed."""
+        """Run the paper's experiments and store the measurements in the directory ``wish.out``. Raises
+        UserError or RunFailed.
+        """
 
     def report(self, where: Path, warn: Callable[[str], None]) -> tuple[Sequence[Claim], Sequence[Path]]:
         """Evaluate and plot the measurements stored in a directory. Raises RecordError or OSError.

@@ -16,7 +16,8 @@ class Section(BaseModel):
 
     @classmethod
     def located(cls, rest: tuple[str | int, ...]) -> tuple[tuple[str | int, ...], type[BaseModel]]:
-        """Convert a pydantic error location into scenario keys, and return the innermost table's model too.
+        """Convert the location of a pydantic error into a path of scenario keys. Return the path and the
+        model of the innermost TOML table on it.
 
         Pydantic's location may contain the tags of unions, which do not appear in the file.
         """
@@ -27,7 +28,9 @@ class Section(BaseModel):
 
 
 def _within(kind: Any, rest: tuple[str | int, ...]) -> tuple[tuple[str | int, ...], type[BaseModel] | None]:
-    """Follow an error location into a value of type ``kind``. The model is None if no table is reached."""
+    """Resolve the rest of a pydantic error location inside a value of type ``kind``. Return the scenario keys
+    and the model of the innermost TOML table, or None for the model if the path enters no table.
+    """
     if not rest:
         return rest, None
     if isinstance(kind, type) and issubclass(kind, Section):
@@ -49,7 +52,9 @@ def _within(kind: Any, rest: tuple[str | int, ...]) -> tuple[tuple[str | int, ..
 
 
 def _derive_section(plugin: type, key: str) -> type[Section]:
-    """Return the default section of a plugin: its name under ``key``, and its annotated attributes."""
+    """Build the pydantic model for the scenario section of a mechanism or environment. It has the field
+    ``key`` for the plugin's name, and one field per public annotated attribute of the class.
+    """
     fields: dict[str, Any] = {key: (str, Field(description="a name, or module:Class"))}
     for owner in reversed(plugin.__mro__):
         if owner.__module__.startswith("vicinal.") and "_declares_keys" not in vars(owner):

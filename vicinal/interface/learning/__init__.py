@@ -17,7 +17,8 @@ _METHODS = ("update", "spread", "state", "restore")
 
 
 def build(rule: str | Mapping[str, Any]) -> Learning:
-    """Make the dynamics that a scenario names.
+    """Create the learning dynamics that a scenario selects, with which an agent predicts its neighbours'
+    messages.
 
     Args:
         rule: a name, or a table with ``dynamics`` and, for ``k-period``, ``k``. A name ``module:Class`` is

@@ -33,14 +33,14 @@ __all__ = ["OWN", "Cournot", "Exponential", "Fictitious", "KPeriod", "Learning"]
 
 
 class Learning(Protocol):
-    """Beliefs about the neighbours' next messages.
+    """The interface of learning dynamics, which predict the neighbours' next messages from their past ones.
 
     The state kept for an agent must depend only on that agent's messages. Never modify it in place, because
     snapshots refer to it.
     """
 
     def update(self, said: Mapping[AgentId, Matrix]) -> Mapping[AgentId, Matrix]:
-        """Add this round's messages to the history, and return the beliefs to respond to.
+        """Add this round's messages to the history, and return the predicted next messages (the beliefs).
 
         Args:
             said: each neighbour's message, and the agent's own under ``OWN``.
@@ -78,7 +78,7 @@ class Cournot:
         return said
 
     def spread(self, agent: AgentId) -> float:
-        """Return 0, since only the newest message is used."""
+        """Return 0 as the distance between remembered and newest messages, since no older one is kept."""
         return 0.0
 
     def state(self) -> tuple[()]:
@@ -121,7 +121,9 @@ class Exponential(_HistoryDynamics):
         return {j: 0.5 * (m + self._kept[j]) for j, m in said.items()}
 
     def spread(self, agent: AgentId) -> float:
-        """Return the largest absolute difference between the average and the newest message."""
+        """Return the largest absolute difference between an agent's newest message and the weighted average
+        of its messages.
+        """
         return float(np.abs(self._kept[agent] - self._newest[agent]).max())
 
 
@@ -144,12 +146,13 @@ class Fictitious(_HistoryDynamics):
         return {j: mean for j, (_, mean) in kept.items()}
 
     def spread(self, agent: AgentId) -> float:
-        """Return the largest absolute difference between the mean and the newest message."""
+        """Return the largest absolute difference between an agent's newest message and its mean message."""
         return float(np.abs(self._kept[agent][1] - self._newest[agent]).max())
 
 
 class KPeriod(_HistoryDynamics):
-    """Best response to the mean of the last k messages, or of all messages at first (thesis section 5).
+    """Best response to the mean of the last k messages (thesis section 5). Until k messages have arrived, the
+    mean covers all messages so far.
 
     The state is the last k messages of every neighbour, oldest first: k (N+1) K numbers per neighbour. With k
     = 1 this is Cournot best response.

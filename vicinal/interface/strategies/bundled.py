@@ -1,4 +1,6 @@
-"""The bundled deviation strategies. Most are honest at one value of their size."""
+"""The built-in strategies for deviating from a mechanism. Each has a parameter, ``size``, and most behave
+honestly at one particular value of it.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The utility that a misreporting agent passes to a mechanism: scale v(x) + shift.x."""
+"""The false utility of a misreporting agent: scale * v(x) + shift * sum(x), where v is its true utility."""
 
 from __future__ import annotations
 
@@ -51,7 +51,8 @@ class ReportedUtility:
         return self.lie.scale * self.true.gradient(x) + self.lie.shift
 
     def demand(self, price: Vector, ridge: Vector | float = 0.0) -> Vector:
-        """Return the maximiser of scale v(x) + shift.x - p.x - ridge x^2/2.
+        """Return the amounts x that maximise the reported utility minus the cost at price p and a quadratic
+        penalty: scale v(x) + shift.x - p.x - ridge x^2/2.
 
         This is the true demand at the price (p - shift)/scale with the ridge divided by the scale.
 

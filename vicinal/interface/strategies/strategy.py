@@ -44,7 +44,7 @@ class Lie:
 
     @property
     def truth(self) -> bool:
-        """Whether the report equals the true utility."""
+        """Whether the reported utility equals the true utility."""
         return self.scale == 1.0 and self.shift == 0.0
 
 
@@ -109,7 +109,9 @@ class Strategy:
         return wanted
 
     def repeat(self, owed: Matrix, seen: StrategyContext) -> Matrix:
-        """Return the values to relay in place of the true values ``owed``, in the same shape."""
+        """Return the values that the agent relays to its neighbours. ``owed`` holds the values that an honest
+        agent would relay, and the result must have the same shape.
+        """
         return owed
 
     def rng(self, seen: StrategyContext) -> np.random.Generator:
@@ -119,14 +121,14 @@ class Strategy:
 
 
 def positive(size: float) -> float:
-    """Return the size, or raise ``ValueError`` if it is not positive."""
+    """Return a strategy's ``size`` parameter, or raise ``ValueError`` if it is not positive."""
     if not size > 0.0:
         raise ValueError(f"size {size:g}: expected a number > 0")
     return size
 
 
 def share(size: float) -> float:
-    """Return the size, or raise ``ValueError`` if it is outside [0, 1]."""
+    """Return a strategy's ``size`` parameter, or raise ``ValueError`` if it is outside [0, 1]."""
     if not 0.0 <= size <= 1.0:
         raise ValueError(f"size {size:g}: expected a number from 0 to 1")
     return size
