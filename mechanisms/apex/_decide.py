@@ -26,7 +26,8 @@ def vote(arguments: Namespace, notes: list[str]) -> dict[str, Any]:
     """Return a scenario that chooses one alternative for all voters."""
     found = read_preferences(arguments.files[0], arguments, notes)
     environment = {"kind": "alternatives", "alternatives": list(found.names)}
-    # In one process there is no latency to hide, and a lag would only raise the regret.
+    # All agents run in one process, so there is no network latency to hide. Bidding on older charges (lag >
+    # 1) would only raise the regret.
     return _scenario(found.scores, environment, {"name": "apex-voting", "lag": 1})
 
 
@@ -49,7 +50,9 @@ def assign(arguments: Namespace, notes: list[str]) -> dict[str, Any]:
 
 
 def match(arguments: Namespace, notes: list[str]) -> dict[str, Any]:
-    """Return a scenario that pairs the rows of two tables, each of which scores the other's rows."""
+    """Return a scenario that matches two groups of agents. Each group has a file with one row per agent,
+    which scores the agents of the other group.
+    """
     first, second = (read_preferences(path, arguments, notes, named=True) for path in arguments.files)
     if both := [name for name in first.scores if name in second.scores]:
         raise invalid("FILE", f"both files have a row {shown(both[0])}", "different names on the two sides")
@@ -99,7 +102,7 @@ def _scenario(
 
 
 def _score_below(row: Sequence[float]) -> float:
-    """Return a score that is one mean step below the lowest."""
+    """Return a score below all those in ``row``: the lowest minus the mean gap between adjacent scores."""
     return min(row) - ((max(row) - min(row)) / (len(row) - 1) or abs(row[0]) or 1.0)
 
 

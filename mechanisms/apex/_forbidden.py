@@ -32,7 +32,8 @@ def restrict_items(
     items: Sequence[str],
     capacities: Sequence[int],
 ) -> dict[str, Any]:
-    """Return the public entry for the forbidden items, and lower their scores in ``rows``.
+    """Return the ``forbidden`` entry of the agents' inputs, which lists the items that each agent must not
+    get. In ``rows``, set the scores of these items to the agent's lowest score.
 
     Raises:
         Invalid: for unknown names, or if some agents have too few permitted places.
@@ -45,7 +46,8 @@ def restrict_items(
     places = np.repeat(np.arange(len(items)), np.minimum(capacities, len(rows)))
     permitted = np.zeros((len(places), len(places)), np.int64)
     permitted[: len(rows)] = [~np.isin(places, list(banned[i])) for i in rows]
-    # An agent is short of a place if some largest matching leaves it out, so that removing it loses nothing.
+    # Find the agents that may be left without a permitted item. Some largest matching of agents to items
+    # leaves such an agent out, so removing the agent does not shrink the matching.
     losses, labels = assign(permitted).loss.min(axis=1), graph.graph.get("labels", {})
     if short := [labels.get(i, i) for k, i in enumerate(rows) if losses[k] == 0]:
         expected = "fewer forbidden pairs, larger capacities, or an item for getting nothing"
@@ -57,7 +59,9 @@ def restrict_items(
 def restrict_partners(
     spec: Scenario, graph: nx.DiGraph, rows: dict[str, list[float]], sides: Sequence[Sequence[str]]
 ) -> dict[str, Any]:
-    """Return the public entry for the forbidden partners, and lower their scores in ``rows``."""
+    """Return the ``forbidden`` entry of the agents' inputs, which lists the pairs that must not be matched.
+    In ``rows``, set the scores of forbidden partners to the agent's lowest score.
+    """
     banned: dict[str, set[int]] = {i: set() for i in rows}
     for one, other in _pairs(spec, graph, _agents(graph), "agent"):
         if (one in sides[0]) == (other in sides[0]):
@@ -70,7 +74,7 @@ def restrict_partners(
 
 
 def resolve(own: PrivateInput) -> dict[str, Any]:
-    """Return the scenario key that reproduces the forbidden pairs in an agent's input."""
+    """Convert the forbidden pairs in an agent's input back to the scenario key ``environment.forbidden``."""
     if "forbidden" not in own:
         return {}
     names = own["sides"][1] if "sides" in own else own["names"]
@@ -78,7 +82,9 @@ def resolve(own: PrivateInput) -> dict[str, Any]:
 
 
 def measure(run: FinishedRun) -> dict[str, float]:
-    """Return the largest reported chance of a forbidden pair, or nothing if all pairs are permitted."""
+    """Return the largest probability that any agent reports for an item or partner forbidden to it. Return an
+    empty dict if nothing is forbidden.
+    """
     own = next(iter(run.game.private.values()))
     pairs = [(i, k) for i, indices in own.get("forbidden", {}).items() for k in indices]
     if "sides" in own:

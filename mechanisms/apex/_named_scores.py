@@ -11,17 +11,19 @@ if TYPE_CHECKING:
 
 
 def match_alternatives(section: dict[str, Any], table: NamedValues) -> dict[str, list[Any]]:
-    """Order the scores as ``environment.alternatives``."""
+    """Return each agent's scores as a list in the order of ``environment.alternatives``."""
     return table.match_declared(section, "alternatives")
 
 
 def match_items(section: dict[str, Any], table: NamedValues) -> dict[str, list[Any]]:
-    """Order the scores as ``environment.items``."""
+    """Return each agent's scores as a list in the order of ``environment.items``."""
     return table.match_declared(section, "items")
 
 
 def name_capacities(capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, Any]:
-    """Keep the names of the items' capacities. Unnamed ones arrive as ``good-0``, ``good-1``, ..."""
+    """Return the ``capacities`` key of the environment section, as a dict by item name. If the items have
+    only the placeholder names ``good-0``, ``good-1``, ..., use a list or a single number instead.
+    """
     counts = list(capacities.values())
     if list(capacities) != [f"good-{k}" for k in range(len(counts))]:
         return {"capacities": dict(capacities)}
@@ -29,7 +31,7 @@ def name_capacities(capacities: Mapping[str, float], agents: Sequence[str]) -> d
 
 
 def match_partners(section: dict[str, Any], table: NamedValues) -> dict[str, list[Any]]:
-    """Order each agent's scores as the ids of the other side, ascending."""
+    """Return each agent's scores for its possible partners, as a list in ascending order of their ids."""
     agents = sorted(table.ids.values() or table.places)
     first = set(agents[: len(agents) // 2])
     if isinstance(section.get("side"), list):

@@ -1,4 +1,4 @@
-"""The outcome table of votes, assignments and matchings."""
+"""Define the columns of the table that shows each agent's outcome of a vote, assignment or matching."""
 
 from __future__ import annotations
 
@@ -15,12 +15,15 @@ if TYPE_CHECKING:
 
 
 def list_columns(game: Game, components: Sequence[Sequence[str]]) -> list[_ColumnLayout]:
-    """Return the drawn outcome, the lottery that it was drawn from, the utility and the tokens spent."""
+    """Return the columns of the outcome table: what each agent got, the lottery that this was drawn from, the
+    agent's utility and the tokens that it spent.
+    """
     first = next(iter(game.private.values()))
     if "sides" in first:
         one, other = map(list, first["sides"])
         partners = {i: other if i in one else one for i in game.private}
-        if not is_revised(game.rules):  # version 0.1 numbers only the partners in the agent's component
+        # In version 0.1, a partner's index counts only agents in the same connected component.
+        if not is_revised(game.rules):
             partners |= {i: [j for j in partners[i] if j in part] for part in components for i in part}
         drawn = _ColumnLayout("partner", "drawn", "choice", own_names=partners, of_agents=True)
     elif game.rules["mechanism"] == "apex-voting":

@@ -12,7 +12,9 @@ INDIVISIBLE = "items cannot be divided among components"
 
 
 def capacity_use(game: Game, results: Results) -> dict[str, tuple[float, float]]:
-    """Return item -> (the sum of these agents' chances of it, its number of places)."""
+    """Map each item to its expected number of recipients among the agents in ``results``, and its
+    capacity.
+    """
     first = next(iter(game.private.values()))
     names = first["names"]
     places = first.get("capacities", [1] * len(names))

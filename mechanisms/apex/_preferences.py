@@ -23,9 +23,9 @@ _CHOICE = re.compile(
     rf"\b({'|'.join(_ORDINALS)}|\d\d?)(?:st|nd|rd|th|\.)?[ _](?:choice|preference)"
     r"|(?:choice|preference)[ _#]*(\d\d?)\b"
 )
-# A grid question is exported as one column "question [row]" per row.
+# Online forms export a grid question as several columns, each with a header "question [row]".
 _GRID = re.compile(r"(.*)\[(.+)\]")
-# All agents run in one process, and each keeps every round's sum.
+# Limit the number of agents, because all run in one process and each keeps every round's sum of bids.
 _MOST_AGENTS = 5000
 
 
@@ -41,7 +41,9 @@ class Preferences:
 def read_preferences(
     path: Path, arguments: Namespace, notes: list[str], *, named: bool = False
 ) -> Preferences:
-    """Read a file. Agents without a name are numbered in file order, unless ``named`` requires names."""
+    """Read the agents' preferences from a file. If the file does not name the agents, number them in file
+    order, or raise an error if ``named`` is true.
+    """
     choices = None if arguments.columns else _read_choices(path)
     found = choices[0] if choices else ballots.read(path, arguments.columns)
     agents = choices[1] if choices else [name for name, _ in found.table]
@@ -86,7 +88,7 @@ def read_preferences(
         orders = [order for many, order in found.orders for _ in range(many)]
         rows = [ballots.worth(order, width, ranks, found.categories) for order in orders]
         unranked = [[names[k] for k in sorted(set(range(width)).difference(*order))] for order in orders]
-    # Sort a table's columns, so that their order affects neither ties nor the draw.
+    # Sort a spreadsheet's columns by name, so that their order affects neither ties nor the random outcome.
     kept = sorted(range(width), key=names.__getitem__) if _is_table(path) else range(width)
     return Preferences(
         tuple(names[k] for k in kept),
@@ -100,7 +102,9 @@ def _is_table(path: Path) -> bool:
 
 
 def _order(path: Path, agent: str, row: tuple[float, ...]) -> ballots.Order:
-    """Convert a row of ranks to a ranking. An empty cell arrives as 0 and means unranked."""
+    """Convert one agent's rank numbers to groups of tied alternatives, best first. A rank of 0 stands for an
+    empty cell, and that alternative is left out.
+    """
     if min(row) < 0:
         raise invalid(path.name, f"got the rank {min(row):g} for {agent}", "ranks from 1, or empty cells")
     return tuple(tuple(k for k, cell in enumerate(row) if cell == rank) for rank in sorted(set(row) - {0.0}))

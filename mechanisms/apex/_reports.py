@@ -19,7 +19,9 @@ if TYPE_CHECKING:
 
 
 def invalid_bids(results: Results, terms: BiddingRules) -> str | None:
-    """Describe the first list of bids that cannot be replayed; return None if all can."""
+    """Return an error message for the first agent whose reported bids are not one integer in the allowed
+    range per round. Return None if all bids are valid.
+    """
     most = terms.cap * UNIT
     for agent, result in results.items():
         bids = result["bids"]
@@ -32,7 +34,8 @@ def invalid_bids(results: Results, terms: BiddingRules) -> str | None:
 def differences(
     replay: Replay, results: Results, rules: Mapping[str, Any], thorough: bool
 ) -> Iterator[tuple[float, str]]:
-    """Yield the relative error and a description of every field that differs from the replay.
+    """Compare each agent's result with the values recomputed from all bids. Yield the relative error and a
+    description of every field that differs.
 
     Certificates are slow to recompute and are compared only if ``thorough``.
     """
@@ -48,7 +51,8 @@ def differences(
             "satisfied": result["alarm"] is None,
             "tax": 0.0,
         }
-        # Field -> expected value and scale. Probabilities and normalised utilities range from 0 to 1.
+        # Map each field to its expected value and the scale for its relative error. Probabilities and
+        # normalised utilities range from 0 to 1, so their scale is 1.
         close: dict[str, tuple[Any, float]] = {
             "allocation": (replay.lottery(agent).tolist(), 1.0),
             "utility": (replay.utility(agent), 1.0),
@@ -69,7 +73,9 @@ def differences(
 
 
 def wrong_diameter(evidence: RecordedRun) -> str | None:
-    """Rebuild the spanning tree and describe the first agent that reports another diameter."""
+    """Rebuild the spanning tree and compare its diameter with the one that each agent reported. Return a
+    message about the first mismatch, or None.
+    """
     accounts = evidence.accounts
     near = {
         i: tuple(j for j in sorted(evidence.graph[i]) if j in accounts and j not in account.get("absent", ()))

@@ -1,4 +1,4 @@
-"""Make APEX independent of the size of a token.
+"""Rescale amounts of tokens, so that APEX gives the same outcome for any size of the budget.
 
 Under revision 2 of the rules, agents compute in multiples of the budget per round and convert to tokens only
 to report. Rules without a revision are those of version 0.1, which computes in tokens.
@@ -13,12 +13,14 @@ if TYPE_CHECKING:
 
 
 def is_revised(rules: Mapping[str, Any]) -> bool:
-    """Return whether the rules are of revision 2."""
+    """Return whether the rules have revision 2 or later. Rules written by version 0.1 have no revision."""
     return bool(rules.get("revision", 1) >= 2)
 
 
 def token_unit(rules: Mapping[str, Any]) -> float:
-    """Return the number of tokens that agents count as 1."""
+    """Return the unit in which agents compute bids and charges, in tokens. It is the budget per round, or 1
+    under the rules of version 0.1.
+    """
     return float(rules["budget"]) if is_revised(rules) else 1.0
 
 
@@ -27,6 +29,7 @@ def rescale(rules: Mapping[str, Any]) -> Mapping[str, Any]:
     scaled = {key: value for key, value in rules.items() if key != "max_gain"}
     if is_revised(rules):
         for key in scaled.keys() & {"budget", "cap", "start", "beta"}:
-            # Drop the rounding error of the division, which would change the hash and with it the draw.
+            # Round away the error of the division. It would change the hash of the rules, on which the random
+            # choice of the final outcome depends.
             scaled[key] = float(f"{rules[key] / rules['budget']:.12g}")
     return scaled

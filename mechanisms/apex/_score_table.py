@@ -28,7 +28,7 @@ _SELECT = "environment.columns = [...] to name the columns that hold scores"
 
 @dataclass(frozen=True, slots=True)
 class ScoreTable:
-    """The contents of a table.
+    """The voters and their scores, as read from a CSV table.
 
     Attributes:
         names: the headers of the score columns.
@@ -84,7 +84,9 @@ def parse_table(file: str, text: str, columns: Sequence[str] | None = None) -> S
 
 
 def _split(file: str, text: str, notes: list[str]) -> tuple[list[str], Rows, str]:
-    """Return the header, the rows below it, padded to one width, and the separator."""
+    """Split CSV text into its header, data rows and cell separator. Short rows are padded with
+    empty cells.
+    """
     try:
         header, body, separator = split_table(text, notes)
     except Unreadable as error:
@@ -119,7 +121,8 @@ def _detect(file: str, header: list[str], body: Rows) -> list[int]:
         numbers = [bool(_marks(cell) or WITH_UNIT.fullmatch(cell)) for cell in filled]
         if any(pattern.fullmatch(name) for pattern in (*_VOTER, REMARK)) or (filled and not any(numbers)):
             continue
-        if not name and (k == 0 or not filled):  # the index of a data frame, or a spacer
+        # Skip an unnamed column that is the index of a data frame or an empty spacer.
+        if not name and (k == 0 or not filled):
             continue
         if not name or SUMMARY.fullmatch(name):
             raise _error(f"{file}: column {shown(name or k + 1)} may not be an alternative", _SELECT)
@@ -157,7 +160,9 @@ def _scores(
 
 
 def _refuse_identifiers(file: str, names: Sequence[str], scores: Sequence[Sequence[float]]) -> None:
-    """Refuse a column of distinct integers that counts the rows or dwarfs all other scores."""
+    """Raise an error if a score column looks like voter ids: distinct integers that either count the rows or
+    are much larger than all other scores.
+    """
     columns = list(zip(*scores, strict=True))
     if len(columns) < 3 or len(scores) < 3:
         return

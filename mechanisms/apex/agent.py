@@ -1,4 +1,6 @@
-"""The protocol shared by all APEX mechanisms: set up, bid for T rounds, and compute a certificate."""
+"""The protocol shared by all APEX mechanisms. An agent bids for a fixed number of rounds, then computes a
+certificate: a bound on what it could have gained by deviating.
+"""
 
 from __future__ import annotations
 
@@ -58,7 +60,9 @@ class ApexResult:
 
 
 class Decision(Protocol):
-    """The mechanism-specific steps of the APEX protocol. Each incarnation of an agent creates its own."""
+    """The steps of the APEX protocol that differ between mechanisms. An agent creates a new instance each
+    time it starts or restarts.
+    """
 
     part: AgentConfig
 
@@ -66,14 +70,15 @@ class Decision(Protocol):
         """Exchange the data needed before the first bid, and return it as plain values."""
 
     def begin(self, tree: ConvergecastResult, known: Any, resume: Any) -> Generator[Say, Heard, WaveTotals]:
-        """Run all bidding rounds and return their totals."""
+        """Run all bidding rounds, and return the aggregate of all agents' bids for each round."""
 
     def end(self, tree: ConvergecastResult, known: Any, summed: WaveTotals) -> ApexResult:
-        """Compute the agent's result from the totals."""
+        """Compute the agent's result from ``summed``, the aggregated bids of every round."""
 
 
 def deciding(decision: Decision, resume: Any = None) -> Generator[Say, Heard, ApexResult]:
-    """Build a spanning tree and run the steps of ``decision`` on it.
+    """Run one agent's APEX protocol: build a spanning tree, then let ``decision`` set up, bid and compute the
+    result.
 
     Raises:
         TooFew: if the agent is alone in its component.
@@ -105,7 +110,8 @@ def drawn(lottery: Sequence[float], number: float) -> int:
         reached += x
         if number < reached:
             return k
-    return max(range(len(lottery)), key=lottery.__getitem__)  # rounding left the sum below 1
+    # Rounding left the sum of the probabilities below 1, so fall back to the most likely outcome.
+    return max(range(len(lottery)), key=lottery.__getitem__)
 
 
 def rounds_of(rules: Mapping[str, Any]) -> int:

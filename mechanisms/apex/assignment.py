@@ -15,7 +15,8 @@ Integers = NDArray[np.int64]
 
 # The solver uses float64, so a sum of one weight per row must stay below this limit to be exact.
 EXACT = 1 << 53
-# The price of a pair that no permitted assignment contains. It exceeds the budget of the longest run.
+# The price of an item or partner that the forbidden pairs rule out for an agent. It exceeds the token budget
+# of the longest run.
 _UNAFFORDABLE = 1 << 62
 
 
@@ -49,17 +50,18 @@ def assign(weights: Integers, allowed: NDArray[np.bool_] | None = None) -> Assig
     if (high - int(weights.min())) * (n + 1) >= EXACT:
         raise ArithmeticError(f"weights up to {high} in {n} rows; their sums do not fit into 53 bits")
     if allowed is not None:
-        # One forbidden pair loses more than all other rows can gain.
+        # Give forbidden pairs a weight so low that using one loses more than all other rows can gain.
         weights = np.where(allowed, weights, int(weights.min()) - int(np.ptp(weights, axis=1).sum()) - 1)
     # The solver treats 1e6 as infinite. Scale the weights down by a power of two, which is exact.
     _, found, _ = lap.lapjv(np.ldexp((high - weights).astype(np.float64), -high.bit_length()))
     column = np.asarray(found, np.int64)
     row = np.empty(n, np.int64)
     row[column] = np.arange(n)
-    # moves[a, b] is the weight lost when the owner of column a takes column b instead.
+    # moves[a, b] is the weight lost when the row assigned to column a takes column b instead.
     owned = weights[row]
     moves = owned[np.arange(n), np.arange(n)][:, None] - owned
-    # Moves between equal columns, such as the places of one item, cost nothing. Merge them into one node.
+    # Moving a row between equal columns, such as the copies of one item, costs nothing. Merge such columns
+    # into one node for the shortest-path search.
     differs = np.r_[True, (weights[:, 1:] != weights[:, :-1]).any(axis=0)]
     starts, node = np.flatnonzero(differs), np.cumsum(differs) - 1
     paths = np.minimum.reduceat(moves[:, starts], starts)
@@ -69,7 +71,8 @@ def assign(weights: Integers, allowed: NDArray[np.bool_] | None = None) -> Assig
     if (paths.diagonal() < 0).any():
         raise ArithmeticError("the solver's assignment can be improved; expected an optimal one")
     loss = weights[np.arange(n), column][:, None] + paths[:, column].T
-    # Some optimum gives column j to row i if that move and the chain of moves it forces cost nothing.
+    # free[i, j] is true if some optimal assignment gives column j to row i. That is the case if moving row i
+    # there, and moving the rows that it displaces, loses no weight.
     free = moves[column] + paths[:, column].T == 0
     if int(free.sum()) > n:
         column = _first(column, free)
@@ -77,7 +80,8 @@ def assign(weights: Integers, allowed: NDArray[np.bool_] | None = None) -> Assig
 
 
 def _first(column: Integers, free: NDArray[np.bool_]) -> Integers:
-    """Return the lexicographically first assignment that uses only ``free`` entries.
+    """Break ties between optimal assignments: return the lexicographically first one that uses only the (row,
+    column) pairs marked in ``free``.
 
     All such assignments are optimal. Each row in turn takes the lowest column possible without moving earlier
     rows. The displaced rows move along a chain that ends at the vacated column.
@@ -95,7 +99,8 @@ def _first(column: Integers, free: NDArray[np.bool_]) -> Integers:
 
 
 def _chain(vacated: int, owner: list[int], options: list[int], unseen: int) -> list[int]:
-    """Return a cycle of columns that gives the owner of ``vacated`` its lowest column; empty if it has it.
+    """Find a cycle of columns along which rows can move, so that the row now in column ``vacated`` gets the
+    lowest column index possible. Return an empty list if that row cannot move lower.
 
     The owner of each column moves to the preceding one. Only the columns in ``unseen`` are used.
     """
@@ -115,14 +120,17 @@ def _chain(vacated: int, owner: list[int], options: list[int], unseen: int) -> l
 
 
 def _permitted_menus(loss: Integers, others: Integers, allowed: NDArray[np.bool_], axis: int) -> Integers:
-    """Return ``row_menus`` (axis 1) or ``column_menus`` (axis 0) if only the ``allowed`` pairs can occur."""
+    """Return the VCG prices (n, n) paid by rows (axis 1) or by columns (axis 0) when only the ``allowed``
+    pairs can be assigned. All other pairs get an unaffordable price.
+    """
     without = others - loss
     best = without.max(axis=axis, keepdims=True, where=allowed, initial=-_UNAFFORDABLE)
     return np.where(allowed, best - without, _UNAFFORDABLE)
 
 
 def row_menus(loss: Integers, others: Integers) -> Integers:
-    """Return the VCG price (n, n) of column j for row i. It does not depend on row i's own weights.
+    """Return the matrix of VCG prices: entry [i, j] is what the agent in row i would pay for column j. The
+    price does not depend on that agent's own weights.
 
     Args:
         loss: ``Assignment.loss`` for the full weights.
@@ -134,7 +142,9 @@ def row_menus(loss: Integers, others: Integers) -> Integers:
 
 
 def column_menus(loss: Integers, others: Integers) -> Integers:
-    """Return the VCG price (n, n) of row i for column j, at [i, j]. See ``row_menus``."""
+    """Return the matrix of VCG prices: entry [i, j] is what the agent in column j would pay for the partner
+    in row i. See ``row_menus`` for the arguments.
+    """
     without = others - loss
     menus: Integers = without.max(axis=0) - without
     return menus

@@ -1,4 +1,4 @@
-"""Lotteries, charges and certificates for voting with cardinal preferences.
+"""Compute a vote's lottery over alternatives, each voter's charge, and bounds on its gain from deviating.
 
 The lottery maximises the bid-weighted sum of utilities plus beta times the entropy. The maximiser is a
 softmax of that sum, so no solver is needed, and agents with the same integer sum get the same lottery. An
@@ -37,7 +37,8 @@ def chances(total: Row, beta: float) -> list[float]:
 
 
 def charge(total: Row, own: Row, beta: float, chance: Sequence[float]) -> float:
-    """Return the VCG charge in tokens for contributing ``own`` to the sum ``total``.
+    """Return a voter's VCG charge in tokens. ``own`` holds its bid-weighted utilities, and ``total`` holds
+    their sum over all voters.
 
     The charge is beta KL(X || Y), where X and Y are the lotteries with and without the contribution.
 
@@ -82,7 +83,8 @@ class Certificate:
 
 
 class SmoothVotingMenu:
-    """The lotteries an agent could have bought with the other bids fixed, when charges are smooth in the bid.
+    """Base class for computing the lotteries and charges that an agent would have got with other bids, while
+    the other agents' bids stay fixed. Charges must be smooth in the bid.
 
     Class attributes:
         highest: the largest bid tried. Higher bids barely change the lottery.
@@ -97,13 +99,15 @@ class SmoothVotingMenu:
         raise NotImplementedError
 
     def reporting(self, row: Vector, bid: float) -> tuple[Matrix, Vector]:
-        """Return the lotteries (T, k) and charges (T,) for bidding ``bid`` on the utilities ``row``
-        (0 to 1).
+        """Return each round's lottery (T, k) and charge (T,) if the agent reports the utilities ``row`` (0 to
+        1) and bids ``bid``.
         """
         raise NotImplementedError
 
     def affordable(self, row: Vector, budget: float) -> float:
-        """Return the largest constant bid on ``row`` whose total charge is within the budget."""
+        """Return the largest bid that the agent can afford in every round if it reports the utilities
+        ``row``.
+        """
         low, high = LOWEST, self.highest
         if float(self.reporting(row, high)[1].sum()) <= budget:
             return high
@@ -113,14 +117,17 @@ class SmoothVotingMenu:
         return low
 
     def worth(self, row: Vector, bid: float, true: Vector, budget: float) -> float:
-        """Return the true utility per round from bidding ``bid`` on ``row`` until the budget runs out."""
+        """Return the agent's true utility per round if it reports the utilities ``row`` and bids ``bid``
+        until its budget runs out.
+        """
         lottery, costs = self.reporting(row, bid)
         paid = np.cumsum(costs) <= budget * (1.0 + ROUNDING)
         lottery[~paid] = self.reporting(row, 0.0)[0][~paid]
         return float((lottery @ true).mean())
 
     def certificate(self, row: Vector, had: float, budget: float, cap: float) -> Certificate:
-        """Bound the agent's possible gain by weak duality.
+        """Return bounds on the utility per round that the agent could have gained by deviating. The upper
+        bound follows from weak duality.
 
         For any bids within the budget B, sum u_t <= sum (u_t - c_t/lambda) + B/lambda, where the right side
         uses the utilities u_t and charges c_t of the best responses to lambda.
@@ -161,8 +168,8 @@ class VotingMenu(SmoothVotingMenu):
         return len(self._others)
 
     def reporting(self, row: Vector, bid: float) -> tuple[Matrix, Vector]:
-        """Return the lotteries (T, k) and charges (T,) for bidding ``bid`` on the utilities ``row``
-        (0 to 1).
+        """Return each round's lottery (T, k) and charge (T,) if the voter reports the utilities ``row`` (0 to
+        1) and bids ``bid``.
         """
         weight = np.multiply.outer(np.broadcast_to(bid, len(self._others)), row)
         scores = self._others + weight / self._beta

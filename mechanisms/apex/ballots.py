@@ -135,7 +135,9 @@ def rows(
 def _match(
     found: Ballots, where: str, agents: Sequence[str], labels: Mapping[str, str]
 ) -> dict[str, tuple[str, list[float]]] | None:
-    """Return each agent's voter and scores by id or label; None if the file does not name the agents."""
+    """Match the voters named in a file to agents by id or label, and return agent -> (voter name, scores).
+    Return None if the file does not name the agents.
+    """
     known = {label: i for i, label in labels.items()} | {i: i for i in agents}
     folded = {fold(name) for name in known}
     names = [name for name, _ in found.table]
@@ -157,7 +159,9 @@ def _match(
 def _deal(
     found: Ballots, where: str, agents: Sequence[str], ranks: str | Sequence[float], seed: int
 ) -> dict[str, tuple[str, list[float]]]:
-    """Return each agent's voter and scores in the order of the file, sampling if there are more voters."""
+    """Assign a file's voters to agents in file order, and return agent -> (voter name, scores). If there are
+    more voters than agents, use a random sample of the voters.
+    """
     width = len(found.names)
     places = found.categories or width
     if not isinstance(ranks, str) and len(ranks) != places:
@@ -184,7 +188,9 @@ def _deal(
 
 
 def _modernise(path: Path, lines: list[str]) -> list[str]:
-    """Convert PrefLib's earlier format, which has no ``#`` headers, line by line. Keep other files as is."""
+    """Convert lines in PrefLib's old format, which has no ``#`` headers, to its current format. Return the
+    lines of any other file unchanged.
+    """
     if not lines or not re.fullmatch(r"\s*\d{1,9}\s*", lines[0]):
         return lines
     count = int(lines[0])

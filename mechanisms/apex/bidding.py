@@ -13,8 +13,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
 LOWEST = 1e-3
-# The first PATIENT rounds, but at most 1/ONE_IN of the run, have a lag of 1. After this warm-up the bids are
-# about right, so delayed charges do little harm.
+# During a warm-up, each bid waits for the previous round's charge. The warm-up lasts PATIENT rounds, but at
+# most 1/ONE_IN of the run. Afterwards the bids are about right, so using older charges does little harm.
 PATIENT, ONE_IN = 20, 50
 
 
@@ -66,7 +66,7 @@ class Add(Bidder):
     """An additive rule: raise the bid by one step per unspent token (APEX paper, proof of Theorem 5)."""
 
     def next(self, seen: BidContext) -> float:
-        """Return bid + step (budget - charge)."""
+        """Return the next bid: ``bid + step * (budget - charge)``."""
         return seen.bid + seen.step * (seen.budget - seen.charge)
 
 
@@ -76,7 +76,7 @@ class Multiply(Bidder):
     eta = 0.3
 
     def next(self, seen: BidContext) -> float:
-        """Return bid exp(step (1 - charge/budget))."""
+        """Return the next bid: ``bid * exp(step * (1 - charge / budget))``."""
         return seen.bid * _factor(seen, seen.budget)
 
 
@@ -86,7 +86,9 @@ class Remaining(Bidder):
     eta = 0.3
 
     def next(self, seen: BidContext) -> float:
-        """Update as ``Multiply`` does, aiming at the remaining tokens per round (0.2 to 3 budgets)."""
+        """Return the next bid: ``bid * exp(step * (1 - charge / target))``. The target is the remaining
+        tokens per round, clipped to between 0.2 and 3 times the budget per round.
+        """
         return seen.bid * _factor(seen, min(max(seen.left, 0.2 * seen.budget), 3.0 * seen.budget))
 
 
@@ -94,7 +96,9 @@ class Dual(Bidder):
     """A rule that takes gradient steps on 1/bid, the price of a token in utility."""
 
     def next(self, seen: BidContext) -> float:
-        """Return 1 / (1/bid - step (budget - charge)), or infinity if the denominator is not positive."""
+        """Return the next bid: ``1 / (1 / bid - step * (budget - charge))``, or infinity if the denominator
+        is not positive.
+        """
         price = 1.0 / seen.bid - seen.step * (seen.budget - seen.charge)
         return 1.0 / price if price > 0.0 else math.inf
 
@@ -110,7 +114,9 @@ class Root(Bidder):
     fading = (math.inf, 1.0)
 
     def next(self, seen: BidContext) -> float:
-        """Return bid (b/charge)^(step/2), where b is the remaining tokens per round (0.5 to 2 budgets)."""
+        """Return the next bid: ``bid * (target / charge) ** (step / 2)``. The target is the remaining tokens
+        per round, clipped to between 0.5 and 2 times the budget per round.
+        """
         aim = min(max(seen.left, 0.5 * seen.budget), 2.0 * seen.budget)
         factor = math.pow(aim / max(seen.charge, 1e-9 * aim), 0.5 * seen.step)
         return seen.bid * min(2.0, max(0.5, factor))
@@ -129,7 +135,9 @@ class Pace(Bidder):
     horizon: ClassVar[float] = 20.0
 
     def next(self, seen: BidContext) -> float:
-        """Return bid exp(step (b - charge)/budget), where b is budget + saved/20 (0.5 to 2 budgets)."""
+        """Return the next bid: ``bid * exp(step * (target - charge) / budget)``. The target is ``budget +
+        saved / 20``, clipped to between 0.5 and 2 times the budget per round.
+        """
         aim = min(max(1.0 + seen.saved / seen.budget / self.horizon, 0.5), 2.0)
         return seen.bid * math.exp(min(1.0, max(-1.0, seen.step * (aim - seen.charge / seen.budget))))
 
@@ -142,7 +150,9 @@ class _Hold(Pace):
     """
 
     def next(self, seen: BidContext) -> float:
-        """Return the bid of ``Pace``, but at most the previous bid if the utility was 1."""
+        """Return the next bid as ``Pace`` does, but do not raise it if the agent got its favourite
+        outcome.
+        """
         bid = super().next(seen)
         return min(bid, seen.bid) if seen.utility > 1.0 - 0.5 / UNIT else bid
 
@@ -241,8 +251,8 @@ class TokenBudget:
     ) -> None:
         self._terms, self._rule, self._ceiling, self._highest = terms, rule, ceiling, highest
         self._bend = bend
-        # Custom rules work in tokens. So does `dual` with an explicit step size, because that step has a
-        # unit.
+        # Pass amounts to custom rules in tokens, not in multiples of the budget. Do the same for the rule
+        # `dual` if the scenario sets its step size, because that step size has a unit.
         in_tokens = type(rule) not in RULES.values() or (type(rule) is Dual and terms.eta is not None)
         self._scale = terms.unit if in_tokens else 1.0
         self.unit = terms.unit
@@ -294,8 +304,8 @@ class TokenBudget:
                 raise ValueError(f"round {t}: the rule bids {wanted}; expected a number")
             self._wanted = min(max(wanted / scale, LOWEST), terms.cap)
         bid = min(max(0.0, self._bend(self._wanted, t)), terms.cap)
-        # With `lag` bids outstanding at once, each may risk only 1/lag of the remaining tokens. Otherwise
-        # nothing would be left for the next bids.
+        # Up to `lag` bids await their charges at once, so each may risk only 1/lag of the remaining tokens.
+        # Otherwise nothing would be left for the next bids.
         left = budget - self._known
         left = min(left - math.fsum(self._most[self._counted :]), left / lag)
         whole = math.floor(min(bid, self._highest(left)) * UNIT) if left > 0.0 else 0
@@ -304,6 +314,6 @@ class TokenBudget:
         return whole
 
     def charged(self, charge: float, utility: float) -> None:
-        """Record the charge and utility of the next settled round."""
+        """Record the agent's charge and utility for the earliest round that has none yet."""
         self.charges.append(charge)
         self.utilities.append(utility)

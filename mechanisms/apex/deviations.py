@@ -1,4 +1,4 @@
-"""The deviation model of APEX."""
+"""Define how an agent can deviate in APEX, and compute its payoff from doing so."""
 
 from __future__ import annotations
 
@@ -32,7 +32,9 @@ class ApexDeviations(DeviationModel):
         return STRATEGIES
 
     def unilateral_payoffs(self, game: Game, results: Results, agents: Sequence[str]) -> Mapping[str, Payoff]:
-        """Return payoff functions: the utility per round from the best affordable bids on a report."""
+        """Return for each agent a function from a strategy to its utility per round. The agent reports the
+        strategy's preferences and makes the best affordable bids, while the others repeat their bids.
+        """
         own, bids = {i: game.private[i] for i in results}, {i: r["bids"] for i, r in results.items()}
         again = resolve(self._again)(game.rules, own, bids)
 

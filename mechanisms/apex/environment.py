@@ -26,7 +26,8 @@ if TYPE_CHECKING:
     from vicinal.interface.section import Section
     from vicinal.topologies.model import Scenario
 
-# Every round solves an assignment problem of this size, in cubic time.
+# The limit on the total capacity of all items. Every round solves an assignment problem of that size, in
+# cubic time.
 _MOST_PLACES = 1024
 
 
@@ -56,13 +57,15 @@ class Alternatives(Environment):
         return {"environment": {"kind": self.kind, "alternatives": names, "scores": scores}}
 
     def optimum(self, game: Game) -> Amounts:
-        """Return the first alternative that maximises the sum of utilities."""
+        """Return for every agent the lottery that always picks the alternative with the largest sum of
+        utilities. Ties go to the alternative listed first.
+        """
         best = np.sum([normalised(own["scores"]) for own in game.private.values()], axis=0).argmax()
         chosen = np.eye(len(next(iter(game.private.values()))["scores"]))[best].tolist()
         return dict.fromkeys(game.private, chosen)
 
     def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
-        """Return the expected utility of a lottery, where the agent's favourite is 1."""
+        """Return the agent's expected utility of a lottery. Its favourite alternative has utility 1."""
         return float(np.dot(normalised(own["scores"]), amounts)) / UNIT
 
     def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
@@ -79,7 +82,9 @@ class Alternatives(Environment):
 def _read_scores(
     spec: Scenario, graph: nx.DiGraph, folder: Path
 ) -> tuple[tuple[str, ...], dict[str, list[float]]]:
-    """Read ``environment.file``, and attach the reader's notes and the voters' names to the graph."""
+    """Return the column names and each agent's scores from ``environment.file``. Store the voters' names and
+    any notices about the file in the graph's attributes.
+    """
     environment, agents, labels = spec.environment, tuple(graph), graph.graph.get("labels", {})
     path = folder / environment.file
     found = ballots.read(path, environment.columns)
@@ -104,7 +109,7 @@ def _read_scores(
 def _capacities(
     given: int | list[int] | dict[str, int] | None, items: Sequence[str], agents: int
 ) -> list[int]:
-    """Return the number of places in each item, and check that every agent can have one."""
+    """Return how many agents each item can take, and check that there is room for all agents."""
     key = "environment.capacities"
     if isinstance(given, dict):
         if unknown := [name for name in given if name not in items]:
@@ -213,7 +218,7 @@ class Items(Environment):
         return _assigned(game)
 
     def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
-        """Return the expected utility of a lottery, where the agent's favourite is 1."""
+        """Return the agent's expected utility of a lottery. Its favourite item has utility 1."""
         row = normalised(own["scores"])
         return float(np.dot(row, amounts[: len(row)])) / UNIT
 
@@ -236,7 +241,7 @@ class Partners(Environment):
     mechanism = "apex-matching"
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
-        """Return each agent's scores for the other side, either given or sampled.
+        """Return each agent's scores for its possible partners, either given in the scenario or sampled.
 
         Raises:
             Invalid: if the scores are invalid or a side is empty.
@@ -281,7 +286,7 @@ class Partners(Environment):
         return _assigned(game)
 
     def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
-        """Return the expected utility of a lottery, where the agent's favourite is 1.
+        """Return the agent's expected utility of a lottery over partners. Its best outcome has utility 1.
 
         Entries after the last partner are probabilities of staying unmatched.
         """

@@ -65,7 +65,9 @@ class Distance:
 
 
 def distance(utilities: Matrix, chances: Matrix, prices: Vector) -> Distance:
-    """Return the smallest distance over all price scales at which every agent can afford its lottery."""
+    """Return the distance of the random assignment ``chances`` from a competitive equilibrium. Try scaling
+    the prices by factors up to 1, and use the best factor at which every agent can afford its lottery.
+    """
     had, cost = (utilities * chances).sum(axis=1), float((chances @ prices).max())
     found = Distance(np.inf, np.nan)
     for k in range(round(1 / STEP), 0, -1):

@@ -41,19 +41,21 @@ AGREEMENT, BUDGET, REPORTS = "agreement", "budget", "reports"
 ROUNDING = 1e-8
 # The relative overspending that is accepted as rounding error.
 OVERSPENT = 1e-9
-# The number of misreports that a thorough check tries: in total, and at least per agent examined.
+# A thorough check tries about TRIES misreports in total, and at least LEAST for each agent that it examines.
 TRIES, LEAST = 300, 12
 _CERTIFICATE, _EQUAL_TREATMENT = "certificate", "equal-treatment"
-# The chances of identical agents differ only by the accuracy of the regularised solver.
+# The tolerance for comparing the lotteries of identical agents. It allows for the regularised solver's error.
 _EQUAL_CHANCES = 1e-6
-# Online learning has a mean regret of the order sqrt(lag / rounds); the default limit is this multiple of it.
+# The default limit on an agent's gain from deviating is this factor times sqrt(lag / rounds), which is the
+# order of the mean regret in online learning.
 _GAIN_FACTOR = 2.5
-# The default limit never exceeds this. Shorter runs are mostly warm-up and have no default limit.
+# The default limit on the gain from deviating is at most _WEAKEST_LIMIT. Runs with fewer than _FEWEST_ROUNDS
+# rounds are mostly warm-up and have no default limit.
 _WEAKEST_LIMIT, _FEWEST_ROUNDS = 0.25, 100
 
 
 class Replay(Protocol):
-    """A central replay of a run from all bids and utilities."""
+    """The interface for recomputing a finished run in one place from all agents' bids and utilities."""
 
     agents: list[str]
     terms: BiddingRules
@@ -61,16 +63,16 @@ class Replay(Protocol):
     certified: int
 
     def drawn(self, agent: str, number: float) -> int:
-        """Return the outcome that a number in [0, 1) draws for an agent."""
+        """Sample an agent's final outcome, given a uniform random number in [0, 1)."""
 
     def utility(self, agent: str) -> float:
         """Return an agent's mean utility per round."""
 
     def identical(self) -> list[list[str]]:
-        """Return the groups of agents that must have equal chances."""
+        """Return the groups of identical agents. All agents in a group must get the same lottery."""
 
     def mark(self) -> str:
-        """Return the hash of all sums that every agent must report."""
+        """Return the hash of the rules and of every round's aggregated bids. Every agent must report it."""
 
     def lottery(self, agent: str) -> Vector:
         """Return an agent's mean lottery over outcomes."""
@@ -82,7 +84,7 @@ class Replay(Protocol):
         """Return the bounds on an agent's gain from deviating."""
 
     def misreported(self, agent: str, tries: int, seed: int) -> float:
-        """Return the largest gain per round found among ``tries`` misreports."""
+        """Try ``tries`` false reports of an agent's utilities, and return its largest gain per round."""
 
     def payoff(self, agent: str, strategy: ApexStrategy) -> float:
         """Return the utility per round that an agent would have had with this strategy."""
@@ -92,7 +94,7 @@ class Replay(Protocol):
 
 
 def judge(run: FinishedRun, again: Play) -> dict[str, Any]:
-    """Compare the agents' results with a replay, and compute the run's statistics.
+    """Compare the agents' results with values recomputed from their bids, and return the run's statistics.
 
     Args:
         again: a function (rules, private inputs, agent -> bids) that replays the run.
@@ -165,8 +167,8 @@ def judge(run: FinishedRun, again: Play) -> dict[str, Any]:
     errors = (error for one in played for error in differences(one, results, rules, run.thorough))
     found["mistaken"], mistake = max(errors, key=lambda error: error[0], default=(0.0, None))
     found["mistake"] = mistake if found["mistaken"] > ROUNDING else None
-    # Skip custom rules: they may be random, and identical agents with different bids need not be treated
-    # equally.
+    # Do not check equal treatment under a custom bidding rule. Such a rule may be random, and identical
+    # agents with different bids need not get the same lottery.
     if is_revised(rules) and ":" not in rules["rule"]:
         found["inequality"], found["unequal"] = max(_inequalities(played), default=(None, None))
     if hasattr(played[0], "equilibrium"):
@@ -189,7 +191,9 @@ def _terms(run: FinishedRun, agents: int) -> BiddingRules:
 
 
 def _gain_limit(rules: Mapping[str, Any], terms: BiddingRules) -> float | None:
-    """Return the largest certificate that passes, or None if the rules set no meaningful limit."""
+    """Return the largest gain per round from deviating that the ``certificate`` check accepts, or None if the
+    rules set no meaningful limit.
+    """
     if "max_gain" in rules:
         return float(rules["max_gain"])
     limit = _GAIN_FACTOR * math.sqrt(terms.lag / terms.rounds)
@@ -203,13 +207,16 @@ def _drawn_names(run: FinishedRun) -> dict[str, str | None]:
             own = run.game.private[agent]
             names = own["sides"][agent in own["sides"][0]] if "sides" in own else own.get("names", ())
             if "sides" in own and not is_revised(run.game.rules):
-                names = [i for i in names if i in part.agents]  # version 0.1 counts only those present
+                # In version 0.1, a partner's index counts only agents in the same connected component.
+                names = [i for i in names if i in part.agents]
             found[agent] = dict(enumerate(names)).get(run.results[agent]["drawn"])
     return found
 
 
 def _inequalities(played: Sequence[Replay]) -> Iterator[tuple[float, list[str]]]:
-    """Yield the largest probability gap in each group of identical agents, with the two agents' ids."""
+    """For each group of identical agents, yield the largest difference between two agents' probabilities of
+    the same outcome, and the ids of these two agents.
+    """
     for one in played:
         for group in one.identical():
             lotteries = np.array([one.lottery(agent) for agent in group])
@@ -235,7 +242,9 @@ def _certificate_law(found: Result, group: str) -> Check:
 
 
 def _misreported(played: Sequence[Replay]) -> dict[str, Any]:
-    """Search for profitable misreports, for as many agents as ``TRIES`` allows."""
+    """Search for profitable misreports of utilities. If about ``TRIES`` attempts are too few to cover all
+    agents, examine an evenly spaced subset.
+    """
     every = [(one, i) for one in played for i in one.agents]
     looked = every[:: max(1, -(-len(every) * LEAST // TRIES))]
     tries = -(-TRIES // len(looked))
@@ -248,7 +257,9 @@ def _misreported(played: Sequence[Replay]) -> dict[str, Any]:
 
 
 def laws(found: Result) -> Iterator[Check]:
-    """Yield the checks: agents agree, stay within budget, and cannot gain more than their certificates."""
+    """Yield the checks of an APEX run: agents agree on the bids, stay within budget, and cannot gain more by
+    deviating than the bounds that they report.
+    """
     group = "outcome"
     text = f"the optimum is {found.optimal_welfare:.6g}" if found.optimal_welfare is not None else ""
     yield shown(
@@ -310,7 +321,7 @@ def laws(found: Result) -> Iterator[Check]:
 
 
 def told(alarm: Sequence[Any]) -> str:
-    """Describe an alarm about inconsistent sums in one sentence."""
+    """Return a sentence that says which two agents disagree about the sum of bids, and in which round."""
     round_, kind, one, other = alarm
     if kind == FALSE:
         return (

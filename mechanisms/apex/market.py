@@ -96,7 +96,8 @@ class AssignmentMarket:
             for k, (agent, _, _) in enumerate(one)
         }
         self._bidding = [self.seats[agent] for agent in self.agents]
-        # For each side, a map from matrix index to the index in an agent's list of utilities.
+        # For each side of the market, map the matrix index of an item or partner to its index in an agent's
+        # list of utilities.
         if sides is None:
             self._entries, self._width = [items], len(rows[0][2])
         else:
@@ -111,7 +112,9 @@ class AssignmentMarket:
         self._twins = self.identical() if symmetric else []
 
     def _find_allowed(self, forbidden: Sequence[tuple[str, int]]) -> NDArray[np.bool_]:
-        """Return which pairs (n, n) occur in some assignment that has no forbidden pair."""
+        """Return a mask (n, n) of the (row, column) pairs that occur in at least one complete assignment
+        without forbidden pairs.
+        """
         permitted = np.ones((self.size, self.size), np.int64)
         for agent, index in forbidden:
             if agent in self.seats:
@@ -148,7 +151,7 @@ class AssignmentMarket:
         return labels
 
     def award(self, settled: AssignmentRound, agent: AgentId) -> tuple[Vector, float]:
-        """Return an agent's chance of each place (n,) in one round, and its charge for that lottery."""
+        """Return an agent's probability (n,) of each item slot or partner in one round, and its charge."""
         prices = self.prices(settled, agent)
         if settled.pools is None:
             place, certain = self.place(settled, agent), np.zeros(self.size)
@@ -162,41 +165,48 @@ class AssignmentMarket:
         return lottery, int(prices[places].sum()) / (len(places) * WEIGHT)
 
     def draw(self, bids: Sequence[Sequence[int]], number: float, agent: AgentId) -> int:
-        """Draw a round and one of its assignments by ``number`` in [0, 1), and return the agent's place."""
+        """Sample a round and one of its tied assignments, given a uniform ``number`` in [0, 1). Return the
+        matrix index of the item or partner that the agent gets.
+        """
         settled = settle(self, tuple(bids[int(number * len(bids))]))
         if settled.pools is None:
             return self.place(settled, agent)
         rng = random.Random(int(number * 2**53))
         shuffled = np.empty_like(settled.pools)
         for side, labels in enumerate(settled.pools):
-            keys = [rng.random() for _ in labels]  # unlike shuffle(), stable across Python versions
+            # Shuffle by sorting random keys. Unlike shuffle(), this is stable across Python versions.
+            keys = [rng.random() for _ in labels]
             shuffled[side, np.argsort(labels, kind="stable")] = np.lexsort((keys, labels))
         column = shuffled[1, settled.column[shuffled[0]]].tolist()
         side, k = self.seats[agent]
         return int(column[k] if side == 0 else column.index(k))
 
     def outcome(self, agent: AgentId, place: int) -> int:
-        """Return the index of the item or partner at a place. An index past the last partner means none."""
+        """Convert the matrix index ``place`` to an index into the agent's list of items or partners. An index
+        past the last partner means that the agent stays unmatched.
+        """
         return int(self._outcomes[self.seats[agent][0]][place])
 
     def by_place(self, agent: AgentId, wish: Row) -> Integers:
-        """Convert an agent's utilities for items or partners to utilities for places (n,)."""
+        """Arrange an agent's utilities for items or partners as its row or column (n,) of the matrix."""
         found: Integers = np.array(wish, np.int64)[self._entries[self.seats[agent][0]]]
         return found
 
     def by_outcome(self, agent: AgentId, lottery: Vector) -> Vector:
-        """Convert a lottery over places to one over items or partners."""
+        """Convert an agent's lottery over indices of the assignment matrix to one over items or partners."""
         return np.asarray(np.bincount(self._outcomes[self.seats[agent][0]], lottery, self._width), float)
 
     def weights(self, bids: Sequence[int]) -> tuple[Integers, Integers]:
-        """Return the bid-weighted utilities (n, n) of the rows and of the columns. Bids are ordered by id."""
+        """Return two matrices (n, n) of bid-weighted utilities: those of the row agents and those of the
+        column agents. ``bids`` is ordered by agent id.
+        """
         found = np.zeros((2, self.size), np.int64)
         for (side, k), bid in zip(self._bidding, bids, strict=True):
             found[side, k] = bid
         return found[0][:, None] * self.own >> SHIFT, found[1] * self.theirs >> SHIFT
 
     def utilities(self, agent: AgentId) -> Integers:
-        """Return an agent's utility (n,) for each index on the opposite side."""
+        """Return an agent's utility (n,) for each item slot or partner in the assignment matrix."""
         side, k = self.seats[agent]
         found: Integers = self.own[k] if side == 0 else self.theirs[:, k]
         return found
@@ -207,14 +217,16 @@ class AssignmentMarket:
         return int((settled.column if side == 0 else settled.row)[k])
 
     def prices(self, settled: AssignmentRound, agent: AgentId) -> Integers:
-        """Return the price (n,) that an agent would pay for each index on the opposite side."""
+        """Return the price (n,) that an agent would pay for each item slot or partner in one round."""
         side, k = self.seats[agent]
         found: Integers = settled.row_prices[k] if side == 0 else settled.column_prices[:, k]
         return found
 
 
 def _among(row: Row, others: Sequence[Wish], names: tuple[str, ...], size: int) -> list[int]:
-    """Return the utilities for the partners present, padded with the utility of staying unmatched."""
+    """Select from ``row`` an agent's utilities for the partners in ``others``. Pad the list to ``size`` with
+    its utility of staying unmatched.
+    """
     there = [row[names.index(agent)] for agent, _, _ in others]
     return there + [row[-1]] * (size - len(there))
 

@@ -33,7 +33,8 @@ if TYPE_CHECKING:
 
 # The largest number of agents whose preferences fit in one message of 1 MiB.
 MOST_PLACES = 400
-# Sums of bids up to this many budgets per round are exact in float64 for the largest market.
+# The highest default bid, as a multiple of the budget per round. Sums of such bids are still exact in float64
+# for the largest assignment problem.
 _HIGHEST_BID = 4000
 
 
@@ -92,7 +93,7 @@ class ApexMechanism(Mechanism):
             raise Invalid(Problem("mechanism.rule", got, expected)) from None
 
     def rules(self, spec: Scenario) -> Rules:
-        """Return the public rules: the mechanism section and the seed of the final draw."""
+        """Return the public rules: the ``[mechanism]`` settings and the seed for sampling the outcome."""
         rules = {**super().rules(spec), "draw": spec.seed}
         if spec.defaults > 1:
             rules["revision"] = 2
@@ -100,14 +101,17 @@ class ApexMechanism(Mechanism):
         return rules
 
     def _default_cap(self, rules: Rules) -> float:
-        """Return the highest bid in budgets per round: the budget of the whole run, so that it never binds.
+        """Return the default limit on bids, as a multiple of the budget per round. It is normally the budget
+        of the whole run, so that it does not restrict any bid.
 
         With a regulariser bids stay lower, because the solver loses accuracy as bid / beta grows.
         """
         return 50.0 if "regulariser" in rules else float(min(rules["rounds"], _HIGHEST_BID))
 
     def check(self, spec: Scenario) -> None:
-        """Refuse amounts that overflow the integers of version 0.1, which does not rescale tokens."""
+        """Reject a budget, cap or beta above 1e6 if the scenario has ``defaults = 1``. That setting does not
+        rescale tokens, so such amounts would overflow the fixed-point integers.
+        """
         for key in ("budget", "cap", "beta") if spec.defaults == 1 else ():
             if (value := getattr(spec.mechanism, key) or 0.0) > 1e6:
                 raise Invalid(
@@ -138,7 +142,9 @@ class ApexMechanism(Mechanism):
     checks = later("vicinal.mechanisms.apex.judge:laws")
 
     def verify(self, evidence: RecordedRun) -> Iterable[Check]:
-        """Yield the checks for ``vicinal check``, which also verifies the reported diameter."""
+        """Yield the checks for ``vicinal check``. They also verify the diameter of the spanning tree that the
+        agents reported.
+        """
         from vicinal.mechanisms.apex._reports import wrong_diameter
         from vicinal.mechanisms.apex.judge import REPORTS
 
@@ -147,7 +153,7 @@ class ApexMechanism(Mechanism):
             yield law if flaw is None else replace(law, verdict="fail", flaw=flaw)
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
-        """Yield the quantities to plot: certificates, outcomes, bids and charges."""
+        """Yield the quantities to plot: bounds on the gain from deviating, outcomes, bids and charges."""
         from vicinal.mechanisms.apex import progress
 
         yield Quantity(
@@ -187,14 +193,17 @@ class Voting(ApexMechanism):
         cap, n = spec.mechanism.cap, len(graph)
         most = (2**63 - 1) / UNIT / UNIT / n
         if spec.defaults > 1:
-            # A cap that was accepted in tokens stays valid with a small budget; the agents lower it to fit.
+            # Do not tighten the limit on `cap` for a budget below 1. A cap that fits when counted in tokens
+            # stays valid, and the agents lower it if its rescaled value would overflow.
             most = max(most, most * spec.mechanism.budget)
         if cap is not None and cap > most:
             expected = f"at most {most:.6g}: sums have 63 bits"
             raise Invalid(Problem("mechanism.cap", f"got {shown(cap)} for {n} agents", expected))
 
     def _default_cap(self, rules: Rules) -> float:
-        """Return 200 budgets per round, or ten times the default first bid if that is more."""
+        """Return the default limit on bids, as a multiple of the budget per round. It is 200, or ten times
+        the default first bid if that is more.
+        """
         return max(200.0, 40.0 * math.sqrt(rules.get("beta", 0.0) / rules["budget"]))
 
     def outcomes(self, found: Result) -> Iterator[Quantity]:

@@ -1,4 +1,4 @@
-"""Certificates for assignments, computed from the prices that an agent faced."""
+"""Bound an agent's gain from deviating in an allocation or matching, using the prices that it faced."""
 
 from __future__ import annotations
 
@@ -27,7 +27,8 @@ class AssignmentMenu:
         self._prices = prices
 
     def choosing(self, row: Vector, price: float, *, dear: bool = False) -> tuple[Indices, float]:
-        """Return the best choices (T,) and their total cost, if a token has the utility ``price``.
+        """Return the agent's best item or partner in each round (T,), and their total cost in tokens. The
+        best choice maximises its utility in ``row`` minus ``price`` times its cost.
 
         Args:
             dear: whether to break ties towards the most expensive choice instead of the cheapest.
@@ -39,7 +40,9 @@ class AssignmentMenu:
         return places, float(self._prices[np.arange(len(places)), places].sum())
 
     def affordable(self, row: Vector, budget: float) -> float:
-        """Return the lowest shadow price of a token at which the best choices fit the budget."""
+        """Return the lowest utility per token (shadow price) at which the agent's best choices over all
+        rounds cost no more than ``budget``.
+        """
         low, high = 0.0, 1.0
         if self.choosing(row, low)[1] <= budget:
             return low
@@ -51,14 +54,15 @@ class AssignmentMenu:
         return high
 
     def worth(self, row: Vector, factor: float, true: Vector, budget: float) -> float:
-        """Return the true utility per round from spending the budget according to the utilities ``row``.
+        """Return the agent's true utility per round if it spends its budget as if its utilities were ``row``.
 
         Args:
             factor: a multiplier of the bids. Above 1 the tokens run out early, leaving only free choices.
         """
         price, rounds = self.affordable(row, budget), len(self._prices)
         (cheap, low), (dear, high) = self.choosing(row, price), self.choosing(row, price, dear=True)
-        if factor == 1.0:  # mix the cheap and the expensive choices to spend the budget exactly
+        # Mix the cheapest and the most expensive of the tied best choices, to spend the budget exactly.
+        if factor == 1.0:
             part = min(1.0, (budget - low) / (high - low)) if high > low else 0.0
             return float((1.0 - part) * true[cheap].sum() + part * true[dear].sum()) / rounds
         places, _ = self.choosing(row, price / factor)
@@ -67,8 +71,8 @@ class AssignmentMenu:
         return float(true[places].sum()) / rounds
 
     def certificate(self, row: Vector, had: float, budget: float, cap: float) -> Certificate:
-        """Bound the gain by weak duality. A mixture of two bids attains the bound if both are
-        within the cap.
+        """Bound the agent's gain per round from deviating, by weak duality. A mixture of two bids attains the
+        bound if neither exceeds ``cap``.
         """
         rounds = len(self._prices)
         if not row.any():

@@ -63,7 +63,8 @@ class AssignmentReplay:
         market = self.market
         keeping, count = set(self._kept), len(self.agents)
         self._utilities = np.empty((self.terms.rounds, count))
-        self._chances = np.zeros((2, count, market.size))  # summed over each half of the rounds
+        # Sum each agent's lotteries separately over the first and the second half of the run.
+        self._chances = np.zeros((2, count, market.size))
         true = np.array([self.utilities(agent) for agent in self.agents])
         lotteries = np.empty_like(true)
         self._charges = np.empty((self.terms.rounds, count))
@@ -85,14 +86,14 @@ class AssignmentReplay:
         return self.terms.budget * self.terms.rounds
 
     def mark(self) -> str:
-        """Return the hash of all bids that every agent must report."""
+        """Return the hash of the rules, the preferences and all bids. Every agent must report this hash."""
         mark = self._mark
         for t, said in enumerate(self._said):
             mark = following(mark, t, tuple(said))
         return mark.hex()
 
     def utilities(self, agent: str) -> Vector:
-        """Return an agent's utility (n,) for each possible assignment, from 0 to 1."""
+        """Return an agent's utility (n,) for each item slot or partner, from 0 to 1."""
         return self.market.utilities(agent) / UNIT
 
     def lottery(self, agent: str) -> Vector:
@@ -105,7 +106,7 @@ class AssignmentReplay:
         return float(self._utilities[:, self.agents.index(agent)].mean())
 
     def drawn(self, agent: str, number: float) -> int:
-        """Return the item or partner that a number in [0, 1) draws for an agent."""
+        """Sample an agent's item or partner, given a uniform random number in [0, 1)."""
         return self.market.outcome(agent, self.market.draw(self._said, number, agent))
 
     def identical(self) -> list[list[str]]:
@@ -117,11 +118,11 @@ class AssignmentReplay:
         return math.fsum(self._charges[:, self.agents.index(agent)])
 
     def menu(self, agent: str) -> AssignmentMenu:
-        """Return the prices that an agent faced in the certified rounds."""
+        """Return the prices that an agent faced in the rounds used to bound its gain from deviating."""
         return AssignmentMenu(self._prices[:, self.agents.index(agent)])
 
     def had(self, agent: str) -> tuple[float, float]:
-        """Return an agent's total utility and budget over the certified rounds."""
+        """Return an agent's total utility and budget in the rounds used to bound its gain from deviating."""
         k = self.agents.index(agent)
         utility = float(self._utilities[self._kept, k].sum())
         return utility, max(self.terms.budget * len(self._kept), math.fsum(self._charges[self._kept, k]))
@@ -131,8 +132,8 @@ class AssignmentReplay:
         return self.menu(agent).certificate(self.utilities(agent), *self.had(agent), self.terms.cap)
 
     def misreported(self, agent: str, tries: int, seed: int) -> float:
-        """Return the largest gain per round among ``tries`` misreports, each at its highest
-        affordable bid.
+        """Try ``tries`` false reports of an agent's utilities, and return its largest gain per round. With
+        each report the agent makes the highest bid that it can afford.
         """
         menu, true, (had, budget) = self.menu(agent), self.utilities(agent), self.had(agent)
         rng, only = np.random.default_rng([seed, self.agents.index(agent)]), np.eye(len(true))
@@ -147,7 +148,9 @@ class AssignmentReplay:
         return best / len(self._kept)
 
     def payoff(self, agent: str, strategy: ApexStrategy) -> float:
-        """Return the utility per round from the best affordable bids on the strategy's report."""
+        """Return an agent's true utility per round if it reports the utilities that ``strategy`` chooses and
+        makes the best affordable bids for them.
+        """
         _, budget = self.had(agent)
         row = np.array(strategy.report(tuple(self.market.utilities(agent).tolist()))) / UNIT
         return self.menu(agent).worth(row, strategy.price(1.0, 1), self.utilities(agent), budget)
@@ -182,8 +185,8 @@ class AssignmentReplay:
         return {"delta": found.delta, "price_scale": found.scale, "support": self.terms.unit * missed}
 
     def chances(self, begin: int) -> Matrix:
-        """Return the mean assignment matrix (n, n) from round ``begin`` on. Dummy rows share the
-        remainder.
+        """Return the mean assignment matrix (n, n) from round ``begin`` on. The rows that only pad the matrix
+        to a square share each column's unassigned probability equally.
         """
         n = self.market.size
         found = np.zeros((n, n))
@@ -224,30 +227,34 @@ class RegularisedReplay(AssignmentReplay):
         return float((self._lotteries[:, self.agents.index(agent)] @ self.utilities(agent)).mean())
 
     def drawn(self, agent: str, number: float) -> int:
-        """Return the item or partner that a number in [0, 1) draws for an agent."""
+        """Sample an agent's item or partner, given a uniform random number in [0, 1)."""
         return _draw(self.market, self._said, number, agent, (self._kind, self.beta))
 
     def menu(self, agent: str) -> RegularisedMenu:  # type: ignore[override]  # both have certificates
-        """Return the lotteries that an agent could have bought in the certified rounds."""
+        """Return the lotteries that an agent could have got with other bids, in the rounds used to bound its
+        gain from deviating.
+        """
         said = self._bids[:, self._kept].T.tolist()
         return RegularisedMenu(self.market, agent, said, self._kind, self.beta)
 
     def had(self, agent: str) -> tuple[float, float]:
-        """Return an agent's total utility and budget over the certified rounds."""
+        """Return an agent's total utility and budget in the rounds used to bound its gain from deviating."""
         k = self.agents.index(agent)
         utility = float((self._lotteries[self._kept, k] @ self.utilities(agent)).sum())
         return utility, max(self.terms.budget * len(self._kept), math.fsum(self._charges[self._kept, k]))
 
     def payoff(self, agent: str, strategy: ApexStrategy) -> float:
-        """Return the utility per round from the best affordable constant bid on the strategy's report."""
+        """Return an agent's true utility per round if it reports the utilities that ``strategy`` chooses and
+        makes the best affordable constant bid for them.
+        """
         menu, (_, budget) = self.menu(agent), self.had(agent)
         row = np.array(strategy.report(tuple(self.market.utilities(agent).tolist()))) / UNIT
         bid = strategy.price(menu.affordable(row, budget), 1)
         return menu.worth(row, bid, self.utilities(agent), budget)
 
     def misreported(self, agent: str, tries: int, seed: int) -> float:
-        """Return the largest gain per round among ``tries`` misreports, each at its highest
-        affordable bid.
+        """Try ``tries`` false reports of an agent's utilities, and return its largest gain per round. With
+        each report the agent makes the highest bid that it can afford.
         """
         menu, true, (had, budget) = self.menu(agent), self.utilities(agent), self.had(agent)
         rng, best = np.random.default_rng([seed, self.agents.index(agent)]), -math.inf
@@ -258,8 +265,8 @@ class RegularisedReplay(AssignmentReplay):
         return best / len(self._kept)
 
     def chances(self, begin: int) -> Matrix:
-        """Return the mean assignment matrix (n, n) from round ``begin`` on. Dummy rows share the
-        remainder.
+        """Return the mean assignment matrix (n, n) from round ``begin`` on. The rows that only pad the matrix
+        to a square share each column's unassigned probability equally.
         """
         n, count = self.market.size, len(self.agents)
         found = np.zeros((n, n))

@@ -1,4 +1,6 @@
-"""The protocol for items and partners: broadcast preferences, bid, and compute a certificate."""
+"""The APEX protocol for item allocation and matching. Each agent broadcasts its preferences, bids in every
+round, and then bounds what it could have gained by deviating.
+"""
 
 from __future__ import annotations
 
@@ -26,9 +28,10 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import Heard, Say
     from vicinal.node.protocol.part import AgentConfig
 
-# The step after t charges is eta / (1 + t/HALF)^POWER.
+# The step size of the bid update decays: after t charges it is eta / (1 + t/HALF)^POWER.
 HALF, POWER = 30.0, 0.7
-# The most prices that an agent stores for its certificate. Longer runs store a sample of the rounds.
+# The most prices that an agent stores to bound its gain from deviating. If a run has more, the agent stores
+# the prices of a sample of the rounds.
 KEPT = 2_000_000
 
 
@@ -53,7 +56,9 @@ def sides_of(own: Mapping[str, Any]) -> tuple[tuple[str, ...], ...] | None:
 
 
 def public(rules: Mapping[str, Any], own: Mapping[str, Any]) -> str:
-    """Serialise the parameters that all agents must share. They seed the running hash."""
+    """Serialise the parameters that all agents must share. The text starts the hash that agents compare to
+    detect disagreement.
+    """
     shared = [rescale(rules), own.get("sides", own.get("capacities")), *own.get("forbidden", {}).items()]
     return json.dumps(shared, sort_keys=True)
 
@@ -61,8 +66,8 @@ def public(rules: Mapping[str, Any], own: Mapping[str, Any]) -> str:
 def _market_for(
     rules: Mapping[str, Any], own: Mapping[str, Any], wishes: tuple[Wish, ...]
 ) -> AssignmentMarket:
-    """Return the market for these preferences. ``own`` may be any agent's input: only public entries are
-    read.
+    """Return the assignment problem for the agents' preferences, ``wishes``. ``own`` may be any agent's
+    input, because only its public entries are read.
     """
     capacities = tuple(own["capacities"]) if "capacities" in own else None
     forbidden = tuple((i, k) for i, indices in own.get("forbidden", {}).items() for k in indices)
@@ -84,7 +89,8 @@ def regulariser_of(rules: Mapping[str, Any]) -> tuple[str, float] | None:
 
 
 def certified(rules: Mapping[str, Any], size: int) -> list[int]:
-    """Return the rounds that certificates cover: all of them, or a sample that is the same at every agent.
+    """Return the rounds used to bound an agent's gain from deviating. Short runs use all rounds, and long
+    runs use a sample that is the same at every agent.
 
     The sample is random instead of evenly spaced, because assignments may be periodic.
     """
@@ -136,11 +142,12 @@ class AssignmentDecision:
         return waves(self.part.agent, tree, schedule, mark, self._seat, facts, resume, alarm)
 
     def end(self, tree: ConvergecastResult, known: Any, summed: WaveTotals) -> ApexResult:
-        """Compute the mean lottery, the sampled outcome and the certificate."""
+        """Compute the agent's mean lottery, its sampled outcome and the bounds on its gain from deviating."""
         terms, seat, purse = self._terms, self._seat, self._seat.purse
         had = math.fsum(purse.utilities[t] for t in self._kept)
         spent = math.fsum(purse.charges[t] for t in self._kept)
-        # For a sample of rounds, use their pro rata budget, or the actual spending if that is higher.
+        # The bound may cover only a sample of the rounds. Use the budget of those rounds, or what the agent
+        # spent in them if that is more.
         budget = max(terms.budget * len(self._kept), spent)
         found = seat.menu().certificate(self._worth, had, budget, terms.cap)
         return ApexResult(
@@ -167,7 +174,7 @@ class AssignmentDecision:
 def placing(
     part: AgentConfig, resume: Any = None, strategy: ApexStrategy | None = None
 ) -> Generator[Say, Heard, ApexResult]:
-    """Run T rounds of item allocation or matching.
+    """Return one agent's protocol for all bidding rounds of an item allocation or matching.
 
     Raises:
         ValueError: if the bidding rule is invalid.

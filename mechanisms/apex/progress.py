@@ -1,4 +1,4 @@
-"""Compute the certificates after each round from a run's record, for plotting."""
+"""Compute from a run's record how each agent's possible gain from deviating changes over time, for plots."""
 
 from __future__ import annotations
 
@@ -26,14 +26,14 @@ if TYPE_CHECKING:
 SMALLEST = 1e-300
 # The most rounds that are replayed for a plot. They take a few seconds for 100 agents.
 MOST = 2000
-# The limit with a regulariser, where each round needs a solve for every agent and bid.
+# The most rounds replayed for a plot with a regulariser. Each then needs a solve for every agent and bid.
 MOST_SMOOTH = 60
 
 
 def of_votes(
     record: Record, game: Game, part: Component | None
 ) -> tuple[NDArray[np.int64], NDArray[np.float64], tuple[str, ...]] | None:
-    """Return each voter's certificate for the run up to each recorded round.
+    """Return a bound on each voter's gain from deviating, for the run up to each recorded round.
 
     All rounds use the token price that is best for the whole run; by weak duality any price gives a bound. An
     agent's own record suffices, because the lottery determines the sum of bids.
@@ -63,7 +63,7 @@ def of_votes(
 def of_places(
     record: Record, game: Game, part: Component | None
 ) -> tuple[NDArray[np.int64], NDArray[np.float64], tuple[str, ...]] | None:
-    """Return each agent's certificate over time in an allocation or matching.
+    """Return a bound on each agent's gain from deviating, over the rounds of an allocation or matching.
 
     The prices come from a replay, so the result is None unless all agents' bids were recorded.
     """
@@ -77,7 +77,7 @@ def of_places(
     unit = token_unit(game.rules)
     bids, charges, income = bids / unit, charges / unit, game.rules["budget"] / unit
     at = np.flatnonzero(known)
-    # Sample at random instead of evenly, because assignments may be periodic.
+    # Sample the rounds at random instead of evenly, because assignments may be periodic.
     smooth = regulariser_of(game.rules)
     most = MOST if smooth is None else MOST_SMOOTH
     at = np.sort(np.random.default_rng(0).choice(at, min(most, at.size), replace=False))

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.apex.market import AssignmentMarket
     from vicinal.node.protocol.numbers import Matrix, Vector
 
-# The number of random rounds that a certificate covers. Each needs a few dozen solves.
+# The number of rounds sampled to bound an agent's gain from deviating. Each needs a few dozen solves.
 SAMPLE = 60
 
 
@@ -119,7 +119,9 @@ class RegularisedMenu(SmoothVotingMenu):
         return len(self._others)
 
     def reporting(self, row: Vector, bid: float) -> tuple[Matrix, Vector]:
-        """Return the lotteries (T, n) and charges (T,) for bidding ``bid`` on the utilities ``row``."""
+        """Return each round's lottery (T, n) and charge (T,) if the agent reports the utilities ``row`` and
+        bids ``bid``.
+        """
         side, k = self._place
         weights = self._others.copy()
         at = (slice(None), k) if side == 0 else (slice(None), slice(None), k)

@@ -1,4 +1,6 @@
-"""An agent's contributions to the tree aggregation: first its preferences, then one bid per round."""
+"""Define what an agent sends up the spanning tree in an allocation or matching: first its preferences, then
+one bid per round.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +25,7 @@ if TYPE_CHECKING:
 
 
 class PreferenceReporter:
-    """A ``WaveParticipant`` for the single round in which all agents exchange their preferences."""
+    """One agent's role in the initial round, which collects all preferences over the spanning tree."""
 
     def __init__(self, wish: Wish, width: int) -> None:
         self._wish, self._width = wish, width
@@ -53,7 +55,7 @@ class PreferenceReporter:
 
 
 class AssignmentBidder:
-    """A ``WaveParticipant`` that bids for items or partners.
+    """One agent's role in the bidding rounds for items or partners. It implements ``WaveParticipant``.
 
     Args:
         true: (n,) the agent's true utilities, from 0 to 1.
@@ -75,7 +77,7 @@ class AssignmentBidder:
         self.places: list[int] = []
         self.prices: list[Vector] = []
         self._said: list[Row] = []
-        self._chances = np.zeros(market.size)  # summed over rounds
+        self._chances = np.zeros(market.size)  # this agent's lotteries, summed over all rounds
 
     def put(self) -> Row:
         """Return this agent's index and its next bid."""
@@ -135,7 +137,7 @@ class AssignmentBidder:
         return self._market.outcome(self._agent, self._market.draw(self._said, number, self._agent))
 
     def menu(self) -> Any:
-        """Return the prices that the agent faced in the certified rounds."""
+        """Return the prices that the agent faced in the rounds used to bound its gain from deviating."""
         return AssignmentMenu(np.array(self.prices))
 
 
@@ -177,6 +179,8 @@ class RegularisedBidder(AssignmentBidder):
         return _draw(self._market, self._said, number, self._agent, (self._kind, self._beta))
 
     def menu(self) -> Any:
-        """Return the lotteries that the agent could have bought in the certified rounds."""
+        """Return the lotteries that the agent could have got with other bids, in the rounds used to bound its
+        gain from deviating.
+        """
         said = [self._said[t] for t in sorted(self._kept)]
         return RegularisedMenu(self._market, self._agent, said, self._kind, self._beta)

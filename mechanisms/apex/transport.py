@@ -51,7 +51,9 @@ def solve(weights: Batch, kind: str, beta: float) -> tuple[Batch, Batch]:
 
 
 def _rows(weights: Batch, b: Batch, kind: str, beta: float) -> Batch:
-    """Return initial row prices. With entropy they are exact for the column prices ``b``."""
+    """Return starting values for the dual variables of the row sums. With the entropy regulariser they are
+    optimal for ``b``, the dual variables of the column sums.
+    """
     net = weights - b[:, None, :]
     top = net.max(axis=2)
     if kind != "entropy":
@@ -62,7 +64,9 @@ def _rows(weights: Batch, b: Batch, kind: str, beta: float) -> Batch:
 
 
 def _at(weights: Batch, a: Batch, b: Batch, kind: str, beta: float) -> tuple[Batch, Batch, Batch]:
-    """Return x, its derivative in the net weight, and the dual value (infinite outside the domain)."""
+    """Evaluate the dual problem at row prices ``a`` and column prices ``b``. Return the probability matrix,
+    its derivative with respect to the weights, and the dual value (infinite for infeasible prices).
+    """
     net = weights - a[:, :, None] - b[:, None, :]
     sums = a.sum(axis=1) + b.sum(axis=1)
     with np.errstate(all="ignore"):
@@ -94,8 +98,8 @@ def _newton(weights: Batch, a: Batch, b: Batch, kind: str, beta: float, goal: fl
         # Fix the price of the last column, since only price differences matter.
         schur = -np.einsum("bij,bik->bjk", slope, scaled)
         diagonal = np.arange(schur.shape[1])
-        # Near a pure assignment the system is almost singular: groups of prices can shift together at no
-        # cost. A small ridge term keeps them in place.
+        # When all probabilities are near 0 or 1, the Newton system is almost singular: groups of prices can
+        # shift together at no cost. A small addition to the diagonal keeps them in place.
         schur[:, diagonal, diagonal] += slope.sum(axis=1) * (1.0 + 1e-9)
         right = columns - np.einsum("bij,bi->bj", scaled, rows)
         db: Batch = np.zeros_like(b)
@@ -126,8 +130,8 @@ def decompose(chances: Any, number: float) -> list[int]:
     left, reached, n = np.array(chances, float), 0.0, len(chances)
     column = np.arange(n)
     for _ in range(n * n):
-        # Peel off the most likely assignment. Maximising its smallest entry would be better, but this
-        # suffices.
+        # Subtract the assignment with the largest product of remaining probabilities. Maximising its smallest
+        # probability would be better, but the product suffices.
         weights = np.round(np.log(np.maximum(left, 1e-12)) * 2**20).astype(np.int64)
         column = assign(weights - weights.min()).column
         part = float(left[np.arange(n), column].min())

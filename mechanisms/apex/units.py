@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-# The integer for one token, and for the utility of an agent's favourite. Products have units of 1 / UNIT^2.
+# The fixed-point scale: this integer stands for one token, and for the utility of an agent's favourite
+# outcome. A bid times a utility is therefore in units of 1 / UNIT^2.
 UNIT = 1 << 20
 # Sums are sent as signed 64-bit integers.
 LARGEST = 2**63 - 1
@@ -30,12 +31,12 @@ def normalised(scores: Sequence[float]) -> Row:
 
 
 def beginning(rules: str) -> bytes:
-    """Return the initial value of the running hash, computed from the public rules."""
+    """Hash the public rules. This starts the running hash that agents compare to detect disagreement."""
     return hashlib.blake2b(rules.encode(), digest_size=16).digest()
 
 
 def following(mark: bytes, round_: int, total: tuple[Any, ...]) -> bytes:
-    """Extend the running hash with a round's number and sum.
+    """Return the running hash ``mark``, extended with a round's number and its aggregated bids.
 
     Only integers are hashed, so machines whose exponentials differ in the last bit still agree.
     """
@@ -44,6 +45,8 @@ def following(mark: bytes, round_: int, total: tuple[Any, ...]) -> bytes:
 
 
 def chance(mark: bytes, draw: int) -> float:
-    """Derive a shared random number in [0, 1) from the final hash, which is unknown until the last round."""
+    """Derive a random number in [0, 1) that all agents share from ``mark``, the hash of all rounds. No agent
+    knows that hash until the last round.
+    """
     drawn = hashlib.blake2b(mark + str(draw).encode(), digest_size=8).digest()
     return (int.from_bytes(drawn, "big") >> 11) / (1 << 53)

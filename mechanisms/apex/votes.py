@@ -57,7 +57,7 @@ class VotingReplay:
         return found
 
     def drawn(self, agent: str, number: float) -> int:
-        """Return the alternative that a number in [0, 1) draws."""
+        """Sample the winning alternative, given a uniform random number in [0, 1)."""
         return drawn(self.lottery(agent).tolist(), number)
 
     def utility(self, agent: str) -> float:
@@ -65,11 +65,13 @@ class VotingReplay:
         return self.had(agent) / self.terms.rounds
 
     def identical(self) -> list[list[str]]:
-        """Return no groups: all voters get the same lottery."""
+        """Return an empty list. All voters share one lottery, so equal treatment needs no check."""
         return []
 
     def payoff(self, agent: str, strategy: ApexStrategy) -> float:
-        """Return the utility per round from the best affordable constant bid on the strategy's report."""
+        """Return a voter's true utility per round if it reports the utilities that ``strategy`` chooses and
+        makes the best affordable constant bid for them.
+        """
         menu, true = self.menu(agent), self.utilities(agent)
         row = np.array(strategy.report(tuple(self._rows[self.agents.index(agent)].tolist()))) / UNIT
         bid = strategy.price(menu.affordable(row, self.budget), 1)
@@ -80,7 +82,7 @@ class VotingReplay:
         return float(self._rows.sum(axis=0).max()) / UNIT
 
     def mark(self) -> str:
-        """Return the hash of all sums that every agent must report."""
+        """Return the hash of the rules and of every round's sum of bids. Every agent must report it."""
         mark = beginning(json.dumps(self._rules, sort_keys=True))
         for t, total in enumerate(self._totals.tolist()):
             mark = following(mark, t, tuple(total))
@@ -116,7 +118,8 @@ class VotingReplay:
         )
 
     def misreported(self, agent: str, tries: int, seed: int) -> float:
-        """Return the largest gain per round among ``tries`` misreports, each at its highest affordable bid.
+        """Try ``tries`` false reports of a voter's utilities, and return its largest gain per round. With
+        each report the voter makes the highest bid that it can afford.
 
         The first reports make each alternative the only good one, or the only bad one. The rest add noise of
         various sizes to the true utilities.

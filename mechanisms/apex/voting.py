@@ -1,4 +1,6 @@
-"""The voting protocol: bid, compute the lottery from the sum of all bids, and compute a certificate."""
+"""The APEX voting protocol. In every round, each voter bids and computes a lottery from the sum of all bids.
+At the end it bounds what it could have gained by deviating.
+"""
 
 from __future__ import annotations
 
@@ -25,15 +27,15 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import Heard, Say
     from vicinal.node.protocol.part import AgentConfig
 
-# The step after t charges is eta / (1 + t/HALF)^POWER.
+# The step size of the bid update decays: after t charges it is eta / (1 + t/HALF)^POWER.
 HALF, POWER = 50.0, 0.5
-# Up to WAITING voters wait for each sum before bidding again. Larger groups have deeper trees and slower
-# hops, so they pipeline LAG rounds.
+# In groups of up to WAITING voters, each round waits for the previous round's sum of bids. Larger groups have
+# deeper spanning trees and slower hops, so they keep LAG rounds in progress at once.
 WAITING, LAG = 100, 20
 
 
 def terms_of(rules: Mapping[str, Any], agents: int) -> tuple[BiddingRules, float]:
-    """Derive the bidding parameters and beta from the public rules and the number of voters.
+    """Derive the bidding parameters and the entropy weight beta from the rules and the number of voters.
 
     Raises:
         ValueError: if a sum could overflow 63 bits.
@@ -52,7 +54,7 @@ def terms_of(rules: Mapping[str, Any], agents: int) -> tuple[BiddingRules, float
 
 
 class Voter:
-    """A ``WaveParticipant`` that bids for alternatives.
+    """One voter's role in the bidding rounds of a vote. It implements ``WaveParticipant``.
 
     Args:
         row, true: the reported and the true utilities.
@@ -71,11 +73,11 @@ class Voter:
         return part
 
     def join(self, parts: Sequence[Row]) -> Row:
-        """Add the contributions elementwise."""
+        """Add the bid-weighted utilities of this voter and of its subtrees, for each alternative."""
         return tuple(map(sum, zip(*parts, strict=True)))
 
     def whole(self, part: Row) -> Row:
-        """Return the sum unchanged."""
+        """Return the sum at the root of the tree unchanged, because it is already the total of all voters."""
         return part
 
     def settle(self, total: Row) -> Mapping[str, float]:
@@ -89,8 +91,8 @@ class Voter:
         return {**found, "bid": unit * self.purse.bids[t] / UNIT, "charge": unit * cost}
 
     def part_fits(self, part: Any, agents: int) -> bool:
-        """Return whether ``part`` has one integer per alternative, within the bid limit of
-        ``agents`` voters.
+        """Return whether the partial sum ``part`` has one integer per alternative, each in the range that the
+        bids of ``agents`` voters can reach.
         """
         if type(part) is not tuple or len(part) != len(self._row):
             return False
@@ -110,7 +112,7 @@ class Vote:
         self._bend = () if strategy is None else (strategy.price,)
 
     def set_up(self, tree: ConvergecastResult) -> Generator[Say, Heard, None]:
-        """Do nothing: voters need only the sums, so there is no initial exchange."""
+        """Do nothing: voters need only each round's sum of bids, so they exchange no data beforehand."""
         return
         yield
 
@@ -132,7 +134,7 @@ class Vote:
         return waves(self.part.agent, tree, schedule, said, voter, facts, resume)
 
     def end(self, tree: ConvergecastResult, known: None, summed: WaveTotals) -> ApexResult:
-        """Compute the mean lottery, the sampled alternative and the certificate."""
+        """Compute the mean lottery, the sampled winner and the bounds on this voter's gain from deviating."""
         terms, beta, purse = self._terms, self._beta, self._purse
         lotteries = [ballot.chances(total, beta) for total in summed.totals]
         mean = tuple(math.fsum(column) / len(lotteries) for column in zip(*lotteries, strict=True))
@@ -164,7 +166,7 @@ class Vote:
 def voting(
     part: AgentConfig, resume: Any = None, strategy: ApexStrategy | None = None
 ) -> Generator[Say, Heard, ApexResult]:
-    """Vote for T rounds.
+    """Return one voter's protocol for all bidding rounds of a vote.
 
     Raises:
         ValueError: if the bidding rule is invalid or a sum could overflow.

@@ -1,4 +1,4 @@
-"""Pipelined aggregation over a spanning tree.
+"""Aggregate all agents' bids over a spanning tree, with several bidding rounds in progress at once.
 
 Each bidding round has one *wave*: partial sums travel up to the root, and the total travels back down. Each
 direction takes as many message steps as the tree is deep. All agents know the depth and hence the schedule,
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from vicinal.node.consensus.spanning_tree import ConvergecastResult
     from vicinal.node.protocol.part import AgentId
 
-# The number of message steps between snapshots.
+# The number of message exchanges between snapshots of the state, from which a restarted agent resumes.
 SNAPSHOT = 64
 
 # A report of inconsistent sums: (round, kind, first agent, second agent). The smallest tuple is kept.
@@ -38,7 +38,7 @@ Snapshot = tuple[int, tuple[Any, ...], tuple[Any, ...], Alarm | None]
 
 
 class Schedule:
-    """The timing of the pipelined aggregations, in message steps.
+    """The timetable of the bidding rounds, in steps. In one step, messages travel one hop along the tree.
 
     Args:
         rounds: the number of bidding rounds.
@@ -53,37 +53,41 @@ class Schedule:
     def __init__(self, rounds: int, lag: int, depth: int, patient: int = 0, *, last: bool = True) -> None:
         self.rounds, self.lag, self.depth, self._last = rounds, lag, depth, last
         self._back = 2 * depth
-        # At most one round may start per step, so `lag` rounds take at least `lag` steps.
+        # At most one bidding round may start per message step, so `lag` rounds take at least `lag` steps.
         self._there_and_back = max(self._back, lag)
         self._patient = min(patient, rounds - 1)
         self._patience = self._patient * self._back
 
     def start(self, round_: int) -> int:
-        """Return the step in which a round starts: all bids are known, and the deepest agents send theirs."""
+        """Return the message step in which a bidding round starts. By then every agent can compute its bid,
+        and the agents farthest from the root send theirs.
+        """
         later = round_ - self._patient
         if later <= 0:
             return round_ * self._back
         return self._patience + later * self._there_and_back // self.lag
 
     def _started(self, step: int) -> int:
-        """Return the latest round that has started by this step, or -1."""
+        """Return the latest bidding round that has started by this message step, or -1 if none has."""
         if step < self._patience:
             return step // self._back if step >= 0 else -1
         later = ((step - self._patience + 1) * self.lag - 1) // self._there_and_back
         return min(self.rounds - 1, self._patient + later)
 
     def at(self, step: int, passed: int) -> int | None:
-        """Return the round that started exactly ``passed`` steps before ``step``, or None."""
+        """Return the bidding round that started exactly ``passed`` message steps before ``step``, or None."""
         round_ = self._started(step - passed)
         return round_ if round_ >= 0 and self.start(round_) == step - passed else None
 
     def settled(self, step: int) -> int:
-        """Return the latest round whose total has reached all agents by this step, or -1."""
+        """Return the latest bidding round whose total has reached all agents by this message step, or -1."""
         return self._started(step - self._back)
 
     @property
     def steps(self) -> int:
-        """The total number of steps, including those that compare the final hashes and spread alarms."""
+        """The total number of message steps. It includes the final steps, in which agents compare their
+        hashes of all totals and spread any report of a mismatch.
+        """
         spread = self._back if self._last else 0
         return self.start(self.rounds - 1) + self._back + 1 + spread
 
@@ -92,10 +96,12 @@ class WaveParticipant(Protocol):
     """The interface by which an agent contributes to the aggregation and processes its totals."""
 
     def put(self) -> Sum:
-        """Return this agent's contribution to the next round."""
+        """Return the value, such as a bid, that this agent adds to the next round's aggregate."""
 
     def settle(self, total: Sum) -> Mapping[str, float]:
-        """Process the next round's total, and return measurements to record."""
+        """Process one round's aggregate over all agents, and return measurements to record. Rounds arrive in
+        order.
+        """
 
     def join(self, parts: Sequence[Sum]) -> Sum:
         """Combine this agent's contribution and those of its children, given in that order."""
@@ -107,7 +113,7 @@ class WaveParticipant(Protocol):
         """Validate the type, length and range of an aggregate from a subtree of ``agents`` agents."""
 
     def whole_fits(self, whole: Any, agents: int) -> bool:
-        """Validate the type, length and range of a total."""
+        """Return whether a received aggregate over all agents has a valid type, length and range."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -168,7 +174,7 @@ def waves(
         if settled is not None:
             mark, measured = following(mark, settled, totals[settled]), player.settle(totals[settled])
         own = player.put() if schedule.at(step, up) is not None else None
-        if step < begin:  # an earlier incarnation already sent this step's messages
+        if step < begin:  # the agent already sent this step's messages before it restarted
             measured = {}
             continue
         to = {}
@@ -203,7 +209,8 @@ def waves(
             newest = schedule.settled(step)
             if theirs != mark and j not in parted:
                 parted.add(j)
-                # This agent's totals came from its parent, so the parent holds other totals than it sent.
+                # The neighbour's hash of all totals differs from this agent's. If the neighbour is the
+                # parent, which supplied this agent's totals, then it holds other totals than it sent.
                 if j == tree.parent:
                     alarm = _first(alarm, (newest, FALSE, j, me))
                 else:
@@ -220,7 +227,9 @@ def _first(one: Alarm | None, other: Any) -> Alarm | None:
 def _aloud(
     schedule: Schedule, step: int, tree: ConvergecastResult, player: WaveParticipant, body: Any, src: AgentId
 ) -> bool:
-    """Return whether a broadcast is well formed, and contains a total exactly when one is due."""
+    """Return whether a neighbour's broadcast is well formed. A broadcast from the parent or a child must
+    contain a round's total if, and only if, the schedule calls for one in this step.
+    """
     if type(body) is not tuple or len(body) != 3:
         return False
     total, mark, alarm = body

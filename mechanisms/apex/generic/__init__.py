@@ -1,1 +1,1 @@
-"""APEX around the user's own optimiser. See docs/apex-optimiser.md."""
+"""Run APEX on any problem for which the user supplies an optimiser. See docs/apex-optimiser.md."""

@@ -1,4 +1,4 @@
-"""Payoffs from misreports while the other agents repeat their bids."""
+"""Compute an agent's payoff from misreporting while the other agents repeat their honest bids."""
 
 from __future__ import annotations
 
@@ -40,7 +40,9 @@ def _replay_bids(game: Game) -> list[list[float]]:
 
 
 class FixedBidMisreports(_Misreports):
-    """Misreports, each backed by the mixture of constant bids that just spends the budget."""
+    """A deviation model in which one agent misreports its input and the others keep their bids. The deviator
+    mixes two constant bids so that it just spends its budget.
+    """
 
     @staticmethod
     def _compute_payoff(game: Game, agent: str, strategy: Strategy, round_: int) -> float:

@@ -22,7 +22,7 @@ ROUNDING = 1e-9
 
 @contextmanager
 def locate_errors(agent: str, step: str) -> Iterator[None]:
-    """Add the agent and the step to any error from the user's code."""
+    """Re-raise any error from the user's code with the agent's id and ``step``, a description of its task."""
     try:
         yield
     except Exception as error:
@@ -51,12 +51,14 @@ class OptimiserMenu:
         self.index = list(inputs).index(agent)
         self._low, self._factor = read_range(problem, self._own)
         self._factors = np.array([read_range(problem, own)[1] for own in inputs.values()])
-        self._others: list[tuple[ApexObjective[Any], float]] = []  # the objective without us, and its maximum
+        # For each round, keep the objective with this agent's bid set to 0, and the maximum of that
+        # objective.
+        self._others: list[tuple[ApexObjective[Any], float]] = []
         self._objectives: list[ApexObjective[Any]] = []
         self.outcomes: list[Vector] = []
 
     def decide(self, bids: Sequence[float]) -> Vector:
-        """Add a round with these bids, and return its outcome."""
+        """Compute, store and return the outcome of the next round, given the bids of all agents."""
         start = self.outcomes[-1] if self.outcomes else None
         self._objectives.append(ApexObjective(self._problem, self._inputs, self._factors * bids, start))
         self.outcomes.append(self._optimise(self._objectives[-1]))
@@ -75,7 +77,9 @@ class OptimiserMenu:
         return scaled
 
     def price(self, round_: int, outcome: Vector, bid: float) -> float:
-        """Return the loss to the others and the principal from the outcome that a bid buys (Algorithm 1)."""
+        """Return the agent's VCG charge for ``outcome``: how far the objective without this agent falls below
+        its maximum (Algorithm 1 of the APEX paper).
+        """
         while len(self._others) <= round_:
             without = self._with_bid(len(self._others), 0.0)
             self._others.append((without, without(self._optimise(without))))
@@ -91,14 +95,17 @@ class OptimiserMenu:
         return min(max(loss, 0.0), bid)
 
     def quadratic_price(self, bid: float) -> float:
-        """Return the second-order charge for the latest round (Algorithm 2), at most the bid."""
+        """Return a second-order approximation of the agent's VCG charge in the latest round (Algorithm 2 of
+        the APEX paper). The charge is capped at the bid.
+        """
         problem, x = self._problem, self.outcomes[-1]
         gradient = np.asarray(problem.gradient(self._own, x, self.index), float).reshape(x.size)
         hessian = np.asarray(problem.hessian(self._objectives[-1], x), float).reshape(x.size, x.size)
         normals = np.asarray(problem.constraints(x), float).reshape(-1, x.size)
         if not all(np.isfinite(array).all() for array in (gradient, hessian, normals)):
             raise ValueError("gradient(), hessian() or constraints() returned a number that is not finite")
-        # Scale the diagonal to 1, because barriers have enormous curvature near the boundary.
+        # Scale the Hessian's diagonal to 1, because barrier terms have enormous curvature near the boundary
+        # of the feasible set.
         scale = 1.0 / np.sqrt(np.where(hessian.diagonal() < 0.0, -hessian.diagonal(), 1.0))
         tangent = np.diag(scale)
         if normals.size:
@@ -110,11 +117,11 @@ class OptimiserMenu:
         return min(0.5 * float((slopes**2 / curvatures).sum()), bid)
 
     def buy(self, round_: int, bid: float) -> Vector:
-        """Return the outcome of another bid in a past round."""
+        """Return the outcome that a past round would have had if this agent had bid ``bid``."""
         return self._optimise(self._with_bid(round_, bid))
 
     def try_bid(self, round_: int, bid: float) -> tuple[float, float]:
-        """Return the utility and the price of another bid in a past round."""
+        """Return the utility and the charge that this agent would have had in a past round with ``bid``."""
         outcome = self.buy(round_, bid)
         return self.utility(outcome), self.price(round_, outcome, bid)
 

@@ -1,4 +1,4 @@
-"""The protocol and the checks of APEX for any outcome set."""
+"""The APEX protocol and the checks of its results, for problems with a user-supplied optimiser."""
 
 from __future__ import annotations
 
@@ -33,7 +33,8 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 _BISECTIONS = 12
-_SOLVES_PER_MESSAGE = 50  # an agent that computes for longer would seem silent
+# Send an empty message after this many optimiser calls, so that a busy agent does not seem to have failed.
+_SOLVES_PER_MESSAGE = 50
 _EMPTY = shapes.exactly(type(None))
 
 
@@ -75,7 +76,9 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
     says = "committed or revealed bids, with a hash of the outcomes so far"
 
     def rules(self, spec: Scenario) -> Rules:
-        """Return the public rules, with a number that makes the sample depend on the seed."""
+        """Return the public rules, adding ``draw``: a number derived from the scenario's seed that agents use
+        to sample the final outcome.
+        """
         return {**super().rules(spec), "draw": int(drawn_secret(spec.seed, "")[:12], 16)}
 
     def _validate(self, values: Mapping[str, T]) -> None:
@@ -93,7 +96,9 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
                 raise invalid(f"environment.values.{agent}", got, "an input with a utility range") from error
 
     def protocol(self, agent: str, private: T, routes: Routes) -> Generator[Say, Heard, AgentResult]:
-        """Reveal the inputs, bid in every round, and compute the certificate."""
+        """Run one agent: exchange the private inputs, bid in every round, and compute a bound on what the
+        agent could have gained by deviating.
+        """
         texts = yield from self._exchange("inputs", json.dumps(private), routes, shapes.exactly(str))
         with locate_errors(agent, "reading the inputs"):
             menu = OptimiserMenu(
@@ -102,10 +107,12 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
         terms = BiddingRules(
             self.rounds, 1.0, self.cap, self.start, None, 30.0, 0.7, damped=self.rule != "root"
         )
-        account = TokenBudget(terms, bidder(self.rule), ceiling=float, highest=float)  # charge <= bid
+        # A charge never exceeds its bid, so `ceiling` and its inverse are both the identity.
+        account = TokenBudget(terms, bidder(self.rule), ceiling=float, highest=float)
         accepts, digest = shapes.row(shapes.integer(0, int(self.cap * UNIT)), shapes.exactly(bytes)), b""
         mean: Any = 0.0
-        for t in range(self.rounds + 1):  # the last exchange only compares the digests
+        # One extra exchange after the last round compares the agents' hashes of all outcomes.
+        for t in range(self.rounds + 1):
             units = account.bid() if t < self.rounds else 0
             revealed = yield from self._exchange(f"bids {t}", (units, digest), routes, accepts)
             require_agreement(
@@ -136,7 +143,8 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
         )
 
     def _certify(self, agent: str, menu: OptimiserMenu) -> Generator[Say, Heard, tuple[float, float]]:
-        """Return the utility of the best affordable constant bid found, and a bound for all strategies.
+        """Return the agent's utility per round from the best affordable constant bid found, and an upper
+        bound on its utility from any strategy.
 
         Every bid gives a bound by weak duality. Bisection seeks the tightest, where the budget is just spent.
         """
@@ -149,7 +157,8 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
                 with locate_errors(agent, f"certificate of decision {t + 1}"):
                     total += menu.try_bid(t, bid)
             utility, price = (total / self.rounds).tolist()
-            # The optimiser's error enters twice: in the best response, and where a charge is clipped.
+            # Add the optimiser's error to the bound twice: once for the agent's best response, and once for
+            # clipping the charge to between 0 and the bid.
             bound = min(bound, utility + (1.0 - price + 2.0 * self.optimiser_error) / bid)
             if price <= 1.0:
                 low, attainable = bid, max(attainable, utility)
@@ -158,7 +167,7 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
         return attainable, bound
 
     def judge(self, run: FinishedRun) -> dict[str, Any]:
-        """Return the token budget and the limit on certificates."""
+        """Return the limits that ``checks`` applies: the token budget and the largest gain from deviating."""
         rules = run.game.rules
         limit = rules.get("max_gain", min(0.25, 2.5 / math.sqrt(rules["rounds"])))
         return {
@@ -168,7 +177,9 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
         }
 
     def checks(self, found: Result) -> Iterator[Check]:
-        """Check the budgets and the certificates."""
+        """Check that no agent overspent its tokens or could have gained more than ``max_gain`` by
+        deviating.
+        """
         overdraft = max(0.0, max(found.numbers["spent"].values()) - found.token_budget)
         yield measured(
             "budget", relative(overdraft, found.token_budget), ROUNDING, "largest relative overdraft"

@@ -20,7 +20,7 @@ class ApexProblem(Generic[T]):
     """The methods that define outcomes and utilities. An outcome is an array of a fixed shape."""
 
     def optimise(self, objective: ApexObjective[T]) -> ArrayLike:
-        """Return a feasible outcome that maximises ``objective``, the same one for the same argument."""
+        """Return a feasible outcome that maximises ``objective``. The result must be deterministic."""
         raise NotImplementedError("implement optimise()")
 
     def utility(self, private: T, allocation: Any) -> float:
@@ -28,7 +28,7 @@ class ApexProblem(Generic[T]):
         raise NotImplementedError("implement utility()")
 
     def utility_range(self, private: T) -> tuple[float, float]:
-        """Return a lower and an upper bound on an agent's utility. They count as 0 and 1."""
+        """Return a lower and an upper bound on an agent's utility. APEX rescales this range to [0, 1]."""
         raise NotImplementedError("implement utility_range()")
 
     def share(self, outcome: Vector, index: int) -> Vector:
@@ -36,7 +36,9 @@ class ApexProblem(Generic[T]):
         return outcome
 
     def principal(self, outcome: Vector) -> float:
-        """Return the principal's utility f0 plus any regulariser, in units of one round's budget."""
+        """Return the term of the objective that belongs to no agent: the designer's utility f0 plus any
+        regulariser. Its unit is one round's token budget.
+        """
         return 0.0
 
     def feasible(self, outcome: Vector, inputs: Mapping[str, T]) -> bool:
@@ -58,7 +60,7 @@ class ApexProblem(Generic[T]):
 
 @dataclass(frozen=True, eq=False)
 class ApexObjective(Generic[T]):
-    """One round's objective: the principal's utility plus the weighted utilities of all agents.
+    """The function that one round maximises: ``ApexProblem.principal`` plus all bid-weighted utilities.
 
     Attributes:
         inputs: each agent's reported input, by ascending id.

@@ -1,1 +1,1 @@
-"""The examples of the APEX paper, its Theorem 5 on random instances, and measured distances and regrets."""
+"""Reproduce the APEX paper's examples and Theorem 5, and measure regret and distance from equilibrium."""

@@ -1,4 +1,4 @@
-"""The cases of the APEX reproduction. Each runs agents in lockstep on a star and measures the result."""
+"""The experiments that reproduce the APEX paper. Each runs agents in synchronous rounds on a star graph."""
 
 from __future__ import annotations
 
@@ -40,7 +40,8 @@ DELTAS = {
     (100, 300): 0.014,
     (100, 1000): 0.009,
 }
-# (agents, alternatives, beta, rounds) -> the prototype's largest regret per round on one instance.
+# (agents, alternatives, beta, rounds) -> the largest regret per round that a centralised prototype had on one
+# random vote.
 REGRETS = {(5, 3, 5.0, 2000): 0.0015, (20, 4, 5.0, 2000): 0.0011, (100, 5, 5.0, 1000): 0.006}
 
 
@@ -63,7 +64,7 @@ class ApexCase:
 
 
 def cases(seeds: Sequence[int], *, quick: bool) -> list[ApexCase]:
-    """Return all cases. ``quick`` omits the slowest ones."""
+    """Return the parameters of all experiments to run. ``quick`` omits the slowest ones."""
     found = [ApexCase("delta", n, rounds, seed) for n, rounds in DELTAS for seed in seeds]
     found += [
         ApexCase("regret", n, rounds, seed, k, beta) for n, k, beta, rounds in REGRETS for seed in seeds
@@ -77,7 +78,9 @@ def cases(seeds: Sequence[int], *, quick: bool) -> list[ApexCase]:
 def play(
     mechanism: str, scores: Sequence[Sequence[float]], rounds: int, sides: Any = None, **rules: Any
 ) -> tuple[dict[str, Any], AssignmentReplay | None]:
-    """Run a mechanism in lockstep. Return the agents' results and, except for votes, a replay."""
+    """Run a mechanism in synchronous rounds on a star graph. Return the agents' results and an
+    ``AssignmentReplay`` of their bids, which is None for a vote.
+    """
     names = [f"a{k:03d}" for k in range(len(scores))]
     near = {i: tuple(names[1:]) if i == names[0] else (names[0],) for i in names}
     contract = {
@@ -137,8 +140,8 @@ def _compromise() -> dict[str, float]:
 
 
 def _not_by_vcg() -> dict[str, float]:
-    """Check that prices (1.1, 0.9, 2, 0) support an equilibrium, and measure the other one that
-    agents find.
+    """Run the example with an equilibrium whose prices, (1.1, 0.9, 2, 0), are not VCG prices. Return the
+    error of that equilibrium, and the first agent's probability of the third item in an actual run.
     """
     raw = np.array([[11.0, 9.0, 14.0, 0.0]] * 2 + [[0.0, 0.0, 10.0, 0.0]] * 2)
     halves = np.array([[0.5, 0.5, 0.0, 0.0]] * 2 + [[0.0, 0.0, 0.5, 0.5]] * 2)

@@ -15,7 +15,8 @@ _HEIGHT = 4.2  # inches
 
 
 def draw(rows: list[dict[str, Any]], path: Path) -> None:
-    """Plot the measured distances as lines with filled markers, and the prototype's as open markers.
+    """Plot the distance from equilibrium against the number of rounds. Measurements are lines with filled
+    markers, and the reference values of a centralised prototype are open markers.
 
     Raises:
         PlotUnavailable: without matplotlib.

@@ -27,14 +27,17 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.apex.reproduction.cases import ApexCase
 
 MEASURED, FIGURE = "measured.json", "distances.png"
-# Each reference value comes from a single instance, so it is only approximate. Allow this factor above it.
+# A measurement may exceed the centralised prototype's value by this factor. That value comes from a single
+# instance, so it is only approximate.
 SLACK = 1.1
 
 Rows = list[dict[str, Any]]
 
 
 class Apex:
-    """The reproduction of Braverman's examples and theorem, and of a centralised prototype's results."""
+    """Reproduces the examples and Theorem 5 of Braverman's APEX paper, and a centralised
+    prototype's results.
+    """
 
     def play(self, wish: ReproduceOptions) -> None:
         """Run all cases and save their measurements in one file."""
@@ -51,7 +54,9 @@ class Apex:
         directory.write_json(wish.out / MEASURED, rows)
 
     def report(self, where: Path, warn: Callable[[str], None]) -> tuple[list[Claim], list[Path]]:
-        """Evaluate the claims and plot the figure from the saved measurements."""
+        """Compare the saved measurements with the expected results, and plot the distance from
+        equilibrium.
+        """
         try:
             rows: Rows = json.loads((where / MEASURED).read_text(encoding="utf-8"))
             claims = [*_examples(rows), *_theorem(rows), *_deltas(rows), *_regrets(rows)]

@@ -22,14 +22,15 @@ if TYPE_CHECKING:
 
     Places = NDArray[np.bool_]
 
-# Thresholds to try for the support. Smaller probabilities may be left over from the first rounds.
+# The thresholds to try when guessing which (agent, item) pairs occur in equilibrium. A probability below the
+# threshold is treated as a leftover from the first rounds.
 RARE = (0.002, 0.005, 0.01, 0.02, 0.04, 0.08)
 STEPS = 60
 
 
 @dataclass(frozen=True, slots=True)
 class Equilibrium:
-    """An equilibrium in the sense of Theorem 5.
+    """Bids, item prices and a random assignment that are in equilibrium, as in Theorem 5 of the APEX paper.
 
     Attributes:
         bids: (n,) each agent's bid.
@@ -43,7 +44,7 @@ class Equilibrium:
 
 
 def residuals(utilities: Matrix, found: Equilibrium) -> dict[str, float]:
-    """Return the error in each condition of the theorem."""
+    """Return how far ``found`` violates each equilibrium condition of Theorem 5 of the APEX paper."""
     bids, chances, prices = found.bids, found.chances, found.prices
     weights = bids[:, None] * utilities
     column = assign(np.round(weights * 2**40).astype(np.int64)).column
@@ -61,7 +62,8 @@ def residuals(utilities: Matrix, found: Equilibrium) -> dict[str, float]:
 
 
 def polished(utilities: Matrix, bids: Vector, chances: Matrix, tolerance: float = 1e-8) -> Equilibrium | None:
-    """Return an exact equilibrium near a run's outcome, or None if no guess of the support gives one.
+    """Refine a run's outcome to an exact equilibrium by Newton's method. Try several guesses of which (agent,
+    item) pairs have positive probability, and return None if all fail.
 
     Args:
         bids, chances: the run's mean bids and mean assignment matrix.
@@ -78,7 +80,8 @@ def _newton(
     utilities: Matrix, bids: Vector, chances: Matrix, prices: Vector, taken: Places
 ) -> Equilibrium | None:
     n, (row, column) = len(bids), np.nonzero(taken)
-    # An agent that gets only its favourites may pay less than 1, and could bid more.
+    # Mark the agents that must spend their whole income of 1. An agent that gets only its favourite items may
+    # pay less, and could bid more.
     paying = (taken & (utilities < utilities.max(axis=1, keepdims=True) - 1e-9)).any(axis=1)
     places = len(row)
     at = np.arange(places)
@@ -90,7 +93,7 @@ def _newton(
         lam, a, c, x = z[:n], z[n : 2 * n], z[2 * n : 3 * n], z[3 * n :]
         size = places + 3 * n + len(tied)
         off, slope = np.zeros(size), np.zeros((size, len(z)))
-        # a_i + C_j = lambda_i u_ij if agent i gets item j with positive probability
+        # If agent i gets item j with positive probability, then surplus_i + price_j = bid_i * utility_ij.
         off[:places] = a[row] + c[column] - lam[row] * utilities[row, column]
         slope[at, row], slope[at, n + row], slope[at, 2 * n + column] = -utilities[row, column], 1.0, 1.0
         for i in range(n):
@@ -121,7 +124,8 @@ def _newton(
 
 
 def _tied(taken: Places, missing: Matrix, prices: Vector) -> list[tuple[int, int]]:
-    """Return the binding constraints that fix the prices left undetermined by the support.
+    """Return extra binding constraints that make the item prices unique. The support ``taken``, the (agent,
+    item) pairs with positive probability, may leave some prices undetermined.
 
     Together with the support, they connect every item to one with price 0.
 
