@@ -32,7 +32,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def scenario(arguments: argparse.Namespace) -> LoadedScenario:
-    """Load the scenario named on the command line, and print its notes to standard error.
+    """Load the scenario named on the command line, and print any notices from loading it to standard error.
 
     Raises:
         UserError: with one line per error in the scenario.
@@ -45,7 +45,7 @@ def scenario(arguments: argparse.Namespace) -> LoadedScenario:
 
 
 def load(source: str | Path, overrides: Sequence[str] = (), seed: int | None = None) -> LoadedScenario:
-    """Call ``load_scenario``, converting its errors for the command line.
+    """Load a scenario with ``load_scenario``, but raise UserError instead of ScenarioError.
 
     Raises:
         UserError: with one line per error in the scenario.
@@ -71,7 +71,9 @@ def seeds_of(text: str) -> range:
 
 
 def _is_run_directory(source: str | Path) -> bool:
-    """Return whether a SCENARIO argument names a run. The name of a bundled scenario takes precedence."""
+    """Return whether a SCENARIO argument is the path of a run directory. If the argument is also the name of
+    a scenario shipped with vicinal, that scenario takes precedence and the result is False.
+    """
     from vicinal.topologies import bundled
 
     is_run = os.path.isfile(os.path.join(source, "meta.json"))

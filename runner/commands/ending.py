@@ -100,7 +100,8 @@ async def until_signal(work: Coroutine[Any, Any, Any]) -> Any:
             stopped_by.append(signal.Signals(number).name)
             loop.call_soon_threadsafe(task.cancel)
 
-    # Avoid loop.add_signal_handler: the loop closes its wakeup socket before it removes those handlers.
+    # Use signal.signal instead of loop.add_signal_handler. On shutdown, the event loop closes its wakeup
+    # socket while the handlers added with add_signal_handler are still installed.
     before = {
         number: signal.signal(number, stop)
         for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)

@@ -62,7 +62,7 @@ class Access:
 
     @classmethod
     def read(cls, path: Path) -> Access:
-        """Read an access file written by ``vicinal compose``.
+        """Read the recorder's broker address and credentials from a JSON file that ``vicinal compose`` wrote.
 
         Raises:
             UserError: naming the file and what is wrong with it.
@@ -148,7 +148,9 @@ async def observe(loaded: LoadedScenario, access: Access, options: ObserveOption
 async def _hear(
     loaded: LoadedScenario, access: Access, address: Address, run_dir: Path, options: ObserveOptions
 ) -> tuple[dict[str, dict[str, Any]], float]:
-    """Collect all final reports. Return them with the seconds from readiness to the last report."""
+    """Wait for every agent's final report to arrive through the broker. Return the reports, and the seconds
+    between the observer becoming ready and the last report.
+    """
     ended, on_file = asyncio.Event(), asyncio.Event()
     watch = ReportCollector(loaded.parts(access.run), options.watch, options.warn, ended.set, access.hosts)
     async with AsyncExitStack() as stack:
@@ -206,15 +208,16 @@ async def _hear(
             await _until(ended, must_go_on, beside, watch, patience)
         except asyncio.CancelledError:
             if words := watch.dead():
-                # A dead agent may be the reason for the cancellation, so report it.
+                # The run may have been cancelled because an agent died, so name that agent in an error.
                 raise RunFailed(words) from None
             raise
         if watch.failure is not None:
             raise watch.failure
         seconds = time.monotonic() - since
         if scribe is not None and (connection.losses or access.patient):
-            # The recorder may have reconnected later than the agents and cannot request missed rows. Wait for
-            # the agents' automatic retransmissions. The recorder warns of any remaining gaps when it stops.
+            # The recorder may have reconnected later than the agents, and cannot request the telemetry it
+            # missed. Wait until the agents have retransmitted that telemetry, which they do unasked. The
+            # recorder warns of any remaining gaps when it stops.
             with suppress(TimeoutError):
                 async with asyncio.timeout(sum(AGAIN)):
                     await on_file.wait()
@@ -232,7 +235,9 @@ async def _harming(
     warn: Callable[[str], None],
     watch: ReportCollector,
 ) -> tuple[asyncio.Task[None], float]:
-    """Start injecting the scenario's faults. Return the task and the seconds they may stall the run."""
+    """Start injecting the scenario's faults. Return the injecting task, and the number of seconds for which
+    the faults may stall the run.
+    """
     from vicinal.runner.launch import container_faults
     from vicinal.runner.record.events import Journal
 
@@ -295,7 +300,9 @@ async def _cancelled(task: asyncio.Task[Any]) -> None:
 
 
 def _unused(folder: Path, run: str) -> Path:
-    """Return an unused directory path. Restarted containers record under the same run id again."""
+    """Return an unused path for a run directory: the run id, with a numeric suffix if that name is taken. The
+    name can be taken because restarted containers reuse their run id.
+    """
     number, out = 1, folder / run
     while out.exists():
         number += 1

@@ -1,4 +1,4 @@
-"""Help examples, and an argument parser that suggests corrections for typing errors."""
+"""Usage examples for ``--help``, and an argument parser that suggests corrections for typing errors."""
 
 from __future__ import annotations
 
@@ -53,14 +53,16 @@ class Parser(argparse.ArgumentParser):
 
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
-        # Treat ``-1:1:5`` and ``-1,0,1`` as values. No option name starts with a digit.
+        # Make argparse read ``-1:1:5`` and ``-1,0,1`` as values instead of options. This is safe because no
+        # option name starts with a digit.
         self._negative_number_matcher = re.compile(r"-\.?\d")
 
     def parse_args(self, args: Any = None, namespace: Any = None) -> Any:
         """Parse the arguments. Suggestions for an unknown option come from the chosen command only."""
         words = list(sys.argv[1:] if args is None else args)
         parsed, unknown = self.parse_known_args(words, namespace)
-        # Newer versions of argparse take the number in ``run NAME --agents 20`` for a further scenario.
+        # ``--agents`` takes no value, so newer versions of argparse read the 20 in ``run NAME --agents 20``
+        # as a second scenario. Report such numbers as unrecognised arguments.
         unknown += [
             word for word in getattr(parsed, "more", ()) if word.isdigit() and not os.path.exists(word)
         ]
@@ -101,7 +103,7 @@ def _suggest(program: Parser, command: argparse.ArgumentParser, words: list[str]
     others = [each.prog for each in _all(program) if option in each._option_string_actions]
     if others:
         return f" ({option} is an option of {', '.join(others)})"
-    # Compare without the dashes, which would make all short options look alike.
+    # Look for a similar option name without the leading dashes, which would make all short names look alike.
     near = nearest(option[2:], [name[2:] for name in own if name.startswith("--")])
     return f" (did you mean --{near}?)" if near else ""
 

@@ -36,7 +36,7 @@ EXAMPLES = """examples:
   vicinal run star-9 --set topology.agents=12 --out runs/star-12 --agents
   vicinal run my-scenario.toml --broker mqtts://broker.example.org --ca ca.pem
 """
-# For up to this many agents, fork the processes early, before the run is fully validated.
+# With at most this many agents, fork the agents' processes early, before the run is fully validated.
 _AHEAD = 64
 
 
@@ -127,14 +127,17 @@ def main(arguments: argparse.Namespace) -> int:
 
 
 def _fork_ahead(server: fork_server.ForkServer, loaded: Any, arguments: argparse.Namespace) -> None:
-    """Let the fork server preload modules and fork while this process imports the launcher."""
+    """Ask the fork server, which creates the agents' processes, to import their modules and fork early. That
+    work then overlaps with this process's import of the launcher.
+    """
     from vicinal.broker.mqtt import module_of
     from vicinal.interface.registry import life_of
 
     spec, agents = loaded.spec, len(loaded.agents)
     life = life_of(loaded.contract(), free=spec.synchrony.mode == "free")
     server.prepare([life.partition(":")[0], module_of(spec.broker.client)])
-    # Do not fork early with an external broker: it is tested before any agent process starts.
+    # Do not fork early with an external broker, because that broker is tested before any agent process
+    # starts.
     if agents <= _AHEAD and arguments.hosts is None and not (arguments.broker or spec.broker.url):
         open_files.allow(agents, agents)
         server.lines(agents)
@@ -159,7 +162,7 @@ def _play(loaded: Any, arguments: argparse.Namespace) -> int:
             "hosts": arguments.hosts,
             "virtual": arguments.virtual,
             "lockstep": arguments.lockstep,
-            "plot": False,  # print the result first, since plotting takes a second
+            "plot": False,  # plot only after the result is printed, since plotting takes a second
             "watch": progress.update,
             "warn": warning(errors),
         }
@@ -186,7 +189,9 @@ def _on_workers(loaded: Any, arguments: argparse.Namespace, options: dict[str, A
 
 
 def _unguaranteed(loaded: Any) -> Any:
-    """Return the scenario with ``mechanism.unguaranteed`` set, if its mechanism has that option."""
+    """Return the scenario with ``mechanism.unguaranteed`` set, which permits a run without a guarantee of
+    convergence. If the mechanism has no such option, warn and return the scenario unchanged.
+    """
     mechanism = loaded.spec.mechanism
     if "unguaranteed" not in type(mechanism).model_fields:
         said = f"{mechanism.name} needs no proof of convergence"
@@ -209,7 +214,8 @@ def print_judged(result: Any, arguments: argparse.Namespace, called: Path | None
         arguments: the parsed command line, whose ``json`` and ``agents`` select the format.
         called: a path to print instead of the actual run directory.
     """
-    # The exit code must reflect the verdict even if the reader closes the pipe early.
+    # The exit code must say whether the checks passed, even if the program reading the output closes the
+    # pipe.
     with contextlib.suppress(standard_streams.ReaderLeft):
         if arguments.json:
             place = {"run_dir": str(called)} if called is not None else {}
@@ -219,7 +225,7 @@ def print_judged(result: Any, arguments: argparse.Namespace, called: Path | None
 
             from vicinal.runner.show.table import print_result
 
-            details = getattr(arguments, "details", True)  # only ``run`` has the option
+            details = getattr(arguments, "details", True)  # only ``vicinal run`` has --details
             print_result(
                 result, Console(emoji=False), agents=arguments.agents, called=called, details=details
             )

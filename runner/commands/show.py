@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
     from vicinal.topologies import LoadedScenario
 
-# Maximum number of agents to list. ``--json`` prints all of them.
+# The maximum number of agents whose private inputs are listed. ``--json`` prints all agents.
 _OWN_SHOWN = 40
 
 
@@ -32,7 +32,7 @@ def describe(loaded: LoadedScenario, width: int = 100) -> str:
     lines = [line for line in lines if line]
     for key, value in [*resolved["environment"].items()]:
         if isinstance(value, dict) and value.keys() == loaded.utilities.keys():
-            del resolved["environment"][key]  # shown agent by agent below
+            del resolved["environment"][key]  # per-agent values are printed with each agent below
     for section in (
         "environment",
         "mechanism",
@@ -80,7 +80,9 @@ def _show_run(arguments: argparse.Namespace) -> None:
 
 
 def _forecast(loaded: LoadedScenario) -> list[str]:
-    """Format the mechanism's pre-run check. Most mechanisms have none."""
+    """Format what the mechanism predicts about a scenario before running it, such as a reason why it cannot
+    run. Return no lines if the mechanism has no such pre-run check; most have none.
+    """
     seen = loaded.family.forecast(loaded.game(), thorough=True)
     if seen is None:
         return []

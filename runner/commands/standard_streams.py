@@ -17,7 +17,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
 
-# These exceptions do not derive from OSError, on which rich exits and which argparse silently ignores.
+# The two exceptions below must not derive from OSError: the rich library exits on that error, and argparse
+# silently ignores it.
 class OutputLost(Exception):
     """Standard output cannot be written. The message gives the cause."""
 
@@ -28,7 +29,8 @@ class ReaderLeft(Exception):
 
 @contextlib.contextmanager
 def standard() -> Iterator[None]:
-    """Wrap the standard streams for the duration of the context.
+    """Replace ``sys.stdout`` and ``sys.stderr`` with wrappers that handle write errors, until the context
+    exits.
 
     A failed write to standard output raises ``OutputLost``, or ``ReaderLeft`` for a closed pipe. A failed
     write to standard error is ignored.
@@ -58,7 +60,8 @@ def flush() -> None:
 
 def _let_go(stream: TextIO) -> None:
     """Redirect a stream to the null device, so that flushing it at exit cannot fail again."""
-    with contextlib.suppress(OSError, ValueError):  # ValueError: no file descriptor, as in tests
+    # ValueError is raised if the stream has no file descriptor, as in tests.
+    with contextlib.suppress(OSError, ValueError):
         nowhere = os.open(os.devnull, os.O_WRONLY)
         try:
             os.dup2(nowhere, stream.fileno())

@@ -35,7 +35,7 @@ EXAMPLES = """examples:
 strategies (each mechanism supports a subset):
 """
 OVER = ("lockstep", "virtual", "broker")
-# A request for more sizes than this is probably a typing error.
+# The most deviation sizes that a ``--sizes`` range may have. A larger number is probably a typing error.
 MOST_SIZES = 200
 
 
@@ -81,7 +81,8 @@ class Help(argparse.RawDescriptionHelpFormatter):
 
     def format_help(self) -> str:
         text = super().format_help()
-        if not text.endswith(EXAMPLES):  # argparse also calls this method for the usage line of an error
+        # argparse also calls this method for the usage line of an error, which needs no list of strategies.
+        if not text.endswith(EXAMPLES):
             return text
         from vicinal.interface import plugins
         from vicinal.interface.strategies import STRATEGIES
@@ -97,7 +98,8 @@ class Help(argparse.RawDescriptionHelpFormatter):
 
 
 def main(arguments: argparse.Namespace) -> int:
-    """Run the experiment, print and plot it. Return 1 if a unilateral deviation gains, otherwise 0.
+    """Run the deviation experiment, then print and plot its results. Return 1 if an agent gains by deviating
+    while all other agents' messages stay fixed, otherwise 0.
 
     Raises:
         UserError: if the scenario, an agent, the strategy or a size is invalid.
@@ -200,7 +202,8 @@ def strategy_of(name: str, known: Mapping[str, type[Strategy]] | None = None) ->
 
 
 def sizes_of(arguments: argparse.Namespace, kind: type[Strategy]) -> tuple[float, ...]:
-    """Return the deviation sizes in ascending order, including the honest size if there is one.
+    """Return the sizes (strengths) of deviation to test, in ascending order. If the strategy equals honest
+    behaviour at some size, that size is always included.
 
     Raises:
         UserError: if ``--sizes`` cannot be parsed.
@@ -218,7 +221,7 @@ def sizes_of(arguments: argparse.Namespace, kind: type[Strategy]) -> tuple[float
             raise UserError(f"--sizes {text}: expected {expected}") from None
     if kind.honest is not None:
         sizes.append(kind.honest)
-    # Drop points of a range that differ from the honest size only by rounding.
+    # A ``--sizes`` range may miss the size that means honesty by a rounding error. Drop such near-duplicates.
     rounding = 1e-9 * max(map(abs, sizes)) if text is not None and ":" in text else 0.0
     near = [s for s in sizes if kind.honest is None or s == kind.honest or abs(s - kind.honest) > rounding]
     return tuple(sorted(set(near)))

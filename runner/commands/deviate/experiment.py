@@ -1,4 +1,6 @@
-"""Evaluate a deviation at several sizes, with the other agents either fixed or still learning."""
+"""Measure how much agents gain by deviating from honest behaviour, for several sizes of deviation. The other
+agents either keep their equilibrium messages or continue to learn in response.
+"""
 
 from __future__ import annotations
 
@@ -18,13 +20,14 @@ if TYPE_CHECKING:
     from vicinal.interface.deviations import Payoff
     from vicinal.runner.commands.deviate.play import TrialResult
 
-# A gain at the equilibrium counts only if it exceeds this fraction of the payoff scale.
+# A gain from deviating at the equilibrium counts only if it exceeds this fraction of the magnitude of the
+# payoffs (see ``_payoff_scale``).
 EXACT = 1e-9
 # Number of samples over which the payoff of a randomised strategy is averaged.
 DRAWS = 64
 # By default, a run with deviators may take TIMES * (rounds of the honest run) + EXTRA rounds.
 TIMES, EXTRA = 4, 100
-# A run has diverged if an allocation exceeds the largest honest one by this factor.
+# A run has diverged if an allocation exceeds the largest allocation of the honest run by this factor.
 FAR = 1e6
 
 
@@ -102,7 +105,9 @@ class DeviationReport:
 
     @property
     def best_held(self) -> tuple[float, str, float]:
-        """(gain, agent, size) of the best deviation from the equilibrium message."""
+        """The most profitable deviation while the other agents keep their equilibrium messages, as a tuple
+        (gain, deviating agent, size of the deviation).
+        """
         return max((p.held[i], i, p.size) for p in self.points for i in self.agents)
 
     @property
@@ -112,7 +117,9 @@ class DeviationReport:
 
     @property
     def lies(self) -> tuple[DeviationPoint, ...]:
-        """The points that change a report. Without any, the experiment has no verdict."""
+        """The results for those deviation sizes at which the deviators' messages differ from honest ones. If
+        there are none, the experiment cannot tell whether honesty is best.
+        """
         return tuple(point for point in self.points if point.changes_report)
 
     def total(self, gains: dict[str, float], *, deviators: bool = True) -> float | None:
@@ -122,7 +129,7 @@ class DeviationReport:
         return math.fsum(g for i, g in gains.items() if (i in self.agents) == deviators)
 
     def as_dict(self) -> dict[str, Any]:
-        """Return JSON-serialisable data."""
+        """Return the experiment's results as a JSON-serialisable dict."""
         gain, agent, size = self.best_held
         return {
             **asdict(self),
@@ -171,7 +178,8 @@ def experiment(
         told(f"{wish.strategy} {size:g}: {ended.how}")
         lied = stage.lies.naive(game, dict.fromkeys(wish.agents, strategy)) if naive else {}
         held_gains = {i: _paid(payoff, strategy) - plain[i] for i, payoff in held.items()}
-        # Comparing messages takes another run, so it is done only where the payoffs show no difference.
+        # Decide whether the deviators' messages differ from honest ones at this size. Comparing the messages
+        # takes another run, so compare them only if the payoffs show no difference.
         changes_report = size != strategy.honest and (
             ended.welfare is None
             or any(abs(gain) > EXACT * scale for gain in held_gains.values())
@@ -204,16 +212,16 @@ def experiment(
 
 
 def _payoff_scale(honest: TrialResult, held: Mapping[str, float]) -> float:
-    """Return the magnitude of the deviators' payoffs and taxes.
+    """Return the magnitude of the deviating agents' payoffs and taxes, against which gains are compared.
 
-    Theirs may be 0, so the mean over all agents is used as a lower bound.
+    These payoffs and taxes may be 0, so the mean magnitude over all agents is used as a lower bound.
     """
     sizes = {i: max(abs(payoff), abs(honest.taxes[i])) for i, payoff in honest.payoffs.items()}
     return max(math.fsum(sizes.values()) / len(sizes), *(max(sizes[i], abs(held[i])) for i in held))
 
 
 def _spec(stage: ExperimentSetup, wish: DeviateOptions, size: float) -> dict[str, Any]:
-    """Return the strategy specification for ``build``.
+    """Return the name, size and seed from which ``build`` creates the deviating agents' strategy.
 
     Mechanism-specific strategies are named by import path so that agent processes can load them.
     """
@@ -223,7 +231,8 @@ def _spec(stage: ExperimentSetup, wish: DeviateOptions, size: float) -> dict[str
 
 
 def honestly(stage: ExperimentSetup, agents: tuple[str, ...]) -> tuple[TrialResult, Mapping[str, Payoff]]:
-    """Return the honest run's result and each deviator's payoff function with the others fixed.
+    """Run the scenario with all agents honest. Return the outcome and, for each of ``agents``, a function
+    that gives its payoff from a strategy while the other agents keep their equilibrium messages.
 
     The honest run always uses lockstep, since every transport gives the same result bit for bit.
     """

@@ -14,7 +14,8 @@ if TYPE_CHECKING:
 
     from vicinal.runner.commands.deviate.experiment import DeviationReport
 
-# Okabe and Ito's palette. Lines also differ in dashes and markers, to stay distinct in greyscale.
+# Line styles in Okabe and Ito's colour-blind-safe palette. The lines also differ in dashes and markers, to
+# stay distinct in greyscale.
 HELD: dict[str, Any] = {"color": "#0072B2", "linestyle": "-", "marker": "o"}
 LEARN: dict[str, Any] = {"color": "#D55E00", "linestyle": "--", "marker": "s"}
 NAIVE: dict[str, Any] = {"color": "#009E73", "linestyle": "-.", "marker": "^"}
@@ -110,7 +111,9 @@ def _line(
 
 
 def _scale(axes: Any, values: Sequence[float]) -> None:
-    """Use a symmetric log axis, linear over the range of the gains, if losses are much larger."""
+    """Switch to a symmetric log y-axis if the plotted losses are much larger than the gains. The axis stays
+    linear over the range of the gains.
+    """
     known = [abs(v) for v in values if math.isfinite(v) and v != 0.0]
     gains = [v for v in values if math.isfinite(v) and v > 1e-12 * max(known, default=1.0)]
     inner = max(gains) if gains else min(known, default=0.0)

@@ -31,13 +31,14 @@ if TYPE_CHECKING:
     Value = Callable[[Vector], float]
 
 PROTOCOL = "vicinal.interface.strategies.deviating:protocol_of"
-# A run that does not converge is averaged over the last 1/PART of its rounds, and at most MOST rounds.
+# If a run does not converge, its allocations and payments are averaged over the last 1/PART of its rounds,
+# but over no more than MOST rounds.
 PART, MOST = 4, 1000
 
 
 @dataclass(frozen=True, slots=True)
 class TrialResult:
-    """The outcome of one trial.
+    """The allocations, payments and payoffs of one trial (a single run) of a deviation experiment.
 
     If the trial did not converge, the values are means over its last rounds, or the final values if no rounds
     were recorded. If it diverged, they are empty or None.
@@ -88,26 +89,35 @@ class ExperimentSetup:
     def of(
         cls, loaded: LoadedScenario, over: str = "lockstep", directory: Path | None = None
     ) -> ExperimentSetup:
-        """Create the setup for a scenario whose mechanism allocates something."""
+        """Create the experiment's setup from a scenario. The scenario's mechanism must produce an
+        allocation.
+        """
         return cls(loaded, values_of(loaded), over, directory)
 
     @property
     def lies(self) -> DeviationModel:
-        """The mechanism's deviation model."""
+        """The mechanism's ``DeviationModel``, which defines how agents can deviate and their payoffs if they
+        do.
+        """
         found = self.loaded.family.deviations
         assert found is not None
         return found
 
     @property
     def _allocation_field(self) -> str:
-        """The field of a result or a record that holds the agent's amounts."""
+        """The name of the field that holds an agent's allocation, in its final result and in its
+        telemetry.
+        """
         outcome = self.loaded.family._declared_outcome
         return "allocation" if outcome is None or outcome.allocation is None else outcome.allocation.name
 
     def _read_payment(self, fields: Mapping[str, Any]) -> float | None:
-        """Return the payment in a result or a record, or None if the declared field is absent."""
+        """Return an agent's payment from its final result or from one round of its telemetry. Return None if
+        the payment field that the mechanism declares is absent.
+        """
         outcome = self.loaded.family._declared_outcome
-        if outcome is None:  # mechanisms written for version 0.1 declare no outcome
+        # Mechanisms written for version 0.1 do not declare their payment field, so try the usual names.
+        if outcome is None:
             return float(fields.get("tax", fields.get("payment", 0.0)))
         if outcome.payment is None:
             return 0.0
@@ -125,7 +135,9 @@ class ExperimentSetup:
 
 
 def values_of(loaded: LoadedScenario) -> dict[str, Value]:
-    """Return each agent's true utility as a function of an array of amounts."""
+    """Return each agent's true utility function, which takes an array of the amounts allocated to
+    the agent.
+    """
     environment = loaded.environment
 
     def of(own: dict[str, Any]) -> Value:
@@ -141,7 +153,7 @@ def play(
     name: str = "run",
     far: float = math.inf,
 ) -> tuple[TrialResult, dict[str, dict[str, Any]]]:
-    """Run one trial to its end.
+    """Run the agents once with the given configurations, and evaluate the outcome by their true utilities.
 
     Args:
         stage: the experiment's setup.
@@ -177,7 +189,7 @@ def play(
 
 
 def _transcript(parts: Mapping[str, AgentConfig], protocol: ProtocolOf, agents: tuple[str, ...]) -> bytes:
-    """Play in lockstep and return a digest of every message that ``agents`` send."""
+    """Run all agents in turn without a network, and return one hash of all messages that ``agents`` send."""
     digest = hashlib.sha256()
 
     def observe(round_: int, says: Mapping[str, Say]) -> None:
@@ -194,7 +206,9 @@ def _diverged(how: str, rounds: int) -> TrialResult:
 def _in_lockstep(
     stage: ExperimentSetup, parts: Mapping[str, AgentConfig], protocol: ProtocolOf, limit: int | None
 ) -> tuple[dict[str, dict[str, Any]], dict[str, deque[tuple[Vector, float]]]]:
-    """Run in lockstep, and return the results and each agent's allocations and taxes of the last rounds."""
+    """Run all agents in turn without a network. Return their final results, and each agent's allocations and
+    taxes in the last rounds, which are averaged if the run did not converge.
+    """
     most = min(MOST, max(1, limit // PART)) if limit else 1
     seen: dict[str, deque[tuple[Vector, float]]] = {i: deque(maxlen=most) for i in parts}
 
@@ -269,7 +283,9 @@ def _results(
 
 
 def _reraise(error: RunFailed) -> None:
-    """Raise the error again, as ``Diverged`` if its text says so. Drivers report errors only as text."""
+    """Raise ``Diverged`` if the error's message mentions that exception; otherwise raise ``error`` itself.
+    The message is inspected because the agents' errors reach the runner only as text.
+    """
     if "Diverged" in str(error):
         raise Diverged(str(error)) from error
     raise error
@@ -318,7 +334,9 @@ def _judged(
 
 
 def _still(rows: Mapping[str, list[tuple[Vector, float]]]) -> bool:
-    """Return whether the allocations stayed constant to within the precision used for payoffs."""
+    """Return whether every agent's allocation stayed constant over the given rounds, to within the relative
+    precision that is used for payoffs (1e-9).
+    """
     tracks = [np.array([x for x, _ in row]) for row in rows.values()]
     largest = max(float(np.abs(track).max(initial=0.0)) for track in tracks)
     return max(float(np.ptp(track, axis=0).max(initial=0.0)) for track in tracks) <= 1e-9 * largest

@@ -5,7 +5,8 @@ from __future__ import annotations
 from dataclasses import asdict, dataclass
 from typing import Any, Literal
 
-# ``broken``: runs fail. ``poor``: runs are slow, or some fail. ``absent``: an optional component is missing.
+# The status of a checked component. ``broken`` means that runs will fail, ``poor`` that runs will be slow or
+# sometimes fail, and ``absent`` that an optional component is missing.
 Verdict = Literal["ok", "poor", "absent", "broken"]
 
 
@@ -26,5 +27,5 @@ class Diagnosis:
     todo: str = ""
 
     def as_dict(self) -> dict[str, Any]:
-        """Return JSON-serialisable data."""
+        """Return the diagnosis as a JSON-serialisable dict."""
         return asdict(self)

@@ -29,7 +29,9 @@ def python() -> Diagnosis:
 
 
 def packages() -> list[Diagnosis]:
-    """Check each required package and the packages of the extras in ``EXTRAS``."""
+    """Check that vicinal's required packages, and the optional ones for ``EXTRAS``, are installed in
+    supported versions.
+    """
     try:
         needed = metadata.requires("vicinal") or []
         ours = metadata.version("vicinal")
@@ -89,7 +91,7 @@ def _numbers(version: str) -> tuple[int, ...]:
 
 
 def programs() -> list[Diagnosis]:
-    """Look for the optional external programs."""
+    """Report whether the optional programs Mosquitto, Docker and Chromium are installed."""
     try:
         mosquitto = Diagnosis("mosquitto", "ok", find_server("mosquitto"))
     except BrokerError:

@@ -23,11 +23,13 @@ if TYPE_CHECKING:
     from vicinal.broker.embedded import Server
 
 
-_BLOCK = 4096  # bytes, about the messages of a few rounds
+_BLOCK = 4096  # bytes per test write, about the size of a few rounds' messages
 _WRITES = 20
-_SLOW_DISK = 0.02  # seconds per sync, about the duration of a round in a small network
-_ROOM = 100e6  # minimum free bytes; 31 agents record a few kB per round
-_SLOW_CLOCK = 1e-3  # seconds of clock resolution; timeouts are tens of milliseconds
+# A disk is slow if one sync takes more seconds than this, about the duration of a round in a small network.
+_SLOW_DISK = 0.02
+_ROOM = 100e6  # warn below this many free bytes; a run of 31 agents records a few kB per round
+# Warn if the clock's resolution is coarser than this many seconds. Agents' timeouts are tens of milliseconds.
+_SLOW_CLOCK = 1e-3
 
 
 def descriptors(connections: int, processes: int) -> Diagnosis:
@@ -85,7 +87,8 @@ def folder(name: str, path: Path, use: str) -> Diagnosis:
 
 
 def disk(path: Path) -> Diagnosis:
-    """Time writing and syncing 4 kB, which every round does with ``durable = "round"``.
+    """Measure how long the disk takes to write and sync 4 kB. With ``recovery.durable = "round"``, agents
+    make such a write in every round.
 
     An unwritable directory raises no error here, because ``folder`` reports it.
     """

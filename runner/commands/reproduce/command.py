@@ -1,4 +1,6 @@
-"""Run or load a reproduction, plot it, and compare its values with the published ones."""
+"""Rerun a publication's experiments, or load stored runs of them. Plot the results and compare them with the
+published values.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +35,8 @@ _MARKS = {"same": ("✓", "ok"), "differs": ("✗", "!!"), "open": ("–", "--")
 
 
 def main(arguments: argparse.Namespace) -> int:
-    """Run or load the reproduction and report on it. Return 1 if a value differs unexpectedly.
+    """Rerun or load a publication's experiments, and compare the results with the published values. Return 1
+    if a value differs and the difference is not a known one, otherwise 0.
 
     Raises:
         UserError: if the options are invalid or incompatible.
@@ -96,7 +99,7 @@ def main(arguments: argparse.Namespace) -> int:
 
 
 def show(lines: Sequence[Claim], drawn: Sequence[Path], console: Console) -> None:
-    """Print the comparison table and the paths of the figures."""
+    """Print the table of published and recomputed values, followed by the paths of the figures."""
     from rich import box
     from rich.table import Table
     from rich.text import Text

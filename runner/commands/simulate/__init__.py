@@ -1,1 +1,3 @@
-"""Deterministic simulation: generate instances, faults and stores from a seed, and check invariants."""
+"""Deterministic simulation testing. A seed generates a problem, a fault schedule and the agents' state
+storage, and the resulting run is checked against invariants.
+"""

@@ -1,4 +1,6 @@
-"""Generate a simulation case (instance, faults, store and machine) from a seed."""
+"""Generate a simulation test case from a seed: the problem instance, the faults, the kind of storage for the
+agents' state, and the speed of the simulated machine.
+"""
 
 from __future__ import annotations
 
@@ -32,27 +34,33 @@ if TYPE_CHECKING:
     from vicinal.topologies import LoadedScenario
     from vicinal.topologies.faults import AnyEvent
 
-# Sampling weights. Large graphs are the main target, and small ones reach corner cases cheaply.
+# Relative probabilities of drawing each topology and each kind of state storage. Large graphs are the main
+# target of the tests, and small ones reach corner cases cheaply.
 TOPOLOGY_WEIGHTS = {"tree-31": 4, "er-31": 4, "ring-100": 2, "small": 5, "small-directed": 5}
 STORE_WEIGHTS = {"memory": 6, "none": 2, "torn": 3, "full": 1, "disk": 1}
 
 # Terms of the liveness bound, which limits a run's duration after the last fault. See docs/simulation.md.
 RESEND = CEILING * (1.0 + JITTER)  # longest interval between retransmissions, in seconds
-LINGER = 10.0  # longest time that a finished agent waits for its neighbours' goodbyes
-WAVES = 4  # message exchanges in a recovery: hello, retransmission, a new epoch, goodbye
-BUSY = 4.0  # slowdown factor allowed on a slow machine for heartbeats and replays
+LINGER = 10.0  # longest time in seconds that a finished agent waits for its neighbours' goodbye messages
+# The number of message exchanges needed to recover from a fault: hello, retransmission, restart of the
+# computation (a new epoch) and goodbye.
+WAVES = 4
+# On a slow machine, heartbeats and replays may multiply the expected computing time by this factor.
+BUSY = 4.0
 CALM = 3.0  # duration allowed for a restarted asynchronous run, relative to a fault-free one
 # One in this many seeds uses asynchronous mode.
 FREE_ONE_IN = 6
 # One in this many seeds has agents that leave, die permanently or join late.
 MEMBERS_ONE_IN = 4
 MEMBERS_WEIGHTS = {"tree-31": 2, "er-31": 2, "small": 8}
-# Among membership cases in rounds mode with on_down = "wait", the fraction that uses network mechanisms.
+# The fraction of cases with leaving or joining agents that use a network mechanism. It applies only to cases
+# that run in synchronous rounds and whose agents wait for silent neighbours (on_down = "wait").
 LINKED = 0.6
 # One in this many seeds simulates a slow machine. Half of those have no other faults.
 SLOW_ONE_IN = 5
-# After the last fault, false suspicions must clear within SUSPICIONS * (grace + PATIENCE) seconds and EPOCHS
-# epochs. PATIENCE is the longest silence timeout in ``vicinal.node.driver.liveness``.
+# Agents may wrongly suspect a neighbour of having died. After the last fault, such suspicions must clear
+# within SUSPICIONS * (grace + PATIENCE) seconds and EPOCHS restarts of the computation. PATIENCE is the
+# longest silence timeout in ``vicinal.node.driver.liveness``.
 SUSPICIONS = 10
 PATIENCE = 16.0
 EPOCHS = 8
@@ -98,7 +106,8 @@ class SimulationCase:
         return max(self.faults.until or 0.0, _end(self.events))
 
     def bound(self, finale_at: float | None = None) -> float:
-        """Return the virtual time by which every agent must have left.
+        """Return the simulated time by which every agent must have finished and left the network. A run that
+        takes longer violates liveness.
 
         Args:
             finale_at: the time at which the ``finale`` events began, or None if they have not.
@@ -119,7 +128,9 @@ class SimulationCase:
         return quiet + WAVES * (RESEND + 2 * slowest) + LINGER + playing
 
     def machine(self) -> Machine | None:
-        """Create the case's simulated slow machine, or return None if it has none."""
+        """Create the model of the slow machine that the agents share, or return None if computing takes no
+        simulated time in this case.
+        """
         return None if self.slow is None else Machine(self.seed, *self.slow)
 
     @property
@@ -179,13 +190,13 @@ def draw(seed: int, scenarios: Sequence[LoadedScenario] = ()) -> SimulationCase:
     finale = _finale(rng, seed) if given is None and rng.random() < 0.5 else None
     store = _weighted(rng, STORE_WEIGHTS)
     if store == "disk" and len(agents) > 10:
-        store = "memory"  # thousands of real fsyncs would test the disk and not the driver
+        store = "memory"  # thousands of real fsyncs would test the disk instead of the agents' code
     events = schedule(faults, agents, edges, seed)
     every, exits = rng.choice((1, 3, 16, 64, 1000)) if store != "disk" else 64, rng.random() < 0.5
     members = _may_part(chosen, events)
-    # The end of an asynchronous run is unpredictable, so state loss cannot be suppressed in time; keep all
-    # processes alive instead. Finished agents must also stay to restart with a late or falsely suspected
-    # agent.
+    # Keep the processes of finished agents alive if the computation may have to restart. One cause is a late
+    # or falsely suspected agent. The other is state loss in an asynchronous run: the end of such a run is
+    # unpredictable, so the simulator cannot suppress state loss shortly before it.
     exits = exits and not (
         members
         or (chosen.free and (store not in EXACT or any(isinstance(event, Amnesia) for event in events)))
@@ -199,7 +210,8 @@ def draw(seed: int, scenarios: Sequence[LoadedScenario] = ()) -> SimulationCase:
         store,
         every,
         exits,
-        # Exact timers cause many retransmissions, which would dominate the run time on the ring of 100.
+        # Only small graphs get timers that fire exactly at their deadlines. Such timers cause many
+        # retransmissions, which would dominate the run time on the ring of 100 agents.
         len(agents) <= 31 and rng.random() < 0.25,
         spares=not members,
         members=members,
@@ -208,7 +220,9 @@ def draw(seed: int, scenarios: Sequence[LoadedScenario] = ()) -> SimulationCase:
 
 
 def _may_part(chosen: SimulationInstance, events: Sequence[AnyEvent]) -> bool:
-    """Return whether membership can change, through events or because agents drop silent neighbours."""
+    """Return whether the set of participating agents can change. It can if an agent leaves, joins or crashes
+    permanently, or if agents are configured to continue without silent neighbours.
+    """
     return any(part.on_down == "continue" for part in chosen.parts.values()) or any(
         isinstance(event, Leave | Join) or (isinstance(event, Crash) and event.seconds == math.inf)
         for event in events
@@ -221,7 +235,9 @@ def turns(instance: SimulationInstance) -> int:
 
 
 def _on_some_machine(case: SimulationCase) -> SimulationCase:
-    """Add a slow machine to the case for some seeds. Asynchronous agents would overload it."""
+    """For one seed in ``SLOW_ONE_IN``, return the case with its agents on a simulated slow machine. For other
+    seeds, return the case unchanged. Do not pass an asynchronous case: its agents would overload the machine.
+    """
     rng = random.Random(f"machine {case.seed}")
     if rng.randrange(SLOW_ONE_IN):
         return case
@@ -240,8 +256,8 @@ def _draw_members(seed: int) -> SimulationCase:
     topology = _weighted(rng, MEMBERS_WEIGHTS)
     free = rng.random() < 0.2
     able = {name: plugins.family(name).leaving for name in workloads(topology, free=free)}
-    # Try further mechanisms if necessary: on some graphs, no instance of a mechanism tolerates losing an
-    # agent.
+    # Find a problem instance that tolerates losing an agent. On some graphs a mechanism has no such instance,
+    # so try further mechanisms if necessary.
     chosen = next(
         drawn
         for name in ranked(seed, [name for name, after in able.items() if "silence" in after])
@@ -277,7 +293,8 @@ def _draw_members(seed: int) -> SimulationCase:
         [
             event
             for event in schedule(some, agents, edges, seed)
-            # Waiting agents learn of a departure only from the broker, so do not kill it.
+            # Do not kill the broker if agents wait for silent neighbours: these agents learn that a neighbour
+            # has left only from the broker.
             if goes_on or not isinstance(event, BrokerKill)
         ]
         for some in (faults, _finale(rng, seed) if rng.random() < 0.3 else Faults())
@@ -290,7 +307,7 @@ def _draw_members(seed: int) -> SimulationCase:
         finale,
         store,
         rng.choice((1, 3, 16, 64)),
-        exits=False,  # finished agents must stay available for a new epoch
+        exits=False,  # finished agents must stay available in case the computation restarts
         prompt=len(agents) <= 31 and rng.random() < 0.25,
         spares=False,
         members=True,
@@ -316,10 +333,14 @@ def _comings_and_goings(
 
 
 def of_scenario(loaded: LoadedScenario) -> SimulationInstance:
-    """Convert a scenario to an instance. Equal scenarios share the instance and its reference run."""
+    """Convert a scenario to a ``SimulationInstance``. The instance is cached, so equal scenarios compute
+    their fault-free reference run only once.
+    """
     if loaded.hash not in _SCENARIOS:
         parts = loaded.parts("sim")
-        # A scenario needs no sampling, so a mechanism without a workload can be simulated against its checks.
+        # The scenario supplies the problem, so the mechanism needs no generator of random problems
+        # (workload). Without a workload, the simulated results are tested with the mechanism's ordinary
+        # checks.
         workload = loaded.family.workloads().get(loaded.spec.synchrony.mode, Workload(_undrawn))
         _SCENARIOS[loaded.hash] = SimulationInstance(str(loaded.spec.name), parts, workload)
     return _SCENARIOS[loaded.hash]
@@ -354,7 +375,7 @@ def _weighted(rng: random.Random, weights: dict[str, int]) -> str:
 
 
 def _faults(rng: random.Random, chosen: SimulationInstance, seed: int) -> Faults:
-    """Generate random faults that last about as long as the run, so that they hit all its phases."""
+    """Generate random faults over about the expected duration of the run, so that every phase can be hit."""
     loss = rng.choice((0.0, 0.0, 0.05, 0.1, 0.3))
     # A round lasts about as long as its slowest delivery, plus one or two retransmissions under loss.
     reference = chosen.reference()

@@ -66,7 +66,9 @@ def replay(seed: int, sources: Sequence[str] = (), overrides: Sequence[str] = ()
 
 
 def failure(verdict: SeedResult, sources: Sequence[str] = (), overrides: Sequence[str] = ()) -> str:
-    """Format a failed seed's violations, case, trace hash and replay command."""
+    """Format the report of a failed seed: the violated invariants, the generated parameters, the hash of the
+    trace, and the command that replays the seed.
+    """
     lines = [f"seed {verdict.seed} FAILED, {verdict.instance}"]
     lines += [f"  ! {violation}" for violation in verdict.violations]
     lines += [verdict.drawn, f"  trace {verdict.trace}"]

@@ -1,4 +1,6 @@
-"""Check invariants in asynchronous runs, whose messages depend on timing and have no reference run."""
+"""Check invariants in simulated asynchronous runs. Their messages depend on timing, so they cannot be
+compared with the messages of a fault-free run.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +25,8 @@ BALANCED = 1e-9
 
 
 class FreeWatch(Watch):
-    """A ``Watch`` that checks the results and stop decisions of an asynchronous run.
+    """An invariant checker for simulated asynchronous runs. It checks the agents' results, and that no agent
+    stops before the stopping condition holds.
 
     Each convergence report is stored with its tag, the round of the stopping rule in which it was sent. When
     an agent stops, the watch verifies that in the deciding rounds all agents had converged, or all estimates
@@ -46,8 +49,11 @@ class FreeWatch(Watch):
         self._hops = self._diameter if workload.hops is None else workload.hops(self._parts)
         self._extra, self._windows = workload.extra, workload.windows(dict(self._rules))
         self._invariant, self._unwrap = workload.invariant, workload.unwrap
-        self._opaque: set[int] = set()  # epochs whose stop decisions cannot be followed
-        # (epoch, agent) -> list of (tick, round of the stopping rule, convergence report)
+        # The epochs (attempts at the computation) in which the stopping rule's data could not be extracted
+        # from the messages. They are not checked for early stops.
+        self._opaque: set[int] = set()
+        # Maps (epoch, agent) to one entry for each step (tick) of the agent. An entry holds the tick, the
+        # round of the stopping rule, and the agent's convergence flag or current estimate.
         self._reports: dict[tuple[int, AgentId], list[tuple[int, int, Any]]] = defaultdict(list)
 
     def _check(self, agent: Agent, before: Position | None, where: str) -> None:
@@ -62,7 +68,8 @@ class FreeWatch(Watch):
             self._opaque.add(agent.epoch)
             return
         noted = self._reports[agent.epoch, agent.id]
-        # A restarted agent repeats the ticks it lost, possibly with different values. Discard the old ones.
+        # A restarted agent repeats the steps it lost, possibly with different values. Discard the entries
+        # that were recorded for those steps before the restart.
         while noted and noted[-1][0] >= agent.round:
             noted.pop()
         tag = say.body[1][0]
@@ -88,7 +95,9 @@ class FreeWatch(Watch):
             if stopping.get("relative"):
                 inputs = [part.utility["value"][0] for part in self._parts.values()]
                 limit *= max(inputs) - min(inputs)
-            start = stopped - max(1, self._diameter)  # the last round before the window that decided
+            # The stopping rule compares estimates over a window of as many rounds as the graph's diameter.
+            # Check the estimates of the round just before the final window.
+            start = stopped - max(1, self._diameter)
             newest = {i: self._of(epoch, i, start)[-1:] for i in self._parts}
             estimates = [e for (e,) in newest.values() if type(e) is float and np.isfinite(e)]
             if len(estimates) < len(self._parts):
@@ -99,8 +108,9 @@ class FreeWatch(Watch):
                 apart = max(estimates) - min(estimates)
                 self.violate(f"{where}: early stop: in round {start} estimates were {apart:.3g} apart")
             return
-        # With h hops and e extra rounds, the counters must reach h + e + 1. The stop was therefore announced
-        # in round k = stopped - (h + e), and all agents must have been converged from k - (h + e) to k - h.
+        # Find the rounds in which all agents must have been converged. Let h be `_hops` and e be `_extra`.
+        # The stopping rule's counters must reach h + e + 1, so the stop was announced in round k = stopped -
+        # (h + e). All agents must have been converged in rounds k - (h + e) to k - h.
         first = stopped - 2 * (self._hops + self._extra)
         for round_ in range(first, first + self._extra + 1):
             late = [i for i in self._parts if not all(self._of(epoch, i, round_) or [False])]
@@ -113,7 +123,7 @@ class FreeWatch(Watch):
         return [report for _, tag, report in self._reports[epoch, agent] if tag == round_]
 
     def at_the_end(self, world: World) -> None:
-        """Run the common final checks and verify the workload's guarantees."""
+        """Run the final checks of ``Watch``, then check the results against the mechanism's guarantees."""
         super().at_the_end(world)
         for broken in self._promises(self._parts, {i: a.result for i, a in world.agents.items()}, []):
             self.violate(f"at the end: {broken}")

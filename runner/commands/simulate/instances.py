@@ -1,4 +1,5 @@
-"""Pools of graphs and workloads to simulate, each with a fault-free reference run.
+"""Generate the problem instances to simulate. Each has a graph, a random problem for one mechanism (drawn
+from its workload), and a fault-free reference run against which runs with faults are compared.
 
 Mechanisms define how to sample workloads (``Mechanism.workloads``). The pools are small so that many seeds
 can reuse each reference run.
@@ -30,7 +31,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import Say
 
 RUN = "sim"
-# Number of instances per workload and topology.
+# The number of different random problem instances for each mechanism and topology.
 POOL = 6
 # Virtual seconds after which a fault-free asynchronous run is abandoned.
 CALM_LIMIT = 1000.0
@@ -38,7 +39,8 @@ CALM_LIMIT = 1000.0
 
 @dataclass(frozen=True)
 class Reference:
-    """The outcome of an instance without faults, computed in lockstep unless it is asynchronous.
+    """The outcome of a fault-free run, against which runs with faults are compared. Round-based protocols run
+    without a network (in lockstep); asynchronous ones run on the simulated network.
 
     Attributes:
         results: each agent's result; empty if the run failed.
@@ -78,7 +80,9 @@ class SimulationInstance:
 
     @property
     def promises(self) -> simulated_run.Check:
-        """A function of (configurations, results, records) that describes any violated guarantees."""
+        """The function that checks a run against the mechanism's guarantees. It takes the agents'
+        configurations, results and telemetry, and describes each violated guarantee.
+        """
         return self.workload.promises or simulated_run.lawful
 
     @property
@@ -93,7 +97,9 @@ class SimulationInstance:
         return self._reference
 
     def words(self, epoch: int) -> Mapping[AgentId, list[int]]:
-        """Return the hashes of the agents' lockstep messages in a later epoch. The result is cached."""
+        """Return the hashes of the messages that each agent sends in a fault-free run of the given epoch.
+        Each restart of the computation begins a new epoch. The result is cached.
+        """
         if epoch not in self._words:
             parts = {i: replace(part, epoch=epoch) for i, part in self.parts.items()}
             self._words[epoch] = replace(self, parts=parts, _reference=None, _words={}).reference().words
@@ -114,7 +120,7 @@ class SimulationInstance:
             end = lockstep.run(protocols, hears, observe)
             broken = list(self.promises(self.parts, end.results, records))
             results, rounds = end.results, end.rounds
-        except Exception as error:  # a protocol that fails without a network is reported as a violation
+        except Exception as error:  # report any exception in the fault-free run as a violated guarantee
             results, rounds = {}, len(records)
             broken = [f"{type(error).__name__}: {error}"]
         return Reference(results, rounds, words, broken, simulated_run.diameter(self.parts))
@@ -177,13 +183,16 @@ TOPOLOGIES: dict[str, Callable[[random.Random], nx.DiGraph]] = {
 
 @cache
 def known(*, free: bool = False) -> Mapping[str, Workload]:
-    """Return the workloads of all mechanisms, by name."""
+    """Return each mechanism's workload (its generator of random problems), by mechanism name. ``free``
+    selects the workloads for asynchronous mode instead of those for synchronous rounds.
+    """
     every = {name: plugins.family(name).workloads() for name in sorted(plugins.names())}
     mode = "free" if free else "rounds"
     return {name: found[mode] for name, found in every.items() if mode in found}
 
 
-# The ring of 100 is omitted: an asynchronous run on it takes thousands of ticks, or half a minute.
+# The topologies for asynchronous runs. The ring of 100 agents is omitted, because an asynchronous run on it
+# takes thousands of steps, or half a minute.
 FREE_TOPOLOGIES = ("tree-31", "er-31", "small", "small-directed")
 
 DIRECTED = ("small-directed",)
@@ -198,18 +207,22 @@ def ranked(seed: int, names: Iterable[str]) -> list[str]:
 
 
 def pick(seed: int, names: Iterable[str]) -> str:
-    """Return the name that ranks first for this seed."""
+    """Choose one of ``names`` pseudo-randomly for this seed: the first in the order given by ``ranked``."""
     return ranked(seed, names)[0]
 
 
 def workloads(topology: str, *, free: bool = False) -> list[str]:
-    """Return the names of the workloads that support a topology."""
+    """Return the names of the mechanisms that can be simulated on a topology. Some cannot use directed
+    graphs.
+    """
     return [name for name, one in known(free=free).items() if one.directed or topology not in DIRECTED]
 
 
 @lru_cache(maxsize=512)
 def instance(topology: str, workload: str, number: int, free: bool = False) -> SimulationInstance:
-    """Build an instance of the pool, deterministically from the arguments."""
+    """Build a random problem instance for a topology and the mechanism named by ``workload``. The same
+    arguments always give the same instance.
+    """
     rng = random.Random(f"instance {topology} {workload} {number}{' free' if free else ''}")
     chosen = known(free=free)[workload]
     graph = chosen.graph(TOPOLOGIES[topology](rng))

@@ -28,7 +28,8 @@ if TYPE_CHECKING:
 
 
 class MembersWatch(Watch):
-    """A ``Watch`` that compares each result with a lockstep run of the agent's component.
+    """An invariant checker for simulated runs in which agents leave, die or join. It compares each agent's
+    result with a fault-free (lockstep) run of the agents that were connected to that agent.
 
     In rounds mode, an agent's result and stop round must match the lockstep run bit for bit in every epoch
     that it finishes, and the result must meet its guarantees. Asynchronous results depend on timing, so only
@@ -45,7 +46,7 @@ class MembersWatch(Watch):
             self.expected_drops = self.expected_drops | {"body"}
         self._instance = case.instance
         self._free = case.instance.free
-        # epoch -> agent -> the neighbours that the agent counts as present
+        # For each epoch (attempt at the computation) and agent, the neighbours that it counts as present.
         self._peers: dict[int, dict[AgentId, tuple[AgentId, ...]]] = {}
         self._references: dict[tuple[Any, ...], SimulationInstance] = {}
         self._accounts: dict[AgentId, dict[str, Any]] = {}  # final reports of the finished agents
@@ -60,7 +61,7 @@ class MembersWatch(Watch):
 
     def _check(self, agent: Agent, before: Position | None, where: str) -> None:
         if not agent.conversation.finished:
-            self._accounts.pop(agent.id, None)  # the agent is running again, so its report is outdated
+            self._accounts.pop(agent.id, None)  # the agent resumed, so its final report is outdated
         if agent.state is JOINING or agent.conversation.saying is None:
             return
         noted = self._peers.setdefault(agent.epoch, {})
@@ -68,7 +69,8 @@ class MembersWatch(Watch):
         if peers != agent.peers:
             if agent.id not in self._forgot:
                 self.violate(f"{where}: its peers changed from {peers} to {agent.peers} within one epoch")
-            noted[agent.id] = agent.peers  # after losing state, the agent rejoined the same epoch
+            # The agent lost its state and rejoined the same epoch, so its list of neighbours may change.
+            noted[agent.id] = agent.peers
         if before is not None and before[1] == agent.incarnation and before[2] > agent.epoch:
             self.violate(f"{where}: was in epoch {before[2]} before")
 
@@ -94,7 +96,9 @@ class MembersWatch(Watch):
             self.violate(f"{where}: its result is {agent.result}, in lockstep {expected}")
 
     def _together(self, agent: Agent, where: str) -> dict[AgentId, AgentConfig]:
-        """Return the configurations of the agent's component in this epoch, following each member's peers."""
+        """Return the configurations of all agents connected to ``agent`` in its current attempt at the
+        computation (epoch). The search follows the neighbours that each agent counts as present.
+        """
         noted = self._peers.get(agent.epoch, {})
         group: dict[AgentId, AgentConfig] = {}
         fringe = [agent.id]
@@ -168,7 +172,9 @@ def among(part: AgentConfig, peers: tuple[AgentId, ...]) -> AgentConfig:
 
 
 def components(world: World) -> Iterable[list[AgentId]]:
-    """Yield the connected components of the remaining agents, according to their lists of peers."""
+    """Yield the connected components of the agents that remain in the simulation. Each agent is linked to the
+    neighbours that it counts as present.
+    """
     agents, seen = world.agents, set[str]()
     for start in agents:
         if start in seen:

@@ -91,7 +91,7 @@ def simulate(
     collecting = gc.isenabled()
     gc.disable()  # a run allocates millions of small objects but few reference cycles
     try:
-        if reference.results:  # a failed reference run leaves nothing to compare with
+        if reference.results:  # if the fault-free run failed, there is nothing to compare with
             world = _world(case, watch, stores, make_agent)
             try:
                 world.start(case.events)
@@ -103,8 +103,8 @@ def simulate(
                 if case.lossless:
                     _few_copies(world, watch)
                 if isinstance(watch, MembersWatch) and not watch.whole(world):
-                    # The agents finished correctly in separate components. Now that the faults have ceased,
-                    # the components must merge.
+                    # The agents finished correctly, but in separate groups that count each other as absent.
+                    # The faults have ceased, so keep running: the groups must merge.
                     world.run(bound, partial(watch.whole, world))
                     watch.at_the_end(world)
             except Stalled as error:
@@ -165,7 +165,9 @@ def _world(case: SimulationCase, watch: Watch, stores: Stores, make_agent: Calla
 
 
 def _few_copies(world: World, watch: Watch) -> None:
-    """Check that agents do not mistake slowness for loss, since retransmissions add to the load."""
+    """Check that agents retransmitted few messages on a slow machine that lost none. Mistaking slowness for
+    loss would add to the machine's load.
+    """
     sent, copies = (
         sum(getattr(a.traffic, what) for a in world.agents.values()) for what in ("sent", "resent")
     )
@@ -175,7 +177,9 @@ def _few_copies(world: World, watch: Watch) -> None:
 
 
 def _before_the_end(world: World, reference: Reference) -> bool:
-    """Return whether an agent that loses its state now can open a new epoch before any agent finishes."""
+    """Return whether enough rounds remain for an agent that loses its state now to restart the computation
+    before any agent finishes.
+    """
     newest = max((a.epoch for a in world.agents.values()), default=0)
     front = max((a.round for a in world.agents.values() if a.epoch == newest), default=0)
     return front + reference.diameter + 2 < reference.rounds
@@ -213,7 +217,7 @@ class Tally:
         self.faults.update(verdict.faults)
 
     def as_dict(self) -> dict[str, Any]:
-        """Return JSON-serialisable data."""
+        """Return the totals as a JSON-serialisable dict."""
         return {
             **asdict(self),
             "failed": [asdict(v) for v in sorted(self.failed, key=lambda v: v.seed)],

@@ -15,13 +15,14 @@ from vicinal.node.driver.store import DiskStore, MemoryStore, Store, StoredState
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-# Store kinds that keep all written state across a crash. The others lose some, which the agent must detect.
+# The kinds of storage that keep all of an agent's saved state across a crash. The other kinds lose some
+# state, and the agent must detect the loss.
 EXACT = ("memory", "disk")
 KINDS = (*EXACT, "torn", "full", "none")
 
 
 class TornStore(MemoryStore):
-    """A store that loses its newest log entries in a crash, like an unsynced disk."""
+    """Storage for an agent's state that loses its newest log entries in a crash, like an unsynced disk."""
 
     def __init__(self, seed: str) -> None:
         super().__init__()
@@ -35,7 +36,9 @@ class TornStore(MemoryStore):
 
 
 class FullStore(MemoryStore):
-    """A store that accepts a limited number of entries, like a disk that fills up."""
+    """Storage for an agent's state that accepts a limited number of log entries, like a disk that
+    fills up.
+    """
 
     def __init__(self, room: int) -> None:
         super().__init__()
@@ -50,7 +53,8 @@ class FullStore(MemoryStore):
 
 
 class Stores:
-    """A factory for the stores of one run, which also removes their files.
+    """A factory for the stores in which the agents of one simulated run save their state. Closing the factory
+    removes any files that the stores wrote.
 
     Args:
         kind: one of ``KINDS``.

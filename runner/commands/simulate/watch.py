@@ -27,7 +27,9 @@ _TIME = struct.Struct("<d")
 # Abort after this many violations, since a broken run might never end.
 ENOUGH = 5
 
-Position = tuple[str, int, int, int]  # state, incarnation, epoch, round
+# An agent's progress: its lifecycle state, its incarnation (which counts its own restarts), its epoch (which
+# counts restarts of the whole computation) and its round.
+Position = tuple[str, int, int, int]
 
 
 class Violated(Exception):
@@ -46,7 +48,8 @@ class Watch(abc.ABC):
         finished_at: the time at which the first agent had a result, or None until then.
     """
 
-    # Reasons for dropping a message that faults can cause among honest agents. Any other reason is a bug.
+    # The reasons for which an agent may drop a message when all agents are honest but faults occur. Dropping
+    # a message for any other reason is a bug.
     expected_drops: frozenset[str]
 
     def __init__(self, case: SimulationCase, trace: Callable[[str], None] | None = None) -> None:
@@ -101,7 +104,8 @@ class Watch(abc.ABC):
             self._trace(f"{now:.6f} {what}")
         kind, _, rest = what.partition(" ")
         if kind == "amnesia" or (kind == "crash" and self._forgetful):
-            self._at.pop(rest.split(" ")[0], None)  # after state loss, the agent may go back in rounds
+            # An agent that lost its state may return to an earlier round, so forget how far it had come.
+            self._at.pop(rest.split(" ")[0], None)
 
     # -- Invariants --
 
@@ -113,14 +117,16 @@ class Watch(abc.ABC):
 
     @abc.abstractmethod
     def _check(self, agent: Agent, before: Position | None, where: str) -> None:
-        """Check the invariants after a change of an agent's state, incarnation, epoch or round."""
+        """Check the invariants after an agent has changed its lifecycle state or its round, or after a
+        restart of the agent (a new incarnation) or of the computation (a new epoch).
+        """
 
     @abc.abstractmethod
     def _result(self, agent: Agent, where: str) -> None:
         """Check the result of an agent that has finished."""
 
     def at_the_end(self, world: World) -> None:
-        """Check the invariants that must hold once every agent has left."""
+        """Check the invariants that must hold once every agent has finished and left the network."""
         epochs = {agent.epoch for agent in world.agents.values()}
         if len(epochs) != 1:
             self.violate(f"the agents stopped in epochs {sorted(epochs)}")
@@ -130,7 +136,9 @@ class Watch(abc.ABC):
 
 
 class RoundsWatch(Watch):
-    """A ``Watch`` that compares every agent's messages and result with the lockstep run."""
+    """An invariant checker for simulated runs in synchronous rounds. It compares every agent's messages and
+    result with those of a fault-free run without a network (lockstep).
+    """
 
     expected_drops = frozenset({"duplicate", "stale-epoch", "stale-incarnation", "unannounced-life", "ahead"})
 
@@ -162,13 +170,14 @@ class RoundsWatch(Watch):
     def _due(self, agent: Agent, said: int) -> bool:
         if said == self._reference.words[agent.id][agent.round]:
             return True
-        # Commitments use different nonces in each epoch, so compare with that epoch's reference.
+        # Cryptographic commitments use new nonces whenever the computation restarts in a new epoch. Compare
+        # the message with that of a fault-free run of the same epoch.
         return agent.epoch > 0 and said == self._instance.words(agent.epoch)[agent.id][agent.round]
 
     def _near(self, agent: Agent, where: str) -> None:
         assert self._world is not None
         if not self._exact:
-            return  # an agent that lost some state lags behind until it opens a new epoch
+            return  # an agent that lost saved state may lag its neighbours until the computation restarts
         for j in self._peers[agent.id]:
             life = self._world.lives.get(j)
             if life is None or life.agent.state is JOINING or life.agent.epoch != agent.epoch:

@@ -1,4 +1,4 @@
-"""Sweeps from Python: ``vicinal.sweep`` and ``vicinal.plot_sweep``."""
+"""The Python interface for parameter sweeps: ``vicinal.sweep`` and ``vicinal.plot_sweep``."""
 
 from __future__ import annotations
 
@@ -47,7 +47,8 @@ def sweep(
     library: Library | None = None,
     **problem: Any,
 ) -> Any:
-    """Run every combination of values with every seed, and return a frame with one row per run.
+    """Run a scenario for every combination of the parameter values in ``grid`` and every seed. Return a data
+    frame with one row per run.
 
     The sweep is stored and resumes like one of ``vicinal sweep``. Errors go into the column ``error``.
 
@@ -79,7 +80,8 @@ def sweep(
     settings = (overrides,) if isinstance(overrides, str) else tuple(overrides)
     scenario = _freeze(source, problem, settings)
     if isinstance(scenario, InlineScenario) and '"__main__:' in scenario.text:
-        # Workers cannot import such code, and a resumed sweep could not tell that it was edited.
+        # Worker processes cannot import code from the main script or a notebook, and a resumed sweep could
+        # not detect edits to that code.
         raise UserError("a sweep cannot use code from the main script or a notebook; move it to a module")
     axes = read_grid([_format_axis(key, values) for key, values in (grid or {}).items()], scenario, settings)
     plan = SweepPlan(scenario, settings, lockstep)
@@ -99,7 +101,9 @@ def _warn(text: str) -> None:
 
 
 def _freeze(source: Any, problem: Mapping[str, Any], settings: Sequence[str]) -> Source:
-    """Return a source that can be sent to workers. Random values are left for each seed to draw."""
+    """Return the scenario in a form that can be sent to worker processes: a path, a name or JSON text. Random
+    inputs are not fixed here, so that each seed draws its own.
+    """
     if isinstance(source, str | Path):
         if not problem:
             return str(source)
@@ -112,7 +116,9 @@ def _freeze(source: Any, problem: Mapping[str, Any], settings: Sequence[str]) ->
 
 
 def _format(value: Any) -> str:
-    """Return a value as it is typed on the command line, so that the command can resume the sweep."""
+    """Format a parameter value as it would be typed on the command line, so that ``vicinal sweep`` can resume
+    a sweep that was started from Python.
+    """
     if isinstance(value, str) and value.replace("-", "_").isidentifier() and parse_value(value) == value:
         return value
     return format_value(plain(value))
@@ -144,7 +150,8 @@ def plot_sweep(
     font_size: float | None = None,
     headline: bool = True,
 ) -> Any:
-    """Plot the means of a sweep with 95 % confidence intervals, and return the matplotlib figure.
+    """Plot a sweep's metrics as means over seeds with 95 % confidence intervals, and return the matplotlib
+    figure.
 
     Args:
         runs: the frame from ``sweep``, some of its rows, or the sweep's directory.

@@ -1,7 +1,10 @@
-"""The bundled scenarios of version 0.1, so that their sweeps resume after the files have been reworded."""
+"""Hashes of the scenario files shipped with version 0.1. They let a sweep started by that version resume
+although the wording of its scenario file has since changed.
+"""
 
-# Digest of a file's text (sweep format 1) -> digest of its content (format 2); the first 16 digits of each.
-# This describes released files: do not update it when a bundled scenario changes.
+# Maps the hash of a scenario file's text, which sweep format 1 stores, to the hash of its parsed content,
+# which format 2 stores. Both are cut to 16 digits. The table describes the released files: do not update it
+# when a scenario in the package changes.
 RELEASED_CONTENT = {
     "97dc58c97daa030c": "39c7d149c2e2de60",  # apex-allocation-20
     "99c64725f05b112e": "a3acc340b4c90924",  # apex-matching-9

@@ -1,4 +1,6 @@
-"""Match a stored sweep to the current command, and continue it with the settings it was made with."""
+"""Find the stored sweep that the current command should resume, and restore that sweep's original
+settings.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +31,9 @@ if TYPE_CHECKING:
 
 
 def resumed_plan(plan: SweepPlan, directory: Path | None) -> SweepPlan:
-    """Return ``plan`` with the settings of the sweep in ``directory``, if there is one."""
+    """Return ``plan`` with the version-dependent settings of the sweep stored in ``directory``, such as its
+    defaults. If no sweep is stored there, return ``plan`` unchanged.
+    """
     if directory is None or not (directory / MANIFEST).is_file():
         return plan
     stored = _read_manifest(directory / MANIFEST)
@@ -39,7 +43,9 @@ def resumed_plan(plan: SweepPlan, directory: Path | None) -> SweepPlan:
 def default_directory(
     parent: Path, plan: SweepPlan, loaded: LoadedScenario, grid: Grid, seeds: Sequence[int]
 ) -> Path:
-    """Return the directory that this command has used before, in any version, or else a new one."""
+    """Return the directory for a sweep without ``--out``. If any version of vicinal has run the same sweep
+    before, return that sweep's directory; otherwise return a new path.
+    """
     current = identity(plan, loaded)
     own = parent / name_of(loaded, current, grid, seeds)
     if own.exists():
@@ -48,7 +54,7 @@ def default_directory(
         try:
             stored = _read_manifest(manifest)
         except UserError:
-            continue  # another sweep's unreadable manifest must not block this one
+            continue  # an unreadable sweep.json of another sweep must not block this sweep
         former = {**current, "scenario": stored["text"]}
         named = {f"{name.partition(':')[0]}.py" for name in loaded._own_classes()}
         if not stored.get("includes_imports") or stored["modules"] == current["modules"]:
@@ -60,7 +66,9 @@ def default_directory(
 
 
 def resumed_identity(directory: Path, plan: SweepPlan, loaded: LoadedScenario) -> dict[str, Any]:
-    """Return the sweep's ``identity``, keeping the stored ``text`` digest if the scenario is the same."""
+    """Return the settings that must match for the sweep in ``directory`` to resume (see ``identity``). If the
+    stored sweep has an equivalent scenario, the stored hash of the scenario's text replaces the current one.
+    """
     current = identity(plan, loaded)
     if (directory / MANIFEST).is_file():
         stored = _read_manifest(directory / MANIFEST)
@@ -76,7 +84,7 @@ def _same_scenario(
     content = current["scenario"]
     if stored["format"] == FORMAT:
         return bool(stored["scenario"] == content)
-    # Format 1 recorded only a digest of the file's text, comments included.
+    # Format 1 of sweep.json recorded only a hash of the scenario file's text, comments included.
     text = str(stored["text"])
     if text == current["text"] or RELEASED_CONTENT.get(text[:16]) == content[:16]:
         return True
@@ -84,7 +92,9 @@ def _same_scenario(
 
 
 def _reproduces_hashes(path: Path, plan: SweepPlan) -> bool:
-    """Return whether the file still resolves to the scenario of every stored run, and there is such a run."""
+    """Return whether the current scenario file reproduces the scenario hash of every finished run listed in
+    ``path``. Return False if no such run is listed.
+    """
     if not path.is_file():
         return False
     with path.open("rb") as lines:

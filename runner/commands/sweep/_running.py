@@ -23,7 +23,9 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class PreparedSweep:
-    """A validated sweep. ``loaded`` is one of its scenarios; ``alike`` means that seeds have no effect."""
+    """A validated parameter sweep that is ready to run. ``loaded`` is the scenario for one valid combination
+    of parameters. ``alike`` is true if all seeds give the same run.
+    """
 
     plan: SweepPlan
     grid: grids.Grid
@@ -36,7 +38,9 @@ class PreparedSweep:
     def run(
         self, jobs: int, *, again: bool, progress: bool | None, warn: Callable[[str], None]
     ) -> tuple[list[Row], Path]:
-        """Run the unfinished cells, saving each row at once. Return all rows and their Parquet file."""
+        """Execute the sweep's unfinished runs, and save each result as soon as it arrives. Return the result
+        rows of all runs and the path of the Parquet file that holds them.
+        """
         plan, cells, out = self.plan, self.cells, self.out
         for warning in grids._overwritten(plan.overrides, self.grid):
             warn(warning)
@@ -61,7 +65,7 @@ class PreparedSweep:
 
 
 def prepare_sweep(plan: SweepPlan, grid: grids.Grid, seeds: Sequence[int], out: Path | None) -> PreparedSweep:
-    """Validate a sweep and find its directory. Raises UserError."""
+    """Validate a sweep and choose its output directory. Raise UserError if the sweep is invalid."""
     cells, plan = grids.cells(grid, seeds), resumed_plan(plan, out)
     try:
         loaded = grids.check(plan.source, plan.settings, grid, seeds[0])

@@ -23,7 +23,9 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class InlineScenario:
-    """A scenario as JSON text. The files that it names are looked up beside ``path``."""
+    """A scenario held in memory as JSON text. Files that it refers to are looked up in the folder of
+    ``path``.
+    """
 
     path: Path
     text: str
@@ -44,11 +46,14 @@ def load_source(source: Source, overrides: Sequence[str] = (), seed: int | None 
 
 
 def locate_scenario(source: str | Path) -> str | Path:
-    """Return the resolved scenario of a run directory, and any other source unchanged."""
+    """If ``source`` is a run directory, return the path of the scenario stored there. Otherwise return
+    ``source`` unchanged.
+    """
     if not _is_run_directory(source):
         return source
     run = Path(source)
-    if multiprocessing.parent_process() is None and any(run.rglob("*.py")):  # workers do not ask again
+    # Only the main process verifies the run's stored code and asks for permission to execute it.
+    if multiprocessing.parent_process() is None and any(run.rglob("*.py")):
         verify_files(run)
         confirm(run, [])
     return run / "resolved.json"

@@ -1,4 +1,4 @@
-"""Run one cell of a sweep's grid and turn its result into a table row."""
+"""Run one cell of a sweep (one combination of parameter values and a seed), and return a row of metrics."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ COLUMNS = ("kept", "verdict", "error", "hash")
 
 @dataclass(frozen=True, slots=True)
 class SweepPlan:
-    """The settings shared by all cells, which are sent to the worker processes.
+    """The settings that all runs of a sweep share. They are sent to the worker processes.
 
     Attributes:
         source: the scenario's path or name.
@@ -69,12 +69,15 @@ class SweepPlan:
 
     @property
     def settings(self) -> tuple[str, ...]:
-        """The overrides, preceded by the edition of the defaults."""
+        """The scenario overrides for every run. When a stored sweep resumes, they begin with ``defaults=N``,
+        which selects the version of the default settings that the sweep was started with.
+        """
         return self.overrides if self.defaults is None else (f"defaults={self.defaults}", *self.overrides)
 
 
 def work(plan: SweepPlan, cell: Cell, stopped: Callable[[], bool] = lambda: False) -> Row:
-    """Run one cell. An exception from the run is stored in the row's ``error`` column.
+    """Run the scenario for one combination of parameter values and a seed, and return a row of metrics. An
+    exception from the run is stored in the row's ``error`` column.
 
     Returns:
         The ``METRICS``, ``kept`` (whether all checks passed; None after an error), ``verdict``, ``error`` and
@@ -94,7 +97,7 @@ def work(plan: SweepPlan, cell: Cell, stopped: Callable[[], bool] = lambda: Fals
     except Interrupted:
         raise
     except Exception as error:
-        # Record any error in this cell's row, so that the other cells still run.
+        # Record any error in this run's result row, so that the rest of the sweep still runs.
         name = "" if isinstance(error, UserError) else f"{type(error).__name__}: "
         row["error"] = f"{name}{error}"
     row["cpu_seconds"] = time.process_time() - began
@@ -154,7 +157,9 @@ def _measured(result: Result) -> Row:
 
 
 def _off(result: Result) -> float | None:
-    """Return the error of the result's first quantity, or None if there is none."""
+    """Return how far the first entry of ``result.quantities`` is from its expected value, or None if the
+    result lists no quantities.
+    """
     return next((quantity.off for quantity in result.quantities), None)
 
 

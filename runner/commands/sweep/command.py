@@ -83,7 +83,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def main(arguments: argparse.Namespace) -> int:
-    """Run the unfinished cells, then print and plot the summary. Return 1 if a run failed, otherwise 0.
+    """Execute the sweep's unfinished runs, then print and plot the summary. Return 1 if a run failed,
+    otherwise 0.
 
     Raises:
         UserError: if the grid, seeds, metrics or directory are invalid.
@@ -273,7 +274,8 @@ def interval_text(found: Any) -> str:
     if abs(below - above) <= 0.005 * max(below, above):
         if not 1e-4 <= above < 1e9:
             return f"{found.mean:.4g} ± {above:.2g}"
-        # Give the half-width two significant digits, and round the mean to the same place.
+        # Round the confidence interval's half-width to two significant digits, and the mean to the same
+        # decimal place.
         places = 1 - math.floor(math.log10(above))
         return " ± ".join(f"{round(x, places):.{max(places, 0)}f}" for x in (found.mean, above))
     return f"{found.mean:.4g} [{found.low:.4g}, {found.high:.4g}]"

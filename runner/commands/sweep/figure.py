@@ -25,7 +25,8 @@ def draw(
     interval: str,
     path: Path,
 ) -> None:
-    """Plot each metric's mean against the first key, with one line per combination of the other keys.
+    """Plot each metric's mean against the first swept parameter, with one line for each combination of the
+    other parameters.
 
     Args:
         name: the scenario's name.
@@ -50,7 +51,7 @@ def _draw_panels(
     metrics: Sequence[str],
     interval: str,
 ) -> None:
-    """Draw on an empty figure, without a title if ``name`` is None."""
+    """Draw one panel per metric on an empty figure. Add a title unless ``name`` is None."""
     first = keys[0] if keys else None
     lines: dict[tuple[Any, ...], list[dict[str, Any]]] = {}
     for entry in summary:
@@ -87,7 +88,8 @@ def _draw_panels(
         figure.suptitle(title, wrap=True, fontsize="medium")
     if keys[1:]:
         longest = max(len(_label(keys[1:], values)) for values in lines)
-        columns = min(3, max(1, int(12 * figure.get_figwidth() / (longest + 6))))  # 12 characters per inch
+        # Use up to three legend columns, as many as fit at 12 characters per inch.
+        columns = min(3, max(1, int(12 * figure.get_figwidth() / (longest + 6))))
         legend = panels[0].legend(
             loc="lower left", bbox_to_anchor=(0.0, 1.0), ncols=columns, frameon=False, borderaxespad=0.1
         )
@@ -112,7 +114,7 @@ def _line(
     places: Sequence[Any],
     numeric: bool,
 ) -> bool:
-    """Plot one line, and return whether it has any points."""
+    """Plot one metric's means with error bars as a line, and return whether the line has any points."""
     x, y, below, above = [], [], [], []
     for entry in entries:
         found: Estimate = entry["metrics"][metric]

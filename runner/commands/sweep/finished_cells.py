@@ -31,7 +31,8 @@ if TYPE_CHECKING:
     from vicinal.topologies import LoadedScenario
 
 MANIFEST, CELLS, RESULT = "sweep.json", "cells.jsonl", "sweep.parquet"
-# Format 1 identified a scenario by its text and recorded no defaults. It is upgraded when a sweep resumes.
+# The version of a sweep's file format. Format 1 identified a scenario by its text and did not record the
+# version of the default settings. A sweep in format 1 is upgraded when it resumes.
 FORMAT = 2
 _COMPARED = ("scenario", "modules", "overrides", "mode")
 _COUNTS = ("rounds", "play_rounds", "messages", "bytes", "published", "retransmissions", "restarts", "agents")
@@ -45,7 +46,7 @@ def identity(plan: SweepPlan, loaded: LoadedScenario) -> dict[str, Any]:
     return {
         "format": FORMAT,
         "scenario": _digest(json.dumps(content, default=str).encode()),
-        "text": _digest(loaded.text.encode()),  # identifies a sweep of format 1
+        "text": _digest(loaded.text.encode()),  # sweeps stored in format 1 are matched by this hash
         "defaults": plan.defaults or loaded.spec.defaults,
         "counts_steps": plan.counts_steps,
         "modules": modules,
@@ -56,8 +57,11 @@ def identity(plan: SweepPlan, loaded: LoadedScenario) -> dict[str, Any]:
 
 
 def name_of(loaded: LoadedScenario, what: Mapping[str, Any], grid: Grid, seeds: Sequence[int]) -> str:
-    """Return a default directory name that depends on the command but not on vicinal's version."""
-    # Version 0.1.0 included its version number in the hash. Keep that value to find its directories.
+    """Return the default name of a sweep's directory. The name depends on the scenario, options, grid and
+    seeds, but not on vicinal's version.
+    """
+    # Version 0.1.0 included its version number in the hash. Keep hashing "0.1.0", so that the directories
+    # created by that version are still found.
     named = {key: value for key, value in what.items() if key in _COMPARED} | {"version": "0.1.0"}
     content = json.dumps([named, grid, list(seeds)], sort_keys=True)
     return f"sweep-{loaded.spec.name}-{_digest(content.encode())[:8]}"
@@ -68,7 +72,7 @@ def _digest(data: bytes) -> str:
 
 
 def _read_manifest(path: Path) -> dict[str, Any]:
-    """Read a ``sweep.json`` of any format."""
+    """Read a sweep's settings from ``sweep.json``, in the current or an earlier file format."""
     try:
         stored = {"format": 1, **json.loads(path.read_text("utf-8"))}
         if stored["format"] not in (1, FORMAT):
@@ -83,7 +87,9 @@ def _read_manifest(path: Path) -> dict[str, Any]:
 
 
 def _read_cells(lines: Iterable[bytes], path: Path) -> tuple[dict[Cell, Row], int]:
-    """Return the finished cells, and the length in bytes of the complete lines."""
+    """Parse ``cells.jsonl``, the log of a sweep's finished runs. Return each run's result row, and the total
+    length in bytes of the completely written lines.
+    """
     done, length = {}, 0
     for number, line in enumerate(lines, 1):
         if not line.endswith(b"\n"):
@@ -91,7 +97,8 @@ def _read_cells(lines: Iterable[bytes], path: Path) -> tuple[dict[Cell, Row], in
         try:
             entry = json.loads(line)
             cell = Cell(tuple((k, v) for k, v in entry["cell"]), entry["seed"])
-            # In format 1, an axis that set a whole table overwrote earlier axes inside it. Rerun such cells.
+            # In sweeps of format 1, a grid key for a whole section (`a`) overwrote an earlier grid key inside
+            # that section (`a.b`). Ignore the affected results, so that those runs are repeated.
             pairs = itertools.combinations((str(key) for key, _ in cell.values), 2)
             if "format" in entry or not any(key.startswith(f"{later}.") for key, later in pairs):
                 done[cell] = dict(entry["row"])
@@ -160,7 +167,8 @@ class FinishedCells:
         before, hint = _read_manifest(manifest), ""
         if before["format"] == 1 and before["text"] == self._what.get("text"):
             before["scenario"] = self._what["scenario"]
-        # Earlier versions hashed only the modules that the scenario names.
+        # Earlier versions hashed only the modules that the scenario names, and not their imports. Accept such
+        # a sweep if the modules that it did hash are unchanged.
         if not before.get("includes_imports") and before["modules"].items() <= self._what["modules"].items():
             before["modules"] = self._what["modules"]
         differs = [key for key in _COMPARED if before[key] != self._what[key]]
@@ -179,7 +187,7 @@ class FinishedCells:
         self._file.truncate(length)
 
     def add(self, cell: Cell, row: Row) -> None:
-        """Append a finished cell and sync it to disk."""
+        """Append a finished run's parameters and result to ``cells.jsonl``, and sync the file to disk."""
         entry = {
             "format": FORMAT,
             "cell": [list(pair) for pair in cell.values],
@@ -192,7 +200,7 @@ class FinishedCells:
         self.done[cell] = row
 
     def rows(self, cells: Sequence[Cell], grid: Grid) -> Iterator[Row]:
-        """Yield a row for each finished cell, in the order of ``cells``."""
+        """Yield the parameters, seed and metrics of each finished run, in the order of ``cells``."""
         values = typed(grid)
         for number, cell in enumerate(cells):
             if (row := self.done.get(cell)) is not None:

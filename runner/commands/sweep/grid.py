@@ -21,11 +21,11 @@ if TYPE_CHECKING:
 
 # A request for more runs than this is probably a typing error.
 MOST_CELLS = 1_000_000
-# Number of combinations to try before rejecting a value as invalid in all of them.
+# A parameter value is rejected once it has proved invalid in this many combinations with other parameters.
 TRIES = 64
-FEW = 8  # number of combinations examined to decide whether the seed matters
+FEW = 8  # number of parameter combinations examined to decide whether the seed affects the runs
 
-Grid = dict[str, tuple[str, ...]]  # key -> its values, as text
+Grid = dict[str, tuple[str, ...]]  # maps each swept scenario key to its values, as text
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,13 +42,17 @@ class Cell:
 
     @property
     def overrides(self) -> tuple[str, ...]:
-        """The overrides for ``load_scenario``. A table precedes its keys, so it cannot overwrite them."""
+        """This run's parameter values as ``key=value`` overrides for ``load_scenario``. A whole section
+        (``a``) comes before its keys (``a.b``), so that the section cannot overwrite them.
+        """
         ordered = sorted(self.values, key=lambda pair: pair[0].count("."))
         return tuple(f"{key}={value}" for key, value in ordered)
 
 
 def _overwritten(overrides: Sequence[str], grid: Grid) -> Iterator[str]:
-    """Yield a warning for each ``--set`` that an axis of the grid overwrites."""
+    """Yield a warning for each ``--set`` option that has no effect because a ``--grid`` option
+    overwrites it.
+    """
     for override in overrides:
         key = ".".join(part.strip() for part in override.partition("=")[0].split("."))
         if key in grid:
@@ -125,7 +129,7 @@ def combinations(grid: Grid) -> list[tuple[tuple[str, str], ...]]:
 
 
 def cells(grid: Grid, seeds: Sequence[int]) -> list[Cell]:
-    """Return all cells, ordered by combination and then by seed.
+    """Return one ``Cell`` for each run of the sweep, ordered by parameter combination and then by seed.
 
     Raises:
         UserError: if there are too many.
@@ -139,7 +143,8 @@ def cells(grid: Grid, seeds: Sequence[int]) -> list[Cell]:
 
 
 def check(source: Source, overrides: Sequence[str], grid: Grid, seed: int) -> LoadedScenario:
-    """Check that each grid value is valid in at least one combination.
+    """Check that each value in the grid gives a valid scenario in at least one combination with the other
+    parameters.
 
     Individual invalid combinations are allowed. Their errors are recorded when the sweep reaches them.
 
@@ -167,7 +172,7 @@ def check(source: Source, overrides: Sequence[str], grid: Grid, seed: int) -> Lo
 
 
 def seeds_matter(source: Source, overrides: Sequence[str], grid: Grid, seeds: Sequence[int]) -> bool:
-    """Return whether the seed changes the graph, utilities or faults for some combination.
+    """Return whether the seed changes the graph, utilities or faults for some combination of parameters.
 
     If it does not, all seeds repeat the same run.
     """
@@ -176,7 +181,8 @@ def seeds_matter(source: Source, overrides: Sequence[str], grid: Grid, seeds: Se
         drawn = []
         for loaded in found:
             if isinstance(loaded, str) or loaded.spec.faults is not None:
-                return True  # faults depend on the seed; load errors are reported when the cell runs
+                # Faults always depend on the seed. An invalid scenario is reported later, when it is run.
+                return True
             drawn.append({**loaded.resolved(), "seed": None})
         if drawn[0] != drawn[-1]:
             return True
@@ -184,7 +190,7 @@ def seeds_matter(source: Source, overrides: Sequence[str], grid: Grid, seeds: Se
 
 
 def _with(grid: Mapping[str, tuple[str, ...]], key: str, value: str) -> Iterator[tuple[tuple[str, str], ...]]:
-    """Yield every combination in which ``key`` has this value."""
+    """Yield every combination of the grid's parameter values in which ``key`` equals ``value``."""
     own = [(value,) if k == key else values for k, values in grid.items()]
     for values in itertools.product(*own):
         yield tuple(zip(grid, values, strict=True))
@@ -198,7 +204,9 @@ def _load(source: Source, overrides: Sequence[str], cell: Cell) -> LoadedScenari
 
 
 def typed(grid: Grid) -> dict[str, dict[str, float | int | str]]:
-    """Map each key's values from text to table entries: numbers if all are numeric, otherwise strings."""
+    """Convert the grid's parameter values from text to the types used in the result table. A parameter's
+    values become numbers if all of them are numeric, and strings otherwise.
+    """
     table: dict[str, dict[str, float | int | str]] = {}
     for key, values in grid.items():
         parsed = [parse_value(value) for value in values]

@@ -1,4 +1,4 @@
-"""Run sweep cells in a process pool that survives killed workers."""
+"""Execute a sweep's runs in a process pool, and recover if a worker process is killed."""
 
 from __future__ import annotations
 
@@ -19,14 +19,15 @@ if TYPE_CHECKING:
     from vicinal.runner.commands.sweep.cell import Row, SweepPlan
     from vicinal.runner.commands.sweep.grid import Cell
 
-# Extra cells queued per worker, so that no worker waits for its next cell.
+# The number of extra runs queued per worker process, so that no worker has to wait for its next run.
 AHEAD = 1
 
 _stop: Any = None
 
 
 def play_all(plan: SweepPlan, cells: Iterable[Cell], jobs: int) -> Iterator[tuple[Cell, Row]]:
-    """Run every cell, yielding (cell, row) pairs in order of completion.
+    """Run every cell (a combination of parameter values and a seed), and yield (cell, result row) pairs in
+    order of completion.
 
     A killed worker (out of memory, for example) breaks the pool. The pending cells are then retried one at a
     time, and a cell whose worker is killed again is recorded as an error.
@@ -57,7 +58,8 @@ def play_all(plan: SweepPlan, cells: Iterable[Cell], jobs: int) -> Iterator[tupl
 def _pool(
     plan: SweepPlan, left: Iterator[Cell], jobs: int, lost: list[Cell]
 ) -> Generator[tuple[Cell, Row], None, bool]:
-    """Run the remaining cells in one pool, and return whether all of them finished.
+    """Execute the sweep's remaining runs in one process pool, and yield their results. Return True if all
+    runs finished, or False if a killed worker broke the pool.
 
     If the pool breaks, its pending cells are appended to ``lost``.
     """
@@ -81,7 +83,7 @@ def _pool(
                 del waiting[future]
                 yield cell, row
     except BrokenProcessPool:
-        # Some cells may have finished just before the pool broke.
+        # Keep the results of runs that finished just before the process pool broke.
         for future, cell in waiting.items():
             if future.done() and future.exception() is None:
                 yield cell, future.result()
@@ -89,7 +91,7 @@ def _pool(
                 lost.append(cell)
         return False
     finally:
-        # Stop running cells promptly, including after Ctrl-C or an error in the consumer.
+        # Stop the runs in progress promptly, also after Ctrl-C or an error in the caller of this generator.
         stop.set()
         executor.shutdown(cancel_futures=True)
 
@@ -104,7 +106,7 @@ def _work(plan: SweepPlan, cell: Cell) -> Row:
     try:
         return work(plan, cell, _stop.is_set)
     except Interrupted:
-        return _killed()  # the pool is shutting down, so this row is discarded
+        return _killed()  # the process pool is shutting down, so this result is never used
 
 
 def _killed() -> Row:

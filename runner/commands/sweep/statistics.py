@@ -1,4 +1,4 @@
-"""Means over seeds with 95 % confidence intervals."""
+"""Compute the means of a sweep's metrics over seeds, with 95 % confidence intervals."""
 
 from __future__ import annotations
 
@@ -80,7 +80,7 @@ def student(freedom: int, level: float = LEVEL) -> float:
 
     With t = sqrt(freedom) tan a the density is cos(a)^(freedom-1), up to a factor; its integral is bisected.
     """
-    # Beyond an angle of 10 / sqrt(freedom), the remaining mass is below double precision.
+    # Integrate only up to the angle 10 / sqrt(freedom). The probability beyond it is below double precision.
     top = min(math.pi / 2, 10.0 / math.sqrt(freedom)) if freedom > 50 else math.pi / 2
     whole = _integral(freedom, top)
     low, high = 0.0, top
@@ -105,7 +105,8 @@ def _integral(freedom: int, end: float) -> float:
 def summarise(
     rows: Sequence[dict[str, Any]], keys: Sequence[str], metrics: Sequence[str], interval: str
 ) -> list[dict[str, Any]]:
-    """Summarise the rows by combination of parameters, in order of first appearance.
+    """Group a sweep's runs by their parameter values, and estimate each metric's mean in each group. The
+    groups are returned in order of first appearance.
 
     Args:
         rows: the sweep's rows.

@@ -54,7 +54,9 @@ class BrokerEndpoints:
     embedded: EmbeddedBroker | None = None
 
     def place(self, machine: str) -> dict[str, Any]:
-        """Return the ``Address.place`` for agents on a machine, preferring that machine's server.
+        """Return the broker connection settings for the agents on a worker machine, in the format of
+        ``Address.place``. If that machine runs a server of the broker cluster, its agents try that server
+        first.
 
         Certificates are given by their names in ``files``.
         """

@@ -58,7 +58,9 @@ class TaskExit:
 
 
 def pack(message: Mapping[str, Any]) -> bytes:
-    """Compress a start message for transfer. With 1,000 agents it shrinks to a tenth."""
+    """Compress an agent process's configuration (its start message) for transfer to a Dask worker. With 1,000
+    agents, the message shrinks to a tenth of its size.
+    """
     return zlib.compress(json.dumps(message).encode(), 1)
 
 
@@ -174,7 +176,9 @@ def free_ports(host: str, count: int) -> list[int]:
 
 
 async def end(run: str, dask_worker: Any) -> None:
-    """Stop a run's tasks on this worker, wait, and delete its stores. Dask supplies ``dask_worker``."""
+    """Stop a run's tasks on this Dask worker, wait until they have ended, and delete the agents' saved state.
+    Dask supplies the argument ``dask_worker``.
+    """
     _over.add(run)
     while _under_way[run]:  # noqa: ASYNC110  # the tasks run in other threads, so poll
         await asyncio.sleep(LOOK_EVERY / 5)
@@ -184,7 +188,9 @@ async def end(run: str, dask_worker: Any) -> None:
 
 @contextlib.contextmanager
 def _errand(run: str) -> Iterator[Callable[[], bool]]:
-    """Release the task's Dask slot, and yield a function that returns whether to keep running."""
+    """Move the current task out of the Dask worker's thread pool, so that it blocks no other tasks. Yield a
+    function that returns whether the task should keep running.
+    """
     from distributed import Status, get_worker, secede
 
     worker = get_worker()
@@ -204,7 +210,7 @@ def _errand(run: str) -> Iterator[Callable[[], bool]]:
 
 
 def _first(stores: Path) -> bool:
-    """Return whether this is the task's first execution.
+    """Return True if Dask is executing the current task for the first time, and False for a rerun.
 
     Dask silently reruns a task if a worker restarts at the same address. The agents must then start as a new
     incarnation.
@@ -219,12 +225,15 @@ def _first(stores: Path) -> bool:
 
 
 def _stores(run: str, worker: Any) -> Path:
-    """Return the run's store directory, next to the workers' own so that a replacement worker finds it."""
+    """Return the directory in which a run's agents save their state. It lies beside the Dask workers' own
+    directories, so that a replacement worker on the same machine finds it.
+    """
     return Path(worker.local_directory).parent / f"vicinal-{run}"
 
 
 def _made(folder: Path, *, new: bool = False) -> Path:
-    folder.parent.parent.mkdir(mode=0o700, exist_ok=True)  # this mode protects all subdirectories
+    # Owner-only access to this top directory also protects all its subdirectories.
+    folder.parent.parent.mkdir(mode=0o700, exist_ok=True)
     folder.mkdir(parents=True, exist_ok=not new)
     return folder
 
@@ -236,7 +245,8 @@ def _agents(start: Mapping[str, Any]) -> list[str]:
 def _lay(folder: Path, files: Mapping[str, bytes]) -> None:
     for name, content in files.items():
         (folder / name).parent.mkdir(parents=True, exist_ok=True)
-        (folder / name).write_bytes(content)  # only the owner can access the directory
+        # The file needs no restrictive mode, because only the owner can access the directory.
+        (folder / name).write_bytes(content)
 
 
 def _unreachable(place: Mapping[str, Any]) -> str:

@@ -25,7 +25,9 @@ LOOK_EVERY = 0.5
 
 @dataclass(slots=True)
 class _HostPlacement:
-    """A host's worker, its incarnation number, and the future of its task."""
+    """The placement of one agent process: its Dask worker, its number of restarts, and the future of its
+    task.
+    """
 
     worker: str
     life: int
@@ -64,7 +66,8 @@ class WorkerHosts:
         self._seats: list[_HostPlacement] = []
 
     async def keep(self, workers: Sequence[str], run_dir: Path) -> None:
-        """Start every host and keep it running until this coroutine is cancelled.
+        """Start every agent process on its Dask worker, and keep it running until this coroutine is
+        cancelled.
 
         Args:
             workers: the initial worker of each host.
@@ -84,11 +87,11 @@ class WorkerHosts:
                     ended = await seat.ending
                 else:
                     continue
-                if there:  # with no workers left, wait for one to join
+                if there:  # restart the process only if a worker is available; otherwise wait for one
                     self._again(host, seat, ended, list(there), journal)
 
     async def end(self) -> None:
-        """Stop all hosts."""
+        """Stop all of the run's agent processes on the Dask workers."""
         await self._scheduler.end(self._run, [seat.ending for seat in self._seats], errands.end)
 
     def _again(
@@ -110,7 +113,9 @@ class WorkerHosts:
         journal.note("back", f"{names} started again", share)
 
     def _next(self, seat: _HostPlacement, there: list[str]) -> str:
-        """Choose the least loaded worker, preferring the host's previous machine, which has its stores."""
+        """Choose the Dask worker on which to restart an agent process. Prefer the process's previous machine,
+        which has the agents' saved state, and then the worker with the fewest agent processes.
+        """
         carried = Counter(other.worker for other in self._seats)
         before = machine(seat.worker)
         return min(there, key=lambda worker: (machine(worker) != before, carried[worker], worker))

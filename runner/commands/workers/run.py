@@ -65,7 +65,7 @@ async def run_on_workers(
         if not there:
             raise UserError(f"--workers {url}: the scheduler has no workers; start some with `dask worker`")
         await scheduler.check(list(there))
-        # Sort by machine so that consecutive hosts share a machine.
+        # Sort the workers by machine, so that consecutively numbered agent processes share a machine.
         threads = [worker for worker in sorted(there, key=machine) for _ in range(there[worker])]
         count = options.hosts or min(len(threads), len(loaded.agents))
         shares = distribute(loaded.agents, count, loaded.graph)
@@ -93,7 +93,8 @@ async def run_on_workers(
         )
         stack.push_async_callback(hosts.end)
         seats = [threads[host * len(threads) // count] for host in range(count)]
-        # An external broker's single user has write access, so do not store its password for the page.
+        # The web page gets broker credentials ("observer") only if vicinal started the broker. An external
+        # broker has a single user with write access, whose password must not be stored for the page.
         onlookers = ("recorder", "judge", "observer") if reached.own else ("recorder", "judge")
         access_of = {name: credentials(grants[name], reached.address, reached.own) for name in onlookers}
         return await observe.observe(
@@ -166,7 +167,9 @@ def _grants(
     *,
     shared: bool,
 ) -> dict[str, access.Grant]:
-    """Return the usual broker users by name, with permission to publish reports, plus a judge user."""
+    """Return the run's broker users and their permissions, by user name. Unlike in a local run, agents may
+    publish their final reports, and an additional user (the judge) may read those reports.
+    """
     grants = grants_of(run, parts, shares, shared, parties)
     reports = (
         {f"host-{host}": share for host, share in enumerate(shares)}
@@ -192,7 +195,9 @@ def _message(
     life: int,
     machine: str,
 ) -> dict[str, Any]:
-    """Build the start message for one incarnation of a host. The worker fills in paths and stores."""
+    """Build the configuration message for one start or restart of an agent process. The Dask worker later
+    fills in the local paths, including the directories for the agents' saved state.
+    """
     share, user = shares[host], f"host-{host}"
     shared = credentials(grants[user], reached.address, reached.own) if user in grants else None
     own = {
@@ -210,7 +215,9 @@ def _message(
         stores={},
         sync=loaded.spec.recovery.durable == "round",
         import_path=[],
-        patient=True,  # reachability is tested first, so a failed connection means a busy machine
+        # Keep retrying the broker. Its reachability is tested first, so a failed connection only means that a
+        # machine is busy.
+        patient=True,
     )
     party = {"party": parties[host].start} if parties is not None else {}
     return {**message, **party, "life": life, "watched": True}

@@ -57,10 +57,12 @@ class Scheduler:
             self._address, asynchronous=True, set_as_default=False, timeout=ANSWER, name="vicinal"
         )
         try:
-            with warnings.catch_warnings(action="ignore"):  # Dask's version warnings; see check()
+            # Hide Dask's warnings about version mismatches. check() compares the versions of vicinal.
+            with warnings.catch_warnings(action="ignore"):
                 async with asyncio.timeout(2 * ANSWER):  # a service other than Dask may never reply
                     await client
-        except (OSError, TimeoutError, ValueError, TypeError) as error:  # TypeError: no certificates
+        # Dask raises TypeError if a TLS connection has no certificates configured.
+        except (OSError, TimeoutError, ValueError, TypeError) as error:
             await client.close(timeout=0.1)
             raise UserError(
                 f"--workers {self.url}: no Dask scheduler answers there ({_line(error)}); check the "
