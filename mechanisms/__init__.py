@@ -1,4 +1,4 @@
-"""Everything that the author of a mechanism imports. The bundled mechanisms are subpackages.
+"""The public API for writing a mechanism. The mechanisms that ship with vicinal are subpackages.
 
 Names are imported on first use, because agents import this package and must start fast.
 """
@@ -102,7 +102,7 @@ __all__ = [
     "unchecked",
 ]
 
-# Module -> the names that it provides.
+# The names that this package exports, keyed by the module from which they are imported on first use.
 _EXPORTS = {
     "interface.checks": (
         "Check",

@@ -20,17 +20,21 @@ _ROUNDING = 1e-9
 
 
 class ExpectedField(NamedTuple):
-    """The recomputed value of one field. Floats are compared relative to their size and ``scale``."""
+    """The expected value of one field in an agent's result. A float's error is measured relative to the
+    larger of its expected magnitude and ``scale``.
+    """
 
     agent: str
     field: str
     value: Any
     scale: float = 0.0
-    source: str = ""  # the reported fields that the value was computed from, if any
+    source: str = ""  # for error messages: the result fields from which ``value`` was computed, if any
 
 
 def compare_fields(results: Results, fields: Iterable[ExpectedField], flaw: str | None = None) -> Check:
-    """Return a check that fails, naming agent and field, if a result differs from its recomputed value."""
+    """Return a check that the agents' results match the expected ``fields``. If the check fails, its message
+    names the agents and fields that differ.
+    """
     wrong = [
         one
         for one in fields

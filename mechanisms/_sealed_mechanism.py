@@ -1,4 +1,6 @@
-"""The base of mechanisms in which agents reveal committed reports and then all run the user's code."""
+"""The base class for mechanisms in which agents exchange their inputs by commit and reveal. Every agent then
+runs the same user-defined code on those inputs.
+"""
 
 from __future__ import annotations
 
@@ -21,11 +23,13 @@ T = TypeVar("T")
 
 
 class SealedMechanism(DirectMechanism[T]):
-    """A direct mechanism whose agents have secrets for commit and reveal."""
+    """A direct mechanism that gives each agent a secret, so that it can commit to values before revealing
+    them.
+    """
 
     @property
     def _bundled(self) -> bool:
-        """False, so that ``vicinal check`` replays the protocol."""
+        """False, so that ``vicinal check`` treats this mechanism as user-defined and replays its protocol."""
         return False
 
     def _validate(self, values: Mapping[str, T]) -> None:

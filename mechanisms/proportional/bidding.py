@@ -18,13 +18,13 @@ if TYPE_CHECKING:
 CONSUMER, SUPPLIER = "consumer", "supplier"
 # The initial price of best-response dynamics, as a fraction of the largest marginal value.
 START = 0.3
-# Relative rounding error of a price. A linear valuation amplifies it by the total capacity K, and the errors
-# of N players add up. Players could never converge to a finer accuracy.
+# The relative rounding error of a price. A linear valuation amplifies it by the total capacity K, and the
+# errors of N players add up. Amounts therefore cannot be more accurate than N * K * ROUNDING.
 ROUNDING = 2.0**-50
 
 
 class Answer(NamedTuple):
-    """The resource agent's reply in each round.
+    """The reply that players receive after each round of bids from the resource agent, which sums the bids.
 
     Attributes:
         total: the sum of the bids just received.
@@ -48,7 +48,7 @@ class Answer(NamedTuple):
     stalled: str = ""
 
     def message(self) -> tuple[Any, ...]:
-        """Return the body to send. The optional fields are left out if all have their defaults."""
+        """Return this reply as a message body. The optional fields are omitted if all have their defaults."""
         return self[:5] if self == Answer(*self[:5]) else tuple(self)
 
     def market(self, power: float = 1.0) -> Market:
@@ -56,7 +56,10 @@ class Answer(NamedTuple):
         return Market(self.suppliers, power, self.capacity)
 
     def accuracy(self, tolerance: float) -> float:
-        """Return the residual below which a player has converged; see docs/two-sided-markets.md."""
+        """Return how close a player's allocated amount must be to its desired amount to count as converged.
+
+        See docs/two-sided-markets.md.
+        """
         finest = ROUNDING * self.players * self.market().supply
         return max(tolerance * self.smallest / (self.players + 1), finest)
 
@@ -67,7 +70,9 @@ class Answer(NamedTuple):
 
     @property
     def trades(self) -> bool:
-        """Whether there are enough players to trade. A monopolist would raise its bid without limit."""
+        """Whether the market has at least one consumer and two suppliers. A single supplier would raise its
+        bid without limit.
+        """
         return self.consumers >= 1 and self.suppliers >= 2
 
 
@@ -98,7 +103,9 @@ def side_of(own: Mapping[str, Any], market: Market) -> Side:
 
 
 def fewest_suppliers(rules: Mapping[str, Any]) -> int:
-    """Return how many suppliers the market needs. A strategic monopolist has no best bid."""
+    """Return the minimum number of suppliers: 1 if the rules allow a price-taking monopolist, otherwise 2. A
+    strategic monopolist has no best bid.
+    """
     return (
         1 if rules.get("safeguarded") and rules["answers"] == "price-taking" and rules["power"] == 1.0 else 2
     )
@@ -147,7 +154,7 @@ class SequentialBidder(MarketBidder):
     """A bidder that plays a best response whenever it is its turn."""
 
     def next(self, bid: float, answer: Answer, *, first: bool, converged: bool = False) -> float:
-        """Return the next bid. The opening bids trade half of the supply.
+        """Return this player's next bid. First-round bids are chosen so that half of the supply is traded.
 
         A converged player keeps its bid, so the market does not move between convergence and the stop.
         """
@@ -162,11 +169,15 @@ class SequentialBidder(MarketBidder):
         return bid if converged and self.safeguarded else self.move(bid, answer)
 
     def move(self, bid: float, answer: Answer) -> float:
-        """Return the next bid of a player that has not converged."""
+        """Return the best-response bid if it is this player's turn, and otherwise the unchanged bid."""
         return self.best(bid, answer) if answer.turn == self.me else bid
 
     def best(self, bid: float, answer: Answer) -> float:
-        """Return the best response. A sole bidder has none, so it halves its bid, or reopens from 0."""
+        """Return the best response to the other players' bids.
+
+        None exists if no other player bids. The player then halves its bid, or returns to its opening bid if
+        its bid is 0. Under the rules of version 0.1 it keeps its bid instead.
+        """
         best = self.conduct.best(max(0.0, answer.total - bid))
         if best is not None:
             return best
@@ -177,7 +188,9 @@ class DampedBidder(SequentialBidder):
     """A bidder that moves 2/N of the way to its best response in every round, for N players."""
 
     def move(self, bid: float, answer: Answer) -> float:
-        """Return a damped step towards the best response. Full simultaneous steps would oscillate."""
+        """Return a bid partway to the best response. Bids would oscillate if all players moved all
+        the way.
+        """
         return bid + 2.0 / answer.players * (self.best(bid, answer) - bid)
 
 

@@ -96,7 +96,8 @@ VALUATIONS, COSTS = ("linear", "log"), ("quadratic", "power", "linear")
 
 
 def build(own: Mapping[str, Any]) -> Curve:
-    """Build a curve from its parameters and ``form``, which is a built-in name or ``module:Class``.
+    """Build a valuation or cost function from the dict ``own``. Its key ``form`` is a built-in name or
+    ``module:Class``, and its other keys are the parameters.
 
     Raises:
         ValueError: if the form is unknown or its constructor fails.

@@ -1,4 +1,4 @@
-"""Convert the curves of a scenario into private inputs, and validate them."""
+"""Validate the valuation and cost curves of a scenario, and convert them into players' private inputs."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.proportional.sections import CurveSection, PlayerSection
 
 NUMBERS = ("slope", "weight", "scale", "factor", "exponent")
-# The number of points at which a custom curve is tested, across the player's range of amounts.
+# A custom valuation or cost is validated at this many points across the amounts that the player can trade.
 PLACES = 65
 # Relative rounding error allowed in the slopes of a linear curve.
 ROUNDING = 1e-9
@@ -30,7 +30,8 @@ ROUNDING = 1e-9
 def drawn_curve(
     section: CurveSection, allowed: Sequence[str], key: str, rng: np.random.Generator, *, drawn: bool = True
 ) -> dict[str, Any]:
-    """Return a curve's form and parameters. Random parameters are sampled in the form's key order.
+    """Return a valuation or cost curve as a dict of its functional form and parameters. Random parameters are
+    sampled in the order in which the form declares them.
 
     Raises:
         Invalid: naming the key that is missing, superfluous or out of range.
@@ -75,7 +76,7 @@ def drawn_curve(
 
 
 def _expected_range(name: str, value: float) -> str | None:
-    """Return what a curve's parameter should be, or None if the value is valid."""
+    """Return a description of the allowed range if a curve's parameter is outside it, otherwise None."""
     if name == "exponent":
         return None if value >= 1.0 else "a number >= 1, or the cost is not convex"
     if name == "scale":
@@ -84,7 +85,7 @@ def _expected_range(name: str, value: float) -> str | None:
 
 
 def capacity_of(player: PlayerSection, key: str) -> dict[str, float]:
-    """Return the player's capacity as an entry of its private data, or nothing if it has none."""
+    """Return ``{"capacity": value}`` for a supplier's private input, or {} if the scenario sets none."""
     if player.capacity is None:
         return {}
     if player.cost is None:
@@ -93,7 +94,9 @@ def capacity_of(player: PlayerSection, key: str) -> dict[str, float]:
 
 
 def check_defaults(own: Mapping[str, Mapping[str, Any]], defaults: int) -> None:
-    """Refuse capacities and zero curves under the rules of version 0.1, which cannot handle them."""
+    """Raise Invalid if a scenario with ``defaults = 1`` sets a supplier's capacity or has a valuation or cost
+    that is zero. That setting selects the rules of version 0.1, which support neither.
+    """
     for i, one in own.items() if defaults == 1 else ():
         curve = one.get("valuation") or one.get("cost") or {"form": ""}
         if "capacity" in one or (curve["form"] in FORMS and 0.0 in curve.values()):
@@ -110,7 +113,7 @@ def as_section(curve: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def curves_of(players: Mapping[str, PlayerSection]) -> dict[str, CurveSection]:
-    """Return the players' curve sections by their full scenario key."""
+    """Return the players' valuation and cost tables, keyed by their dotted path in the scenario."""
     return {
         f"environment.players.{i}.{name}": curve
         for i, player in players.items()
@@ -125,7 +128,7 @@ def own_classes(curves: Mapping[str, CurveSection]) -> dict[str, str]:
 
 
 def checked_curve(agent: str, own: Mapping[str, Any], supply: float, key: str) -> None:
-    """Validate a curve over all amounts that the player may buy or supply.
+    """Validate a player's valuation or cost function over all amounts that it may buy or supply.
 
     Raises:
         Invalid: naming the agent, the amount and the defect.
@@ -142,7 +145,7 @@ def checked_curve(agent: str, own: Mapping[str, Any], supply: float, key: str) -
         return
     try:
         wrong = flaw(build(spec), valuation=buys, most=supply if buys else own.get("capacity", 1.0))
-    except Exception as error:  # the same error in a custom class would crash the agent later
+    except Exception as error:  # a custom curve may raise anything; report it now, before an agent crashes
         wrong = f"{type(error).__name__}: {error}{locate(error)}", "a curve that can be evaluated everywhere"
     if wrong is not None:
         raise Invalid(Problem(key, f"agent {agent}: {spec['form']}: {wrong[0]}", wrong[1]))

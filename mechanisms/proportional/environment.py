@@ -37,7 +37,9 @@ if TYPE_CHECKING:
 
 
 class TwoSidedMarket(Environment):
-    """A market for one good: consumers, suppliers with capacities, and an optional resource agent."""
+    """A market for one good, with consumers and capacity-limited suppliers. An optional resource agent
+    collects and sums their bids.
+    """
 
     kind = "two-sided-market"
     agent_table = "environment.players"
@@ -46,7 +48,9 @@ class TwoSidedMarket(Environment):
     mechanism = "proportional"
 
     def graph(self, spec: Scenario, folder: Path) -> tuple[nx.DiGraph, bool] | None:
-        """Return the star around the resource agent for ``links = "hub"``, or None for other topologies."""
+        """Return a star that connects every player to the agent that sums the bids, if the topology is
+        ``links = "hub"``. Return None for other topologies.
+        """
         if not isinstance(spec.topology, FromLinks):
             return None
         if spec.topology.links != "hub":
@@ -66,7 +70,9 @@ class TwoSidedMarket(Environment):
         return graph, False
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
-        """Return each agent's role and validated curve."""
+        """Return each agent's private input: its market role, and its validated valuation or cost
+        function.
+        """
         market = spec.environment
         players = [i for i in graph if i != market.resource]
         own = _given(market, players) if market.players else _drawn(market, players, spec.seed)
@@ -120,7 +126,9 @@ class TwoSidedMarket(Environment):
         return {i: [x] for i, x in Players.of(game).optimum().amounts.items()}
 
     def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
-        """Return a consumer's valuation V(d), a supplier's negated cost -C(s), or 0 for the resource."""
+        """Return a consumer's valuation of the amount, or minus a supplier's cost of it. Return 0 for the
+        resource agent, which only sums the bids.
+        """
         if own["role"] == RESOURCE:
             return 0.0
         amount = float(amounts[0])
@@ -194,7 +202,8 @@ def _given(market: MarketSection, players: Sequence[str]) -> dict[str, PrivateIn
 
 
 def _drawn(market: MarketSection, players: Sequence[str], seed: int) -> dict[str, PrivateInput]:
-    """Sample the players' curves in order of id. The first ``market.consumers`` players are consumers.
+    """Sample each player's valuation or cost function, in order of id. The first ``market.consumers`` players
+    are consumers, and the rest are suppliers.
 
     For each player, the form is sampled first (if there are several), then its parameters.
     """

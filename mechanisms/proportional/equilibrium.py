@@ -55,7 +55,9 @@ class Players:
         return cls(market, {i: side_of(one, market) for i, one in own.items()})
 
     def nash(self) -> MarketClearing:
-        """Return the Nash equilibrium with trade, or without trade if there are no gains from it."""
+        """Return the price and amounts of the Nash equilibrium in which players trade. If there are no gains
+        from trade, return the equilibrium without trade.
+        """
         return self._clear(lambda side, price: side.answer(price))
 
     def optimum(self) -> MarketClearing:
@@ -78,7 +80,8 @@ class Players:
 
         highest = max(s.curve.slope(0.0) for s in self.sides.values() if isinstance(s, Consumer))
         (low, wanted), (high, offered) = bracket(excess, 0.0, highest)
-        # With linear curves, amounts jump at the clearing price and all amounts in between are equally good.
+        # With linear curves, desired amounts jump at the clearing price, and players are indifferent within
+        # the jump. Interpolate between its two sides so that demand equals supply.
         more, less = amounts(low), amounts(high)
         part = wanted / (wanted - offered) if wanted > offered else 1.0
         mixed = {i: more[i] + part * (less[i] - more[i]) for i in self.sides}

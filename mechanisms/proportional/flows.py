@@ -15,13 +15,13 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.proportional.curves import Curve
     from vicinal.mechanisms.proportional.routing import Marginal, Route
 
-Arcs = dict[str, tuple[str, str]]  # edge -> (start node, end node)
-Numbers = dict[str, float]  # edge -> number
+Arcs = dict[str, tuple[str, str]]  # maps an edge's name to (start node, end node)
+Numbers = dict[str, float]  # maps an edge's name to a bid, an amount or a capacity
 
 
 @dataclass(frozen=True, slots=True)
 class Sender:
-    """The data and responses of a consumer on a network.
+    """A consumer that buys a flow through a network, with methods for its best responses and its payoff.
 
     Attributes:
         curve: the valuation V of the flow from source to sink.
@@ -39,7 +39,8 @@ class Sender:
     suppliers: Mapping[str, float]
 
     def answer(self, prices: Mapping[str, float], start: Sequence[float]) -> list[float]:
-        """Return the flow on each route at these clearing prices, allowing for the consumer's influence.
+        """Return the consumer's desired flow on each route at these edge prices, given that its own bids
+        raise the prices.
 
         On every route in use, V'(F) equals the sum of p/(1 - f/K) over its edges.
         """
@@ -52,7 +53,9 @@ class Sender:
         return best_flows(self.routes, self.curve.slope, costs, self._room(self.arcs), start)
 
     def best(self, others: Mapping[str, float]) -> Numbers:
-        """Return the best response to the others' total bid on each edge. Edges without one are closed."""
+        """Return the consumer's best bid on each edge, given the other players' total bids. Routes are
+        unusable if they contain an edge on which no other player bids.
+        """
         open_ = [route for route in self.routes if all(others[e] > 0.0 for e in route)]
         if not open_:
             return dict.fromkeys(self.arcs, 0.0)
@@ -72,7 +75,9 @@ class Sender:
         return {e: self.suppliers[e] * b / totals[e] if totals[e] > 0.0 else 0.0 for e, b in bids.items()}
 
     def payoff(self, bids: Mapping[str, float], others: Mapping[str, float]) -> float:
-        """Return the value of the maximum flow minus the bids. Bids on closed edges are ignored."""
+        """Return the consumer's valuation of the largest flow that its bids buy, minus the sum of those bids.
+        Bids on edges where no other player bids are ignored.
+        """
         there = {e: b if others[e] > 0.0 else 0.0 for e, b in bids.items()}
         totals = {e: b + others[e] for e, b in there.items()}
         return self.curve.value(self.flow(self.amounts(there, totals))) - math.fsum(there.values())

@@ -1,4 +1,5 @@
-"""The market protocol without a resource agent. Players sum their bids by messages to neighbours.
+"""The market protocol in which no single agent collects the bids. Players sum their bids by exchanging
+messages with their neighbours.
 
 Every player runs the price search on bit-identical inputs, so all arrive at the same price independently. The
 sum of bids is computed either by gossip averaging or exactly, over a spanning tree that the players elect.
@@ -41,7 +42,7 @@ FINEST = 1e-12
 
 
 def gossiping(part: AgentConfig, resume: Any = None, behave: Behave | None = None) -> Protocol:
-    """Run one player of a market without a resource agent.
+    """Run one consumer or supplier in a market whose players sum their bids among themselves.
 
     Args:
         part: the agent's configuration.
@@ -68,19 +69,22 @@ def gossiping(part: AgentConfig, resume: Any = None, behave: Behave | None = Non
         posted = about = clearing.answer.price
         bid = bidder.next(bid, clearing.answer, first=not rounds, converged=quiet)
         if bidder.safeguarded and clearing.search is None and rules["sums"] == "gossip":
-            # Without a posted price, the largest bid gives the scale of the sum.
+            # The accuracy of gossip is relative to a price. None is posted, so estimate one from the largest
+            # bid.
             (largest,) = yield from maximum((bid,), routes.diameter)
             about = market.price(largest)
         total, restless = yield from adding.up(bid, float(not quiet), about, measured)
         clearing.update(total)
         price, amount, rounds = market.price(total), side.amount(bid, total), rounds + 1
         residual = bidder.residual(bid, total, posted)
-        # A safeguarded search bounds the excess demand, and with it every residual.
+        # ``PriceSearch`` converges only when excess demand is small. That also bounds the error of each
+        # player's amount, so no separate test is needed.
         bounded = bidder.safeguarded and clearing.search is not None
         quiet = clearing.converged and (bounded or residual <= opening.accuracy(tolerance))
         tax = side.tax(amount, price)
         measured = {"allocation": amount, "price": price, "tax": tax, "residual": residual}
-        # ``restless`` refers to the round before; converged players have kept their bids since.
+        # ``restless`` is 0 if all players had converged in the previous round. Stopping now is safe, because
+        # converged players keep their bids.
         if not restless or rounds == limit or clearing.answer.stalled:
             break
     return MarketResult(

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.proportional.curves import Curve
     from vicinal.mechanisms.proportional.equilibrium import Players
 
-# The number of points at which a custom cost's slope is tested, and the relative rounding error allowed.
+# A custom marginal cost is tested for convexity at PLACES points, up to the relative error ROUNDING.
 PLACES, ROUNDING = 65, 1e-9
 
 

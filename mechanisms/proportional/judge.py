@@ -30,14 +30,16 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.components import Component
     from vicinal.runner.judge.result import Result
 
-# Allowed rounding error in the sum of shares, relative to total capacity.
+# The allowed rounding error between total consumption and total supply, relative to total capacity.
 ROUNDING = 1e-12
-# The smallest scale of money, as a fraction of the optimal welfare: free supply can drive the price to zero.
+# Errors in money are divided by a scale that is at least this fraction of the optimal welfare. The price
+# alone is not a safe scale, because costless supply can drive it to zero.
 _NEGLIGIBLE = 1e-8
 
 
 def judge(run: FinishedRun) -> dict[str, Any]:
-    """Recompute and evaluate the outcome from the reported bids.
+    """Recompute a market's outcome from the players' final bids, and compare it with the equilibrium and the
+    welfare optimum.
 
     Returns:
         allocation: the amount that each player buys or supplies.
@@ -92,13 +94,15 @@ def judge(run: FinishedRun) -> dict[str, Any]:
 def _hold(
     game: Game, rules: Mapping[str, Any], part: Component, results: Mapping[str, Mapping[str, Any]]
 ) -> dict[str, Any]:
-    """Compare one connected component with the equilibrium and optimum of all its participants."""
+    """Compare the outcome in one connected component of the graph with the equilibrium and the welfare
+    optimum for that component's players.
+    """
     players = Players.of(game, part.agents)
     best = players.optimum()
     target = best if rules["answers"] == "price-taking" else players.nash()
     there = [i for i in players.sides if i in part.reported]
     total = float(results[part.reported[0]]["total"])
-    # The bids of players that left before reporting are known only as part of the total.
+    # A player that left without sending a result has no entry here, but its bid is included in ``total``.
     bids = {i: float(results[i]["bid"]) for i in there}
     price = players.market.price(total)
     amounts = {i: players.sides[i].amount(bids[i], total) for i in there}
@@ -144,7 +148,9 @@ def _hold(
 
 
 def _nearest_optimal(side: Side, price: float, amount: float) -> float:
-    """Return the nearest amount that is optimal at the planner's price. A linear curve may have many."""
+    """Return the amount closest to ``amount`` that is optimal for the player at ``price``. With a linear
+    valuation or cost, a whole interval of amounts may be optimal.
+    """
     low, high = sorted(side.taking(price * (1.0 + sign * 2.0**-48)) for sign in (-1.0, 1.0))
     return min(max(amount, low), high)
 

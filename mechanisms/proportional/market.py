@@ -106,7 +106,9 @@ class Consumer:
 
 @dataclass(frozen=True, slots=True)
 class Supplier:
-    """A seller, which supplies s <= k units. Negative s means buying, which is never a best response."""
+    """A seller that supplies an amount s up to its capacity k. A negative s means buying, which is never a
+    best response.
+    """
 
     market: Market
     curve: Curve
@@ -175,6 +177,8 @@ def regret(side: Side, bid: float, others: float) -> float:
     others = max(others, 0.0)
     if (best := side.best(others)) is not None:
         most = payoff(side, best, others)
-    else:  # a lone consumer gets everything for nothing, and a monopolist all the others' money
+    # No best bid exists, so use the supremum of the payoff. A sole bidding consumer gets the whole supply
+    # almost for free, and a monopolist gets all the money that the others bid.
+    else:
         most = side.value(side.market.supply) if isinstance(side, Consumer) else others
     return max(0.0, most - payoff(side, bid, others))

@@ -22,12 +22,12 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.result import Result
     from vicinal.topologies.model import Scenario
 
-# Below this the rounding of shares keeps players from ever converging.
+# The smallest allowed stopping tolerance. Below it, rounding errors keep players from ever converging.
 FINEST = 1e-12
 
 
 class Proportional(Mechanism):
-    """A market in which a resource agent sums the bids, and shares are proportional to bids."""
+    """A market that allocates a good in proportion to bids. One agent, the resource agent, sums the bids."""
 
     outcome = OutcomeSpec(payment=Column("tax", "taxes"))
     name = "proportional"
@@ -44,7 +44,9 @@ class Proportional(Mechanism):
     }
 
     def check(self, spec: Scenario) -> None:
-        """Refuse a tolerance below rounding error, and price takers with best-response dynamics."""
+        """Raise Invalid if the tolerance is below rounding error, or if price-taking players are combined
+        with best-response dynamics.
+        """
         mechanism = spec.mechanism
         if spec.stopping.tolerance < FINEST:
             expected = f"at least {FINEST:g}, or rounding keeps players from ever converging"
@@ -55,7 +57,7 @@ class Proportional(Mechanism):
             raise Invalid(Problem("mechanism.dynamics", got, expected))
 
     def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
-        """Require a star around the resource agent."""
+        """Raise Invalid unless the graph is a star centred on the resource agent, which sums the bids."""
         resource = spec.environment.resource
         players = set(graph) - {resource}
         if resource not in graph or any(set(graph[i]) != {resource} for i in players):
@@ -63,11 +65,16 @@ class Proportional(Mechanism):
             raise Invalid(Problem("topology", "does not match the market", expected))
 
     def rules(self, spec: Scenario) -> Rules:
-        """Return the public rules, including the resource agent's id."""
+        """Return the settings that all agents know, including the id of the agent that sums the bids."""
         return {**super().rules(spec), **safeguards(spec), "resource": spec.environment.resource}
 
     def forecast(self, game: Game, *, thorough: bool = False) -> Precheck | None:
-        """Predict the outcome, and refuse an unproved guarantee or curves that price takers cannot use."""
+        """Check the market before a run, and predict its price and welfare if ``thorough`` is set or the
+        scenario requires the welfare guarantee.
+
+        Refuse the run if a required guarantee is not proved for this market, or if price takers have linear
+        curves under the rules of version 0.1.
+        """
         from vicinal.mechanisms.proportional.equilibrium import Players
         from vicinal.mechanisms.proportional.guarantee import unfit, worst_ratio
 
@@ -106,7 +113,9 @@ class Proportional(Mechanism):
     verify = later("vicinal.mechanisms.proportional._checking:checked")
 
     def upgraded(self, found: Mapping[str, Any]) -> dict[str, Any]:
-        """Add the keys that results of version 0.1 lack, with the scales that it used."""
+        """Return a stored result with the keys that version 0.1 did not write. The added error scales are
+        those that version 0.1 used.
+        """
         return {"unproved": "none is proved for these costs", **upgrade_result(found)}
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
@@ -140,7 +149,9 @@ class Proportional(Mechanism):
 
 
 class Gossip(Proportional):
-    """The proportional market without a resource agent. Players sum their bids over their own graph."""
+    """The proportional market in which no single agent collects the bids. Players sum their bids by
+    exchanging messages with their neighbours.
+    """
 
     name = "proportional-gossip"
     section = GossipSection
@@ -148,7 +159,7 @@ class Gossip(Proportional):
     protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.mechanisms.proportional.gossip:gossiping"}
 
     def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
-        """Require an undirected graph without a resource agent."""
+        """Raise Invalid unless the graph is undirected and contains only consumers and suppliers."""
         if directed:
             expected = "an undirected graph: sums are sent both ways"
             raise Invalid(Problem("topology", "has directed edges", expected))
@@ -160,7 +171,7 @@ class Gossip(Proportional):
             raise Invalid(Problem("topology", got, expected))
 
     def rules(self, spec: Scenario) -> Rules:
-        """Return the public rules, which name no resource agent."""
+        """Return the settings that all players know. Unlike the base class, name no agent to sum the bids."""
         return {**Mechanism.rules(self, spec), **safeguards(spec)}
 
     workloads = later("vicinal.mechanisms.proportional.simulated:AMONG_PLAYERS")
@@ -178,12 +189,16 @@ def upgrade_result(found: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def safeguards(spec: Scenario) -> Rules:
-    """Return the rule that enables capacities, stall detection and the handling of corners."""
+    """Return the ``safeguarded`` setting, which enables supplier capacities, stall detection and corner cases
+    such as linear curves. Return {} for a scenario with the defaults of version 0.1.
+    """
     return {} if spec.defaults == 1 else {"safeguarded": True}
 
 
 def refuse_capacities(game: Game) -> Precheck | None:
-    """Refuse capacities that differ so much that the smallest is lost in the rounding of the sum of bids."""
+    """Return a refusal to run if suppliers' capacities differ so much that the smallest would be lost to
+    rounding when bids are summed. Otherwise return None.
+    """
     capacities = {i: own.get("capacity", 1.0) for i, own in game.private.items() if "cost" in own}
     small, large = (pick(capacities, key=capacities.__getitem__) for pick in (min, max))
     needed = FINEST * capacities[large] / capacities[small]

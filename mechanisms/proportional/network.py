@@ -39,9 +39,9 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.part import AgentConfig, AgentId
     from vicinal.node.protocol.routes import Routes
 
-# The reply that a supplier assumes when the agent of its edge is gone.
+# If the agent that prices a supplier's edge has left, the supplier assumes this reply, which means no trade.
 NOBODY = Answer(0.0, 0, 1, 0.0, "")
-# An agent gives up when its residual has not fallen for this many windows of this many rounds.
+# An agent gives up when its error has not fallen for _PATIENCE spans of _WINDOW rounds each.
 _WINDOW, _PATIENCE = 10, 30
 Claim = Callable[[Curve], Curve]  # maps a player's true curve to the one that it pretends to have
 
@@ -85,7 +85,7 @@ class _Trader:
 
 
 def sending(part: AgentConfig, resume: Any = None, claim: Claim | None = None) -> Protocol:
-    """Run one consumer, supplier or edge of a market on a network.
+    """Run one agent of a network market: a consumer, a supplier, or the agent that prices an edge.
 
     Args:
         part: the agent's configuration.
@@ -103,7 +103,8 @@ def sending(part: AgentConfig, resume: Any = None, claim: Claim | None = None) -
     )
     result = yield from together(lambda _: main, lambda _: counters(routes.diameter))
     if safeguarded:
-        # Bidding also ends if agents give up or reach the round limit. Agree on whether all converged.
+        # Bidding also ends if agents give up or reach the round limit, so find out whether all agents
+        # converged.
         (gave_up,) = yield from maximum((float(not result.satisfied),), routes.diameter)
         if gave_up:
             why = "the prices of edges made no progress, or did not stay converged"
@@ -193,7 +194,9 @@ class Buyer:
         self._flows = [0.0] * len(ways)
 
     def ask(self, prices: Mapping[str, float]) -> _Trader:
-        """Return the desired amounts and bids at the posted prices, starting from the previous flows."""
+        """Return the consumer's desired amount and bid on each edge at the posted prices. The optimisation
+        starts from the previous round's flows.
+        """
         self._flows = self.sender.answer(prices, self._flows)
         loads = loads_of(self.sender.routes, self._flows, list(self.sender.arcs))
         return _Trader(loads, {e: prices[e] * f for e, f in loads.items()})
@@ -205,7 +208,9 @@ class Buyer:
         return self.sender.flow(amounts), math.fsum(b for e, b in bids.items() if totals[e] > 0.0)
 
     def payoff_of(self, claim: Claim, others: Mapping[str, float]) -> float:
-        """Return the true payoff of the best response for a misreported curve, with other bids fixed."""
+        """Return the consumer's true payoff if it bids optimally for the false valuation that ``claim``
+        produces, while the other players' bids stay fixed.
+        """
         claimed = replace(self.sender, curve=claim(self.sender.curve))
         return self.sender.payoff(claimed.best(others), others)
 
@@ -239,11 +244,13 @@ class Seller:
         return amount, self.side.tax(amount, self.side.market.price(totals[self.edge]))
 
     def regret(self, bids: Mapping[str, float], others: Mapping[str, float]) -> float:
-        """Return the gain from a best response, or 0 on a closed edge."""
+        """Return the supplier's gain from switching to its best bid, or 0 if nobody else bids on its edge."""
         return regret(self.side, bids[self.edge], others[self.edge]) if others[self.edge] > 0.0 else 0.0
 
     def payoff_of(self, claim: Claim, others: Mapping[str, float]) -> float:
-        """Return the true payoff of the best response for a misreported curve, with other bids fixed."""
+        """Return the supplier's true payoff if it bids optimally for the false cost that ``claim`` produces,
+        while the other players' bids stay fixed.
+        """
         rest = others[self.edge]
         bid = replace(self.side, curve=claim(self.side.curve)).best(rest) if rest > 0.0 else None
         return payoff(self.side, bid, rest) if bid is not None else 0.0
@@ -277,13 +284,14 @@ def _edge(part: AgentConfig, routes: Routes, accuracy: float) -> Generator[Say, 
         bids, rounds = math.fsum(heard.direct.values()), rounds + 1
         wanted = math.fsum(bid for i, bid in heard.direct.items() if i in buyers)
         excess = bids / posting.price - supply if answer.trades and posting.price else 0.0
-        # Excess demand bounds the error of every amount. A clearing price stays fixed until other prices
-        # disturb it.
+        # The excess demand bounds the error of every player's amount on this edge. While it is small, the
+        # price stays fixed; price changes on other edges can make it grow again.
         quiet = abs(excess) <= 0.45 * accuracy
         done = stalled(abs(excess)) or quiet
         if not quiet:
             posting.hear(excess)
-        total = bids if wanted > 0.0 else 0.0  # an edge without consumer bids is closed
+        # A total of 0 tells the players that nothing is traded, because no consumer bid on this edge.
+        total = bids if wanted > 0.0 else 0.0
         measured = {"price": total / supply if supply else 0.0, "residual": abs(excess)}
     return NetworkMarketResult(
         role=RESOURCE,

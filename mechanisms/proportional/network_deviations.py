@@ -1,4 +1,4 @@
-"""Payoffs of players that misreport their curves in a market on a network."""
+"""Payoffs of players that misreport their valuation or cost in a market on a network."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 class NetworkMarketDeviations(DeviationModel):
-    """Deviations in which a player bids according to a scaled or shifted curve."""
+    """Deviations in which a player bids as if its valuation or cost function were scaled or shifted."""
 
     protocol = "vicinal.mechanisms.proportional.strategies:claiming"
     strategies: Mapping[str, type[Any]] = {name: STRATEGIES[name] for name in ("scale", "shift")}
@@ -29,7 +29,7 @@ class NetworkMarketDeviations(DeviationModel):
 
         def held(agent: str) -> Payoff:
             if agent not in sides:
-                return lambda strategy, round_: 0.0  # an edge has no payoff
+                return lambda strategy, round_: 0.0  # an agent that only prices an edge has no payoff
             result = results[agent]
             others = {e: max(0.0, result["totals"][e] - b) for e, b in result["bids"].items()}
             return lambda strategy, round_: _paid(sides[agent], strategy, others)

@@ -40,7 +40,9 @@ MOST_ROUTES = 64
 
 
 class TwoSidedNetwork(Environment):
-    """A network in which each edge is an agent, connected to its suppliers and to its consumers."""
+    """A market for capacity on the edges of a network. Each edge has its own agent, which communicates with
+    that edge's suppliers and consumers.
+    """
 
     kind = "two-sided-network"
     agent_table = "environment.players"
@@ -49,9 +51,11 @@ class TwoSidedNetwork(Environment):
     mechanism = "proportional-network"
 
     def graph(self, spec: Scenario, folder: Path) -> tuple[nx.DiGraph, bool] | None:
-        """Return the graph that connects each player to the agents of its edges."""
+        """Return the communication graph, which connects each player to the agents that price the edges on
+        which it trades. Return None if the scenario gives its own graph.
+        """
         if not isinstance(spec.topology, FromLinks):
-            return None  # an explicit graph, which ``build`` compares with the players
+            return None  # the scenario gives its own graph, which ``build`` validates
         if spec.topology.links != "hub":
             expected = '"hub": players around the agents of their edges'
             raise Invalid(Problem("topology.links", f"got {shown(spec.topology.links)}", expected))
@@ -64,7 +68,9 @@ class TwoSidedNetwork(Environment):
         return graph, False
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
-        """Return each agent's private input: its role, its curve, and its routes or edge."""
+        """Return each agent's private input: its role, plus a consumer's valuation and routes, or a
+        supplier's cost and edge.
+        """
         own = _told(spec)
         if set(graph) != set(own) or set(graph.edges) != set(around(own).edges):
             raise Invalid(
@@ -110,7 +116,9 @@ class TwoSidedNetwork(Environment):
         return {i: [x] for i, x in plan(game).items()}
 
     def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
-        """Return a consumer's valuation V(F), a supplier's negated cost -C(s), or 0 for an edge."""
+        """Return a consumer's valuation of its flow, or minus a supplier's cost of its supply. Return 0 for
+        an agent that only prices an edge.
+        """
         if own["role"] == RESOURCE:
             return 0.0
         amount = float(amounts[0])
@@ -152,7 +160,9 @@ class TwoSidedNetwork(Environment):
 
 
 def around(own: Mapping[str, PrivateInput]) -> nx.DiGraph:
-    """Build the communication graph, which connects each player to its edges."""
+    """Build the communication graph, which connects each player to the agents that price the network edges on
+    which it trades.
+    """
     graph: nx.DiGraph = nx.DiGraph()
     graph.add_nodes_from(sorted(own))
     for i, one in own.items():
@@ -162,7 +172,9 @@ def around(own: Mapping[str, PrivateInput]) -> nx.DiGraph:
 
 
 def routes_of(arcs: Mapping[str, Sequence[str]], source: str, sink: str) -> list[list[str]]:
-    """Return the simple paths as lists of edge names, shortest first, up to ``MOST_ROUTES + 1``."""
+    """Return the simple paths from source to sink as lists of edge names, shortest first. The search stops
+    after ``MOST_ROUTES + 1`` paths, so that the caller can tell that there are too many.
+    """
     places: nx.MultiDiGraph = nx.MultiDiGraph()
     places.add_edges_from((a, b, e) for e, (a, b) in sorted(arcs.items()))
     if source not in places or sink not in places:

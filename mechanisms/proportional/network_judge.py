@@ -27,12 +27,13 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.components import Component
     from vicinal.runner.judge.result import Result
 
-# Allowed rounding error in the sum of shares, relative to the capacity of an edge.
+# The allowed rounding error between purchases and supply on an edge, relative to the edge's capacity.
 ROUNDING = 1e-12
 
 
 def judge(run: FinishedRun) -> dict[str, Any]:
-    """Recompute and evaluate the outcome from the reported bids.
+    """Recompute a network market's outcome from the players' final bids, and compare it with the equilibrium
+    and the welfare optimum.
 
     Returns:
         allocation: each consumer's flow and each supplier's supply.
@@ -84,12 +85,15 @@ def judge(run: FinishedRun) -> dict[str, Any]:
 
 
 def _hold(game: Game, part: Component, results: Results) -> dict[str, Any]:
-    """Compare one connected component with the equilibrium and optimum of all its participants."""
+    """Compare the outcome in one connected component of the graph with the equilibrium and the welfare
+    optimum for that component's players.
+    """
     every, markets, supplies = sides_of(game), markets_of(game), supplies_of(game)
     sides = {i: side for i, side in every.items() if i in part.reported}
     bids = {i: {e: float(b) for e, b in results[i]["bids"].items()} for i in sides}
     complete = len(sides) == len(every)
-    # Amounts follow from the sums that edges announced, so a wrong sum shows as an imbalance.
+    # Compute amounts from the bid totals that the edges' agents announced. A wrong total then shows up as a
+    # difference between purchases and supply.
     totals = {e: float(t) for i in part.reported for e, t in results[i]["totals"].items()}
     totals |= {e: float(results[e]["totals"][e]) for e in totals if e in part.reported}
     amounts = {i: side.amounts(bids[i], {e: totals[e] for e in bids[i]}) for i, side in sides.items()}
@@ -102,7 +106,9 @@ def _hold(game: Game, part: Component, results: Results) -> dict[str, Any]:
     nothing = welfare(game, dict.fromkeys(allocation, 0.0))
     smallest, worth = smallest_capacity(game), math.fsum(totals.values())
     slopes = {i: side.steepest for i, side in sides.items()}
-    if game.rules.get("safeguarded"):  # the slope at 0 can be so steep that no regret would show
+    # Scale a consumer's regret by its marginal value at the equilibrium. Its marginal value at 0 can be so
+    # large that it would hide any regret.
+    if game.rules.get("safeguarded"):
         slopes |= {i: s.sender.curve.slope(nash[i]) for i, s in sides.items() if isinstance(s, Buyer)}
     unit = {
         i: max(smallest * max([slopes[i], *(prices[e] for e in bids[i])]), _NEGLIGIBLE * most) for i in sides
@@ -146,7 +152,9 @@ def _imbalance(
 
 
 def laws(found: Result) -> Iterator[Check]:
-    """Yield the checks of best responses on open edges, feasibility, taxes and individual rationality."""
+    """Yield checks that no player gains from other bids on edges with trade, that purchases equal supply,
+    that payments balance, and that no player loses by taking part.
+    """
     group, tolerance = "outcome", found.tolerance
     text = "largest gain from other bids, relative to the value of the smallest capacity"
     error = relative(found.allocation_error, found.amount_scale)

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.result import Result
     from vicinal.topologies.model import Scenario
 
-# Below this the rounding of shares keeps players from ever converging.
+# The smallest allowed stopping tolerance. Below it, rounding errors keep players from ever converging.
 FINEST = 1e-10
 # The default limit on bidding rounds, about ten times as many as a converging network needs.
 MOST_ROUNDS = 1000
@@ -51,7 +51,7 @@ class ProportionalNetwork(Mechanism):
         return {**rules, **safeguards(spec), "stopping": {"max_rounds": MOST_ROUNDS, **rules["stopping"]}}
 
     def forecast(self, game: Game, *, thorough: bool = False) -> Precheck | None:
-        """Refuse capacities that rounding cannot resolve."""
+        """Refuse the run if suppliers' capacities differ so much that the smallest is lost to rounding."""
         return refuse_capacities(game)
 
     judge = later("vicinal.mechanisms.proportional.network_judge:judge")
@@ -59,7 +59,9 @@ class ProportionalNetwork(Mechanism):
     verify = later("vicinal.mechanisms.proportional._checking:checked")
 
     def upgraded(self, found: Mapping[str, Any]) -> dict[str, Any]:
-        """Add the keys that results of version 0.1 lack, with the scales that it used."""
+        """Return a stored result with the keys that version 0.1 did not write. The added error scales are
+        those that version 0.1 used.
+        """
         return upgrade_result(found)
 
     def quantities(self, found: Result) -> Iterator[Quantity]:

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
     from vicinal.interface.game import Game
 
-# The excess demand that counts as cleared, relative to the smallest capacity, and the iteration limit.
+# The solvers stop when excess demand is at most _CLEARED times the smallest capacity, or after _MOST steps.
 _CLEARED, _MOST = 1e-10, 2000
 # The initial ADMM penalty, relative to the largest marginal value.
 PULL = 0.4
@@ -43,7 +43,7 @@ def plan(game: Game) -> dict[str, float]:
     loads = {i: dict.fromkeys(sender.arcs, 0.0) for i, sender in buyers.items()}
     supplies = dict.fromkeys(sellers, 0.0)
     edges = {side.edge for side in sellers.values()}
-    # Prices are stored divided by the penalty ``pull``.
+    # As in scaled ADMM, ``price`` holds the prices divided by the penalty parameter ``pull``.
     excess, price = dict.fromkeys(edges, 0.0), dict.fromkeys(edges, 0.0)
 
     def every() -> dict[tuple[str, str], float]:
@@ -74,8 +74,8 @@ def plan(game: Game) -> dict[str, float]:
         if max([*moved, *map(abs, excess.values())], default=0.0) <= _CLEARED * smallest:
             break
         if step % 20 == 0 and step <= _MOST // 2:
-            # Residual balancing: raise the penalty while edges are far from clearing, and lower it while
-            # amounts move slowly.
+            # Balance the ADMM residuals: raise the penalty if excess demand (the primal residual) dominates,
+            # and lower it if the change of the amounts (the dual residual) dominates.
             primal = relative(max(map(abs, excess.values())), smallest, *after.values())
             dual = relative(max(moved), *price.values())
             factor = 3.0 if primal > 10.0 * dual else 1.0 / 3.0 if dual > 10.0 * primal else 1.0
@@ -89,7 +89,7 @@ def _pulled(pull: float, towards: float) -> Callable[[float], float]:
 
 
 def equilibrium(game: Game) -> dict[str, float]:
-    """Return the flows and supplies of strategic players.
+    """Return each consumer's flow and each supplier's supply at the Nash equilibrium of a network market.
 
     Prices are adjusted as in the protocol until excess demand is negligible. The players' regrets show
     whether the result is an equilibrium.
@@ -123,7 +123,7 @@ def markets_of(game: Game) -> dict[str, int]:
 
 
 def supplies_of(game: Game) -> dict[str, float]:
-    """Return the total capacity of every edge on which there is a market."""
+    """Return the suppliers' total capacity on each edge that has enough players to trade."""
     return {
         e: math.fsum(own.get("capacity", 1.0) for own in game.private.values() if own.get("edge") == e)
         for e in markets_of(game)
@@ -131,7 +131,7 @@ def supplies_of(game: Game) -> dict[str, float]:
 
 
 def smallest_capacity(game: Game) -> float:
-    """Return the smallest capacity of a supplier, which tolerances of amounts are relative to."""
+    """Return the smallest capacity of any supplier. Tolerances on traded amounts are relative to it."""
     capacities = (float(own.get("capacity", 1.0)) for own in game.private.values() if own["role"] == SUPPLIER)
     return min(capacities, default=1.0)
 

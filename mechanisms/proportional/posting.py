@@ -1,4 +1,4 @@
-"""The resource agent's price search: safeguarded false position on excess demand.
+"""Searches for the market-clearing price, which post a price and adjust it to the resulting excess demand.
 
 Excess demand decreases with the price for all valid curves, so the root stays bracketed without any tuning.
 """
@@ -11,8 +11,9 @@ from dataclasses import dataclass, field
 # The first price tried, as a fraction of the largest marginal value. While the price is too high, it is
 # multiplied by this factor again.
 LOWEST = 1e-3
-# Parameters of incremental pricing: the first price, the factors that lengthen and shorten a step, and a
-# floor at which even very cheap suppliers offer nothing. Prices are fractions of the largest marginal value.
+# Parameters of ``IncrementalPricing``. START is the first price, and LONGER and SHORTER multiply the step
+# size. FREE is the lowest price, at which even very cheap suppliers offer nothing. Both prices are fractions
+# of the largest marginal value.
 START, LONGER, SHORTER, FREE = 0.3, 1.3, 0.5, 1e-60
 
 
@@ -56,7 +57,9 @@ class FalsePosition:
             self.step = abs(self.price / before - 1.0)
 
     def _keep(self, price: float, excess: float) -> None:
-        """Make this price one end of the bracket."""
+        """Store ``price`` as the lower bound on the clearing price if excess demand is positive, and
+        otherwise as the upper bound.
+        """
         side, whole = 1 if excess > 0.0 else -1, self._low is not None and self._high is not None
         if side > 0:
             if self._moved == side and self._high is not None:
@@ -71,7 +74,7 @@ class FalsePosition:
 
 @dataclass(slots=True)
 class IncrementalPricing:
-    """A price search for an edge whose excess demand also depends on other changing prices.
+    """A price search for one edge of a network, whose demand also depends on other edges' changing prices.
 
     The price rises while demand exceeds supply, and falls otherwise. Steps grow while the direction stays the
     same and are halved when it reverses, so no knowledge of the curves is needed.

@@ -56,7 +56,7 @@ def bracket(
 
 
 def _part(a: float, f_a: float, b: float, f_b: float, c: float, f_c: float) -> float:
-    """Return the position of the next point, as a fraction of the way from a to b."""
+    """Return where the root search should evaluate next, as a fraction of the way from a to b."""
     if c == b or f_c in (f_b, f_a):
         return 0.5
     xi, phi = (a - b) / (c - b), (f_a - f_b) / (f_c - f_b)

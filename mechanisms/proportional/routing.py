@@ -14,7 +14,8 @@ if TYPE_CHECKING:
 Route = tuple[str, ...]  # names of edges
 Marginal = Mapping[str, Callable[[float], float]]
 
-# The limit on sweeps over all routes, and the change that counts as converged, relative to the largest flow.
+# Coordinate ascent stops after _MOST passes over the routes, or once no flow changes by more than _STILL
+# times the largest flow.
 _MOST, _STILL = 50, 1e-13
 
 
@@ -25,7 +26,8 @@ def best_flows(
     room: Mapping[str, float],
     start: Sequence[float],
 ) -> list[float]:
-    """Return the route flows x >= 0 that maximise V(sum x) minus the costs of all edges.
+    """Return the nonnegative flow on each route that maximises the value of the total flow minus the costs of
+    all edges.
 
     The method is coordinate ascent over routes. The objective is smooth and concave, so the iteration
     converges to the maximum, and does so quickly from a nearby start.

@@ -53,7 +53,7 @@ class PlayerSection(Section):
         le=1e18,
         description="the most that a supplier can supply, from 1e-18 to 1e18; by default 1",
     )
-    # The common spelling of a consumer's utility, which is converted to ``valuation``.
+    # These keys give a consumer's utility as other environments do. They are converted to ``valuation``.
     family: str | None = Field(default=None, exclude=True, description='"log" or "quadratic", for a consumer')
     w: Number | None = Field(default=None, exclude=True, description="the weight of w log(1 + x/s)")
     s: Number | None = Field(default=None, exclude=True, description="the scale of w log(1 + x/s); default 1")
@@ -130,7 +130,7 @@ class MechanismSection(Section):
 
 
 class GossipSection(MechanismSection):
-    """The [mechanism] section of a market without a resource agent."""
+    """The [mechanism] section of a market whose players sum their bids among themselves."""
 
     sums: Literal["gossip", "tree"] = Field(default="gossip", description='"gossip" or "tree"')
 

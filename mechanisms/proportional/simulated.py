@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 def _around_the_first(graph: nx.DiGraph) -> nx.DiGraph:
-    """Return a star of the same size, with the resource agent at its centre and at least 3 players."""
+    """Return a star with as many agents as ``graph``, but at least 4. The central agent sums the bids."""
     first, *players = agent_ids(max(4, len(graph)))
     star: nx.DiGraph = nx.DiGraph()
     star.add_nodes_from([first, *players])
@@ -29,14 +29,18 @@ def _around_the_first(graph: nx.DiGraph) -> nx.DiGraph:
 
 
 def _near_the_first(graph: nx.DiGraph) -> nx.DiGraph:
-    """Keep the 31 agents nearest to the first, because the rounds per sum grow with the diameter."""
+    """Return the subgraph of the 31 agents nearest to the one with the smallest id. The size is limited
+    because summing the bids takes more rounds as the diameter grows.
+    """
     first = min(graph)
     near = [first, *(j for _, j in nx.bfs_edges(graph, first))]
     return graph.subgraph(sorted(near[:31])).copy()
 
 
 def market(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, PrivateInput]]:
-    """Sample a market with a resource agent. Only small markets use the slower dynamics."""
+    """Sample the rules and private inputs of a market in which one agent sums the bids. Only markets of up to
+    10 players may use the slower best-response dynamics.
+    """
     resource, *players = sorted(graph)
     small = len(players) <= 10
     rules = {
@@ -54,7 +58,9 @@ def market(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Priv
 
 
 def among_players(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, PrivateInput]]:
-    """Sample a gossip market. Large ones run only a few rounds, which is enough to test the driver."""
+    """Sample a market whose players sum their bids among themselves. Markets of more than 10 players run only
+    4 bidding rounds, which is enough to test the code that drives the protocol.
+    """
     players = sorted(graph)
     rules = {
         "mechanism": "proportional-gossip",
@@ -71,7 +77,7 @@ def among_players(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[st
 
 
 def _diamond(graph: nx.DiGraph) -> nx.DiGraph:
-    """Return the graph of a network market with about as many agents, but at most 31."""
+    """Return the communication graph of a network market with as many agents as ``graph``, within 7 to 31."""
     return around(_skeleton(min(len(graph), 31)))
 
 
@@ -94,7 +100,9 @@ def network(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, Pri
 
 
 def _skeleton(agents: int) -> dict[str, PrivateInput]:
-    """Lay out at least 7 agents on two edges in series, plus a parallel edge from 10 agents on."""
+    """Return the roles and routes of a network market with this many agents, but at least 7. The network has
+    two edges in series. With 10 or more agents, a third edge runs parallel to both.
+    """
     agents = max(agents, 7)
     arcs = {"e0": ("x", "y"), "e1": ("y", "z"), "e2": ("x", "z")}
     if agents < 10:
@@ -112,7 +120,9 @@ def _skeleton(agents: int) -> dict[str, PrivateInput]:
 
 
 def curves(players: Sequence[str], rng: random.Random) -> dict[str, PrivateInput]:
-    """Sample roles and curves. A third of the players are suppliers, and at least two of three or more."""
+    """Sample each player's role and its valuation or cost. A third of the players are suppliers, with a
+    minimum of two if there are at least three players.
+    """
     suppliers = set(rng.sample(list(players), max(min(2, len(players) - 1), len(players) // 3)))
     found: dict[str, PrivateInput] = {}
     for i in players:

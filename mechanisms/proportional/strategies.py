@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class ReportedCurve:
-    """A misreported curve: the true one multiplied by ``scale``, plus ``shift`` per unit."""
+    """A misreported valuation or cost: ``lie.scale`` times the true one, plus ``lie.shift`` per unit."""
 
     true: Curve
     lie: Lie
@@ -53,11 +53,15 @@ class DeviatingConduct:
         self.round = 0
 
     def answer(self, price: float) -> float:
-        """Return the strategic amount at this price, as altered by the strategy."""
+        """Return the amount that the deviating player requests at ``price``. The strategy alters the amount
+        that is optimal for a player who anticipates its own effect on the price.
+        """
         return self._asked(self._claimed.answer(price), price)
 
     def taking(self, price: float) -> float:
-        """Return the price-taking amount at this price, as altered by the strategy."""
+        """Return the amount that a price taker would request at ``price``, altered by the deviation
+        strategy.
+        """
         return self._asked(self._claimed.taking(price), price)
 
     def best(self, others: float) -> float | None:
@@ -98,7 +102,7 @@ class _Taker:
 
 
 def bidding(part: AgentConfig, resume: Any, strategy: Strategy) -> Protocol:
-    """Return the protocol of a deviating player, in a market with or without a resource agent."""
+    """Return the protocol of a deviating player in a single-good market, however the bids are summed."""
     life = proportional if "resource" in part.rules else gossiping
     return life(part, resume, lambda side: DeviatingConduct(side, strategy, part.agent))
 

@@ -12,12 +12,14 @@ if TYPE_CHECKING:
 
 
 def share_per_job(supplies: Mapping[str, float], demand: Mapping[str, float]) -> float:
-    """Return the dominant share that one job takes."""
+    """Return the largest fraction of any link's supply that one job with this ``demand`` uses."""
     return max((amount / supplies[link] for link, amount in demand.items()), default=0.0)
 
 
 def allocate(supplies: Mapping[str, float], demands: Mapping[str, Mapping[str, float]]) -> dict[str, float]:
-    """Return every agent's number of jobs, given what one of its jobs needs of each link."""
+    """Return each agent's number of jobs under dominant resource fairness. ``demands`` gives, for each agent,
+    how much of each link one job needs.
+    """
     speed = {i: 1.0 / share_per_job(supplies, demand) for i, demand in demands.items() if demand}
     jobs, left = dict.fromkeys(demands, 0.0), dict(supplies)
     while speed:

@@ -19,7 +19,8 @@ if TYPE_CHECKING:
 
 
 def recompute(evidence: RecordedRun) -> Iterator[ExpectedField]:
-    """Yield the fields that differ from the mechanism's outcome for the reported bids.
+    """Recompute the outcome from the agents' final bids, and yield the expected value of every result field
+    that differs from it.
 
     In asynchronous mode, agents report at slightly different times, so the limit is the square root of the
     stopping tolerance. Otherwise only rounding is allowed.
@@ -32,7 +33,7 @@ def recompute(evidence: RecordedRun) -> Iterator[ExpectedField]:
         spent = not costs or (min(costs) >= 0.0 and abs(math.fsum(costs) - 1.0) <= SPENT)
         if result["costs"].keys() != set(served.get(i, ())) or not spent:
             yield ExpectedField(i, "costs", "one budget, spent on the links that it needs")
-            return  # nothing else can be recomputed from such bids
+            return  # the outcome cannot be recomputed from invalid bids
     limit = math.sqrt(game.rules["stopping"]["tolerance"]) if evidence.free else SPENT
     post = Post(links_of(game.private), served, game.rules["rho"], demands)
     bids = {i: dict(results[i]["costs"]) for i in served}
@@ -46,8 +47,8 @@ def recompute(evidence: RecordedRun) -> Iterator[ExpectedField]:
             if relative_difference(result[name], value) > limit:
                 yield ExpectedField(i, name, value)
         due = {j: prices[j] for j in game.private[i]["holds"]}
-        # In asynchronous mode a near-zero price keeps changing, so compare it on the scale of the price that
-        # would take a whole budget.
+        # In asynchronous mode a near-zero price keeps changing. Its error is therefore measured relative to
+        # the price at which the link would cost one of its users a whole budget.
         scales = {
             j: min(
                 (raised(amounts[k], -post.power) / demands[k][j] for k in served if j in served[k]),
@@ -59,7 +60,7 @@ def recompute(evidence: RecordedRun) -> Iterator[ExpectedField]:
             relative(result["prices"][j] - q, q, scales.get(j, 0.0)) > limit for j, q in due.items()
         ):
             yield ExpectedField(i, "prices", due)
-        # Discovery takes 2 D + 2 message rounds, and each bidding round takes two.
+        # Discovering a graph of diameter D takes 2 D + 2 message rounds, and each bidding round takes two.
         rounds = (evidence.accounts[i]["rounds"] - 2 * result["diameter"] - 1) // 2
         if not evidence.free and result["play_rounds"] != rounds:
             yield ExpectedField(i, "play_rounds", rounds)

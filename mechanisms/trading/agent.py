@@ -54,7 +54,9 @@ class TradingPostResult:
 
 @dataclass(frozen=True, slots=True)
 class Profile:
-    """One agent's outcome of a bidding round, once it knows whether its free requests were granted."""
+    """One agent's outcome of a bidding round. It is complete only a round later, when the agent learns
+    whether its requests to use links for free were granted.
+    """
 
     allocation: tuple[float, ...]
     costs: Mapping[str, float | None]
@@ -105,7 +107,8 @@ def _bidding(
     """
     stopping, me = part.rules["stopping"], part.agent
     bidder, links = LinkBidder(part, strategy), HostedLinks(part)
-    # Keep enough history to return to the converged round, which agents identify 2 D messages later.
+    # Keep the recent outcomes, because agents learn that all had converged only 2 * diameter message rounds
+    # later, and then return the outcome of that earlier round.
     profiles: deque[Profile] = deque(maxlen=diameter + 3)
     measured: dict[str, float] = {"N": float(agents), "diameter": float(diameter)}
     quiet, limit, round_, closed = False, stopping.get("max_rounds"), 0, 0
@@ -154,7 +157,9 @@ def _bidding(
 
 
 def satisfying_round(stop: int, diameter: int) -> int:
-    """Return the bidding round in which all had converged, given the message round of the stop."""
+    """Return the bidding round in which all agents had converged. ``stop`` is the message round in which they
+    stopped; each bidding round takes two message rounds.
+    """
     return (stop - 2 * diameter) // 2 - 2
 
 

@@ -1,4 +1,4 @@
-"""A bidder's state during a run: its bids, its amount and its possible gain from other bids."""
+"""A bidder's state in the trading post: its bids, the bandwidth that they buy, and its regret."""
 
 from __future__ import annotations
 
@@ -25,8 +25,8 @@ if TYPE_CHECKING:
     from vicinal.interface.strategies import Strategy
     from vicinal.node.protocol.part import AgentConfig
 
-# A link's reply: the next price, the price paid, the pooled cost of all bids except the highest, the supply,
-# and whether all free requests were granted.
+# A link's reply to its bidders has five fields: the next price, the price paid in this round, the combined
+# cost of all bids except the highest, the link's supply, and whether it granted all requests for free use.
 Grant = tuple[float, float, float, float, bool]
 _GRANTS = many(row(TEXT, AMOUNT, AMOUNT, AMOUNT, POSITIVE, FLAG))
 
@@ -48,7 +48,7 @@ class _Round(NamedTuple):
 
     @property
     def claim(self) -> float:
-        """The amount requested from free links: the smallest amount bought on the other links."""
+        """The bandwidth that the agent requests on free links: the least that it bought on any paid link."""
         paid = [amount for amount in self.got.values() if amount is not None]
         if not paid:
             return 0.0
@@ -71,7 +71,8 @@ class LinkBidder:
         self._tolerance = rules["stopping"]["tolerance"]
         self._needs = tuple(own["needs"])
         played = claimed(own, strategy)
-        # A link is unusable if its holder is gone. An agent that needs it cannot use its other links either.
+        # A link is unusable if the agent that manages it has left. An agent that needs such a link cannot use
+        # its other links either.
         there = all(holder in (part.agent, *part.in_neighbours) for holder in played.values())
         self._links: dict[str, str] = dict(sorted(played.items())) if there else {}
         self._costs: Costs = _opening(self._links, own.get("opening", {}), self._power)
@@ -100,7 +101,11 @@ class LinkBidder:
         self._last = last
 
     def bids(self) -> dict[str, tuple[tuple[Any, ...], ...]]:
-        """Return the bids for each holder: (link, cost, affordable amount, weight, previous amount)."""
+        """Return this agent's bids, grouped by recipient. Each bid goes to the agent that manages its link.
+
+        A bid holds the link's name, the bid's cost, the amount that this agent can afford, the bid's weight
+        in the price update, and this agent's amount in the previous round.
+        """
         said: dict[str, tuple[tuple[Any, ...], ...]] = {}
         claim = self._last.claim if self._last is not None else 0.0
         for link, holder in self._links.items():
@@ -111,11 +116,13 @@ class LinkBidder:
         return said
 
     def _position(self) -> tuple[float, ...]:
-        """Return the costs of the current bids, for stall detection."""
+        """Return what this agent currently spends on each link, for stall detection."""
         return tuple(cost or 0.0 for cost in self._costs.values())
 
     def accepts(self, body: Any, src: str) -> bool:
-        """Validate a reply. It must cover all links needed from the sender, and none held by others."""
+        """Return whether ``body`` is a valid price reply from ``src``. Of the links that this agent bids on,
+        the reply must cover exactly those that ``src`` manages.
+        """
         if not _GRANTS(body) or any(self._links.get(grant[0], src) != src for grant in body):
             return False
         return {link for link, holder in self._links.items() if holder == src} <= {grant[0] for grant in body}
@@ -125,7 +132,8 @@ class LinkBidder:
         if not self._links:
             return
         grants = {name: rest for own in said.values() for name, *rest in own if name in self._links}
-        for j, need in self._coefficients.items():  # from here on, all amounts count jobs
+        # Convert each reply from units of the link to this agent's jobs. One job uses ``need`` units.
+        for j, need in self._coefficients.items():
             price, paid, others, supply, fits = grants[j]
             grants[j] = [
                 need * price,
@@ -151,7 +159,8 @@ class LinkBidder:
         for j, cost in self._costs.items():
             _, paid, rest, supply, _ = grants[j]
             mine = share(cost, paid, supply, self._power) if cost and paid else 0.0
-            # Subtracting a dominant bid would lose precision, so use the link's own sum of the other bids.
+            # If this agent buys over half of the link, subtracting its bid from the total would lose
+            # precision. In that case, use the sum of the other bids that the link sent.
             others = rest if 2.0 * mine > supply else paid * raised(supply - mine, self._power)
             got[j] = None if cost is None and not paid else mine
             offers[j] = Offer(supply, others)
@@ -173,7 +182,7 @@ class LinkBidder:
         self.satisfied = self.regret is not None and self.regret <= self._tolerance and dear
 
     def _approach(self, prices: Mapping[str, float]) -> None:
-        """Move halfway to the best response on a logarithmic scale. Full steps may cycle."""
+        """Move the bids halfway to the best response, on a logarithmic scale. Full steps could cycle."""
         assert self._last is not None
         best = best_response(self._last.offers, self._power)
         costs = {j: cost or TOKEN for j, cost in best.costs.items()}
@@ -184,7 +193,9 @@ class LinkBidder:
 
 
 def _opening(links: Collection[str], logs: Mapping[str, float], power: float) -> Costs:
-    """Scale opening bids, given as logarithms, to the budget. By default, split the budget evenly."""
+    """Return the fraction of the budget to spend on each link in the first round. ``logs`` holds the
+    logarithms of the unscaled bids. If it is empty, the budget is split evenly.
+    """
     costs = {j: math.exp(power * logs.get(j, 0.0)) for j in links}
     total = math.fsum(costs.values())
     return {j: cost / total for j, cost in costs.items()}

@@ -17,11 +17,11 @@ if TYPE_CHECKING:
 Link = str
 Costs = dict[Link, float | None]
 
-# The cost of a token bid, which only needs to be positive.
+# The cost of a tiny bid that secures a link for which nobody else pays. It only needs to be positive.
 TOKEN = 1e-12
-# Bound on the logit of an amount. Beyond it, the amount is effectively the whole supply or zero.
+# The bound on logit(amount / supply). Beyond it, the amount is effectively the whole supply or zero.
 FAR = 700.0
-# Substitute for an overflow. Sums of such values, and a product of two, are still finite.
+# This value replaces a power that overflows. Sums of such values, and a product of two, are still finite.
 _HUGE = 1e150
 
 
@@ -37,7 +37,9 @@ def raised(base: float, exponent: float) -> float:
 
 
 def pooled(costs: Iterable[float | None], power: float) -> float:
-    """Return the cost of a single bid equal to the sum of these bids: (sum of c^(1/power))^power."""
+    """Return what the sum of several bids would cost as one bid, given their separate ``costs``. A bid b
+    costs b^power, so the result is (sum of cost^(1/power))^power.
+    """
     every = [cost for cost in costs if cost]
     top = max(every, default=0.0)
     if not top:
@@ -46,7 +48,10 @@ def pooled(costs: Iterable[float | None], power: float) -> float:
 
 
 def share(cost: float, price: float, supply: float, power: float) -> float:
-    """Return the share b / B of the supply s that a bid b buys, where the price is (B / s)^power."""
+    """Return the amount of a link that a bid with this ``cost`` buys at ``price``.
+
+    A bid b among bids that total B buys the share b / B of the supply s, and the price is (B / s)^power.
+    """
     return min(raised(cost / price, 1.0 / power), supply)
 
 
@@ -56,13 +61,15 @@ def affordable(prices: Iterable[float], power: float) -> float:
 
 
 def split(prices: Mapping[Link, float]) -> Costs:
-    """Split the budget in proportion to prices, and request links with price 0 for free."""
+    """Split the budget over the links in proportion to their prices. A link with price 0 gets None, which is
+    a request to use it for free.
+    """
     total = math.fsum(prices.values())
     return {link: price / total if price else None for link, price in prices.items()}
 
 
 class Offer(NamedTuple):
-    """One link from a bidder's point of view.
+    """A link's supply, and the competing bids that one bidder faces on it.
 
     Attributes:
         supply: the link's positive supply.
@@ -78,7 +85,8 @@ class Offer(NamedTuple):
 
 
 def most(offers: Iterable[Offer], power: float) -> float:
-    """Return the supremum of the amount that an agent can get of all these links at once.
+    """Return the most bandwidth (a supremum) that an agent can get on all these links at once, while the
+    competing bids stay fixed.
 
     The budget limits the amount on contested links. On other links, any positive bid buys the whole supply.
     """
@@ -89,7 +97,7 @@ def most(offers: Iterable[Offer], power: float) -> float:
 
 
 def _bought(offers: list[Offer], power: float) -> tuple[float, list[float]]:
-    """Return the amount t whose costs add up to the budget of 1, and those costs.
+    """Return the bandwidth t that uses up the budget of 1 when bought on every link, and its cost per link.
 
     Newton's method runs on z, where t = s sigmoid(z) and s is the smallest supply, because t may be closer to
     s than a double can resolve.
@@ -99,7 +107,7 @@ def _bought(offers: list[Offer], power: float) -> tuple[float, list[float]]:
     low, high, z = -FAR, FAR, 0.0
     costs: list[float] = []
     for _ in range(100):
-        left = least / (1.0 + math.exp(z))  # the remainder of the smallest supply
+        left = least / (1.0 + math.exp(z))  # what the agent leaves of the link with the smallest supply
         amount = least / (1.0 + math.exp(-z))
         terms = [log + power * (math.log(amount) - math.log(more + left)) for log, more in logs]
         top = max(terms)
@@ -165,7 +173,9 @@ def best_response(
     else:
         costs |= dict(zip(contested, paid, strict=True))
     tokens = [j for j, cost in costs.items() if cost is None and not fits(j, costs)]
-    if tokens:  # pay for token bids from the spare budget, or else from all other bids
+    # Links that would not be granted for free need a tiny bid. Pay for it from the spare budget if there is
+    # any, and otherwise by reducing all other bids.
+    if tokens:
         payers = [capped] if capped else contested
         spent = math.fsum(costs[j] or 0.0 for j in payers)
         kept = max(1.0 - TOKEN * len(tokens) / spent, 0.5)

@@ -18,13 +18,15 @@ if TYPE_CHECKING:
 
 
 class TradingPostDeviations(DeviationModel):
-    """Deviations in which an agent plays the best response for a claimed set of links."""
+    """Deviations in which an agent misreports which links it needs, and bids optimally for those links."""
 
     protocol = "vicinal.mechanisms.trading.agent:trading"
     strategies: ClassVar[Mapping[str, type[Any]]] = {"need": Need}
 
     def unilateral_payoffs(self, game: Game, results: Results, agents: Sequence[str]) -> Mapping[str, Payoff]:
-        """Return each agent's payoff function against the others' final bids. A link's payoff is 0."""
+        """Return each agent's payoff function for deviating while the others keep their final bids. An agent
+        that only manages links always has the payoff 0.
+        """
         links, needs = links_of(game.private), {i: own for i, own in needs_of(game).items() if own}
         bids = {i: dict(results[i]["costs"]) for i in needs}
         truth = Post(links, needs, game.rules["rho"], _demands(game))

@@ -13,11 +13,12 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.components import Component
     from vicinal.runner.record.parquet import Record
 
-    Lines = tuple[Any, Any, tuple[str, ...]] | None  # rounds (R,), values (R, L), names (L,)
+    # Time series of L links over R rounds: the round numbers (R,), the values (R, L) and the link names (L,).
+    Lines = tuple[Any, Any, tuple[str, ...]] | None
 
 
 def link_prices(record: Record, game: Game, part: Component | None) -> Lines:
-    """Return the factor q of each link's price curve in every recorded round."""
+    """Return each link's price q in every recorded round. An amount x of the link costs q x^(1 - rho)."""
     found = {}
     for i, own in game.private.items():
         for link in own["holds"]:
@@ -34,7 +35,7 @@ def link_prices(record: Record, game: Game, part: Component | None) -> Lines:
 
 
 def loads(record: Record, game: Game, part: Component | None) -> Lines:
-    """Return the used fraction of each supply, in the rounds for which all users' amounts are known."""
+    """Return the used fraction of each link's supply, in the rounds in which all users recorded an amount."""
     there = part.agents if part is not None else tuple(game.private)
     rounds, amounts, agents = record.series("allocation", part.epoch if part is not None else None)
     users = [i for i in there if game.private[i]["needs"]]

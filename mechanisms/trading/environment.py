@@ -1,4 +1,6 @@
-"""The ``bandwidth`` environment: links with supplies, which agents need in fixed proportions."""
+"""The ``bandwidth`` environment: links have limited capacity (their supply), and each agent needs some of the
+links in fixed proportions.
+"""
 
 from __future__ import annotations
 
@@ -42,7 +44,7 @@ MOST = 100_000
 
 
 class Draw(Section):
-    """The parameters for generating random needs and supplies."""
+    """The parameters for randomly generating the links' capacities and the links that each agent needs."""
 
     agents: int = Field(ge=2, le=MOST, description=f"a whole number of agents, 2 to {MOST}")
     links: int = Field(ge=1, le=MOST, description=f"a whole number of links, 1 to {MOST}")
@@ -66,7 +68,9 @@ class Draw(Section):
 
 
 class BandwidthSection(Section):
-    """The [environment] section: links and needs, either listed or randomly generated."""
+    """The [environment] section: the links and which agents need them, either listed or randomly
+    generated.
+    """
 
     kind: Literal["bandwidth"] = Field(description="the name of an environment")
     links: dict[AgentId, Number] | None = Field(
@@ -108,13 +112,15 @@ class BandwidthSection(Section):
         return self
 
     def _coefficients(self) -> dict[str, dict[str, float]]:
-        """Return the nonzero coefficients of the agents whose needs are a table."""
+        """Return agent -> link -> the nonzero amount of the link that one job needs. Agents that only list
+        their links, without amounts, are left out.
+        """
         tables = {i: own for i, own in (self.needs or {}).items() if isinstance(own, dict)}
         return {i: {j: float(x) for j, x in sorted(own.items()) if x} for i, own in tables.items()}
 
 
 def resolve(section: BandwidthSection, seed: int) -> tuple[dict[str, float], Needs]:
-    """Return the supplies and the needs, sorted by name.
+    """Return each link's capacity and the links that each agent needs, both sorted by name.
 
     Raises:
         Invalid: naming the offending link or agent.
@@ -158,7 +164,9 @@ def resolve(section: BandwidthSection, seed: int) -> tuple[dict[str, float], Nee
 
 
 def _drawn(draw: Draw, seed: int) -> tuple[dict[str, float], Needs]:
-    """Sample each agent's number of links and the links themselves, then all supplies."""
+    """Return random link capacities and needs. For each agent, first sample how many links it needs and then
+    which ones. The capacities are sampled last.
+    """
     rng = np.random.default_rng(seed)
     agents = agent_ids(draw.agents)
     names = [name.replace("a", "l", 1) for name in agent_ids(draw.links)]
@@ -171,7 +179,9 @@ def _drawn(draw: Draw, seed: int) -> tuple[dict[str, float], Needs]:
 
 
 def holders_of(needs: Needs, *, hosted: bool) -> dict[str, str]:
-    """Return the agent that holds each link. Unused links have no holder."""
+    """Return the agent that manages each link, leaving out unused links. With ``hosted`` it is the link's
+    user with the smallest id; otherwise it is a separate agent named after the link.
+    """
     users: dict[str, list[str]] = {}
     for i, own in needs.items():
         for j in own:
@@ -180,7 +190,9 @@ def holders_of(needs: Needs, *, hosted: bool) -> dict[str, str]:
 
 
 class Bandwidth(Environment):
-    """Links that agents need in fixed proportions, by default equal ones."""
+    """An environment in which each agent needs bandwidth on a set of links in fixed proportions. By default
+    it needs the same amount on each of them.
+    """
 
     kind = "bandwidth"
     agent_table = "environment.needs"
@@ -190,9 +202,10 @@ class Bandwidth(Environment):
     section: ClassVar[type[Section]] = BandwidthSection
 
     def shared(self, capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, Any]:
-        """Return a section with one link per good. All agents need every link.
+        """Return an [environment] section with one link per entry of ``capacities``, needed by all agents.
 
-        Links that are nodes of the graph run there. Otherwise the first agent holds them.
+        If the links are named after nodes of the graph, those nodes manage them. Otherwise the agent with the
+        smallest id does.
         """
         if set(capacities) < set(agents):
             return {
@@ -202,11 +215,13 @@ class Bandwidth(Environment):
         return {"links": capacities, "hosted": True, "needs": {i: list(capacities) for i in agents}}
 
     def why_indivisible(self, game: Game) -> str:
-        """Explain why supplies cannot be divided among components: each link is in only one."""
+        """Return the reason why link capacities cannot be divided when the graph splits into components: each
+        link belongs to only one component.
+        """
         return "a link already serves only the component of the agent that holds it"
 
     def capacity_use(self, game: Game, results: Results) -> dict[str, tuple[float, float]]:
-        """Return link -> (the load of these agents, its supply)."""
+        """Return, for each link, its total use by the agents in ``results`` and its capacity."""
         supplies = {j: supply for own in game.private.values() for j, supply in own["holds"].items()}
         loads = dict.fromkeys(supplies, 0.0)
         for i, result in results.items():
@@ -215,14 +230,18 @@ class Bandwidth(Environment):
         return {j: (loads[j], supply) for j, supply in supplies.items()}
 
     def match_names(self, section: dict[str, Any], table: NamedValues) -> dict[str, Any]:
-        """Read each row as link -> coefficient, or as a list if its cells are the names of links."""
+        """Convert a data table with one row per agent into the agents' needs. A row of strings becomes a list
+        of link names, and any other row maps each link to the amount needed per job.
+        """
         return {
             i: list(row.values()) if all(isinstance(cell, str) for cell in row.values()) else row
             for i, row in table.rows.items()
         }
 
     def graph(self, spec: Scenario, folder: Path) -> tuple[nx.DiGraph, bool]:
-        """Connect agents to the links that they need. Disconnected groups are joined at their link holders.
+        """Return the communication graph and whether it is directed. Each agent is adjacent to the agents
+        that manage the links it needs. A generated graph also gets edges between managing agents to make it
+        connected.
 
         Raises:
             Invalid: if an agent cannot reach a needed link in the given graph.
@@ -236,7 +255,9 @@ class Bandwidth(Environment):
         return graph, directed
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
-        """Return each agent's private input: its needed links with their holders, and the links it holds."""
+        """Return each agent's private input. ``needs`` maps each link that it needs to the agent that manages
+        that link, and ``holds`` maps each link that it manages to its capacity.
+        """
         links, needs = resolve(spec.environment, spec.seed)
         holders = holders_of(needs, hosted=spec.environment.hosted)
         held: dict[str, list[str]] = {}
@@ -276,17 +297,21 @@ class Bandwidth(Environment):
         return sections
 
     def optimum(self, game: Game) -> Amounts:
-        """Return the amounts that maximise welfare for the rules' rho, or the maxmin amounts without rho."""
+        """Return the amounts that maximise the power mean of utilities with the exponent rho. If the
+        mechanism has no rho, return the max-min fair amounts.
+        """
         from vicinal.mechanisms.trading import optimum
 
         return {i: [u] for i, u in optimum.best(game, game.rules.get("rho", -math.inf)).items()}
 
     def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
-        """Return an agent's utility, which is its amount. A link's utility is 0."""
+        """Return an agent's utility: the bandwidth that it gets, or 0 if it only manages links."""
         return float(amounts[0]) if len(amounts) else 0.0
 
     def welfare(self, game: Game, amounts: Amounts) -> float:
-        """Return the objective that ``optimum`` maximises: a power mean, the least amount or dominant share.
+        """Return the welfare that ``optimum`` maximises. For the trading post it is a power mean of the
+        amounts. For maxmin it is the smallest amount or, if needs have coefficients, the smallest dominant
+        share.
 
         Agents that need nothing, or cannot reach all their links, do not count.
         """
@@ -301,7 +326,7 @@ class Bandwidth(Environment):
         return power_mean([*values.values()], rho) if values else 0.0
 
     def described(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
-        """Return a heading and the links that the agent needs and holds, for display."""
+        """Return a heading, the links that the agent needs and the links that it manages, for display."""
         table = own.get("coefficients")
         told = {
             "needs": ", ".join(f"{j} ({table[j]:g})" if table else j for j in own["needs"]),
@@ -312,7 +337,9 @@ class Bandwidth(Environment):
         }
 
     def legend(self, game: Game) -> Legend:
-        """Return a legend of the links, their supplies and holders. Needs are private and left out."""
+        """Return a legend of the links, their capacities and the agents that manage them. Which agents need a
+        link is private and left out.
+        """
         from vicinal.interface.legend import Legend, Link
 
         supplies = {j: supply for own in game.private.values() for j, supply in own["holds"].items()}

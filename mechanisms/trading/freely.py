@@ -46,7 +46,9 @@ def trading_freely(part: AgentConfig, resume: Any = None) -> Protocol:
 def _bidding(
     part: AgentConfig, routes: Routes, resume: Any, monitor: ProgressMonitor
 ) -> Generator[Say, Heard, TradingPostResult]:
-    """Send bids and prices together at every tick."""
+    """Run one agent's asynchronous bidding. At every tick, it sends both its bids and the prices of the links
+    that it manages.
+    """
     bidder, links, me = LinkBidder(part), HostedLinks(part), part.agent
     limit, ticks, quiet = part.rules["stopping"].get("max_rounds"), 0, False
     priced = False
@@ -69,7 +71,7 @@ def _bidding(
         if heard.direct or me in bids:
             links.hear(heard.direct, bids.get(me, ()))
             priced = True
-        # A neighbour has no price until it has received a bid.
+        # Skip neighbours that sent no prices. A link has no price until it has received a bid.
         said = {src: grants for src, grants in heard.messages.items() if grants is not None}
         if all(holder in said or holder == me for holder in bids):
             bidder.hear({**said, me: links.grants if priced else ()})

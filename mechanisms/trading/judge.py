@@ -25,9 +25,9 @@ if TYPE_CHECKING:
     from vicinal.interface.game import FinishedRun
     from vicinal.runner.judge.result import Result
 
-# Allowed rounding error in an agent's costs, which add up to 1.
+# The allowed rounding error when checking that the costs of an agent's bids add up to its budget of 1.
 SPENT = 1e-9
-# Allowed rounding error in shares of a supply, which involve high powers near rho = 1.
+# The allowed relative excess over a link's supply due to rounding. Shares involve high powers near rho = 1.
 ROUNDING = 1e-12
 # The relative gain of an agent whose amount is 0. It replaces infinity, which JSON cannot store.
 ENDLESS = 1e300
@@ -68,7 +68,8 @@ def judge(run: FinishedRun) -> dict[str, Any]:
         bids = {i: dict(results[i]["costs"]) for i in served}
         demands = optimum._demands(game)
         post = Post(links, served, rho, demands)
-        if run.free and not part.unheard:  # agents stop at different times, so their last bids count
+        # Asynchronous agents stop at different times, so recompute the amounts from their last bids.
+        if run.free and not part.unheard:
             amounts |= post.utilities(bids)
         found["allocation"] |= {i: [u] for i, u in amounts.items()}
         found["optimal_allocation"] |= {i: [ideal[i]] for i in amounts}
@@ -142,7 +143,9 @@ def power_mean(amounts: list[float], rho: float) -> float:
 
 
 def laws(found: Result) -> Iterator[Check]:
-    """Yield the checks of welfare and equilibrium (to the tolerance), and of budgets and supplies."""
+    """Yield checks that welfare is optimal and the bids are an equilibrium, both within the stopping
+    tolerance, and that the agents' budgets and the links' supplies are respected.
+    """
     tolerance = found.tolerance
     group = "outcome against the planner's optimum"
     yield shown(
@@ -205,7 +208,7 @@ def _unproved(name: str, number: float, text: str, group: str) -> Check:
 
 
 def absent() -> Iterator[Check]:
-    """Yield the checks that ``TradingPost.not_applicable`` declares."""
+    """Yield a "not applicable" entry, with its reason, for each check that the trading post does not have."""
     from vicinal.mechanisms.trading.mechanism import TradingPost
 
     yield from (inapplicable(name, why) for name, why in TradingPost.not_applicable.items())

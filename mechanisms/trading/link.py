@@ -16,13 +16,14 @@ if TYPE_CHECKING:
 
 # Allowed rounding error when a cost is compared with the budget of 1.
 BUDGET = 1e-9
-# The smallest valid weight. An honest bidder would need half a million links to go below it.
+# The smallest weight that a bid may have in the price update. An honest bidder would need half a million
+# links to go below it.
 LIGHTEST = 1e-6
 LARGEST = 1e145
 
 
 def rule_of(contract: Mapping[str, Any], supply: float) -> Rule:
-    """Build the price rule that the public rules select."""
+    """Build a link's price update rule, as selected by the setting ``mechanism.response``."""
     power, response = 1.0 - contract["rho"], contract["response"]
     if response in ("auto", "curvature", "momentum"):
         return Curvature(supply, power, momentum=response != "curvature")
@@ -53,10 +54,12 @@ class LinkMarket:
         self.was, self.settled = 0.0, False
         self._automatic = contract["response"] == "auto"
         if lasting:
-            self._fall_back()  # momentum overshoots if bids answer old prices
+            self._fall_back()  # momentum overshoots when asynchronous bids respond to stale prices
 
     def _fall_back(self) -> None:
-        """Continue without momentum, if the response is ``"auto"``."""
+        """Turn off momentum in the price updates if ``mechanism.response`` is "auto"; otherwise do
+        nothing.
+        """
         if self._automatic:
             self._rule = Curvature(self._supply, self._power, momentum=False)
 
@@ -85,15 +88,16 @@ class LinkMarket:
         most = self._supply / coefficient * (1.0 + FITS)
         if not (amount > 0.0 and LIGHTEST <= weight <= 1.0 and 0.0 <= claim <= most):
             return False
-        # Powers of these numbers must not overflow in later sums and products. A claimed amount has no lower
-        # bound, because honest agents may get almost nothing near rho = 1.
+        # Reject bids whose powers could overflow in later sums and products. The bidder's previous amount,
+        # ``claim``, has no lower bound, because honest agents may get almost nothing near rho = 1.
         worth = [raised(amount, -self._power), max(raised(claim, self._rho), 1.0) if claim else 1.0]
         if coefficient != 1.0:
             worth += [raised(coefficient * amount, -self._power), raised(coefficient, self._rho)]
         return all(1.0 / LARGEST < number < LARGEST for number in worth)
 
     def hear(self, bids: Mapping[str, Sequence[Any]]) -> None:
-        """Process one round's bids, which also report the amounts from the previous round.
+        """Update the link's price from one round's bids. Each bid also states the amount that its bidder got
+        in the previous round, which is used to test that round for convergence.
 
         Args:
             bids: agent -> (cost or None, affordable amount, weight, previous amount). If needs have
@@ -112,7 +116,8 @@ class LinkMarket:
         if rest:
             rest.remove(top)
         self._paid, self._rest = pooled(costs, self._power) / size, pooled(rest, self._power)
-        # In asynchronous mode an opening bid can be read twice. Its amount is a placeholder, not a demand.
+        # In asynchronous mode a bidder's first bid can be read twice. Its amount of 1 is only a placeholder,
+        # and must not enter the price update as a demand.
         opening = self._automatic and self._lasting and any(b[1] == 1.0 and not b[3] for b in bids.values())
         if math.isnan(self._price) or opening:
             self._price = self._paid  # opening bids do not respond to any price yet
@@ -123,14 +128,16 @@ class LinkMarket:
                 self._price = max(self._price, WORTHLESS * least)
 
     def _read(self, bid: Sequence[Any]) -> BidderDemand:
-        """Convert a bid to the unit of this link."""
+        """Return a bid as a ``BidderDemand``, with its amount converted from jobs to units of this link."""
         coefficient = _coefficient(bid)
         return BidderDemand(coefficient * bid[1], bid[2], bid[0] or 0.0, raised(coefficient, self._rho))
 
     @property
     def grant(self) -> tuple[float, float, float, float, bool]:
-        """The reply to all bidders: the next price, the price paid, the pooled cost of all bids except the
-        highest, the supply, and whether the previous round's free requests were granted.
+        """The reply that this link sends to all its bidders.
+
+        It holds the next price, the price paid, the combined cost of all bids except the highest, the supply,
+        and whether the previous round's requests for free use were granted.
         """
         return self._price, self._paid, self._rest, self._supply, self._fits
 
@@ -163,7 +170,7 @@ def _coefficient(bid: Sequence[Any]) -> float:
 
 
 class HostedLinks:
-    """The links that one agent holds. Most agents hold none."""
+    """The links for which one agent collects bids and sets prices. Most agents manage no links."""
 
     def __init__(self, part: AgentConfig) -> None:
         self._me, self._fields = part.agent, 6 if "coefficients" in part.rules else 5
@@ -174,7 +181,7 @@ class HostedLinks:
 
     @property
     def state(self) -> tuple[Any, ...]:
-        """The mutable state of all held links, for saving and restoring snapshots."""
+        """The mutable state of all links that this agent manages, for saving and restoring snapshots."""
         return tuple(link.state for link in self._links.values())
 
     @state.setter
@@ -183,12 +190,14 @@ class HostedLinks:
             link.state = own
 
     def _fall_back(self) -> None:
-        """Continue without momentum, if the response is ``"auto"``."""
+        """Turn off momentum in the price updates if ``mechanism.response`` is "auto"; otherwise do
+        nothing.
+        """
         for link in self._links.values():
             link._fall_back()
 
     def accepts(self, told: Any, src: str) -> bool:
-        """Return whether a direct message contains only valid bids on links that this agent holds."""
+        """Return whether a direct message contains only valid bids on links that this agent manages."""
         return type(told) is tuple and all(
             type(bid) is tuple
             and len(bid) == self._fields
@@ -209,15 +218,17 @@ class HostedLinks:
 
     @property
     def grants(self) -> tuple[Any, ...]:
-        """The replies of all held links, which are broadcast to the neighbours."""
+        """The price replies of all links that this agent manages, which it broadcasts to its neighbours."""
         return tuple((name, *link.grant) for name, link in self._links.items())
 
     @property
     def prices(self) -> dict[str, float]:
-        """Each link's price in the second to last round."""
+        """Each link's price in the second to last round, the latest whose outcome is fully known."""
         return {name: link.was for name, link in self._links.items()}
 
     @property
     def settled(self) -> bool:
-        """Whether all held links had converged in the second to last round."""
+        """Whether all links that this agent manages had converged in the second to last round, the latest
+        whose outcome is fully known.
+        """
         return all(link.settled for link in self._links.values())

@@ -27,11 +27,12 @@ if TYPE_CHECKING:
     from vicinal.runner.judge.result import Result
     from vicinal.topologies.model import Scenario
 
-# Powers of supplies up to exp(LARGEST) fit into doubles, with room for sums and their squares.
+# Prices involve a link's supply to the power 1 - rho. Such powers may reach exp(LARGEST), which leaves room
+# in a double for their sums and squares.
 LARGEST = 300.0
 # The smallest allowed 1 - rho. Below it, the amounts affordable at early prices do not fit into doubles.
 NEAREST = 0.005
-# The amounts of two agents may differ by a factor of exp(this) without underflow.
+# The amounts of two agents may differ by a factor of up to exp(_WIDEST) without underflow.
 _WIDEST = 400.0
 
 
@@ -60,7 +61,9 @@ class TradingPost(Mechanism):
     }
 
     def check(self, spec: Scenario) -> None:
-        """Refuse unsupported stopping keys and, in asynchronous mode, responses that need fresh prices."""
+        """Raise Invalid for unsupported [stopping] keys. In asynchronous mode, also reject the price update
+        rules that overshoot when bids respond to stale prices.
+        """
         check_stopping(spec)
         if spec.synchrony.mode != "free":
             return
@@ -74,7 +77,7 @@ class TradingPost(Mechanism):
             raise Invalid(Problem("mechanism.relaxation", f"got {shown(relaxation)}", f"1, {why}"))
 
     def rules(self, spec: Scenario) -> Rules:
-        """Return the public rules, with the response in effect."""
+        """Return the settings that all agents know, with the price update rule (``response``) filled in."""
         rules = {**super().rules(spec), "response": spec.mechanism._response(spec.defaults)}
         if spec.defaults > 1 or rules["response"] == "auto":
             rules["detect_stall"] = True
@@ -83,7 +86,7 @@ class TradingPost(Mechanism):
         return rules
 
     def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
-        """Refuse a rho for which prices or amounts would leave the range of doubles."""
+        """Raise Invalid if the welfare exponent rho would make prices or amounts overflow or underflow."""
         from vicinal.mechanisms.trading.environment import resolve
 
         rho, (links, needs) = spec.mechanism.rho, resolve(spec.environment, spec.seed)
@@ -94,7 +97,8 @@ class TradingPost(Mechanism):
                 size = math.log(tables.get(i, {}).get(link, 1.0))
                 sizes.setdefault(link, []).append(size)
                 logs += [size, math.log(links[link]) - size]
-        # The users of a link get amounts in the ratio of their coefficients to the power -1 / (1 - rho).
+        # A user's amount of a link is proportional to c^(-1 / (1 - rho)), where c is its need per job. Widely
+        # different needs therefore require rho to stay further from 1.
         spread = max(max(own) - min(own) for own in sizes.values())
         nearest = max(NEAREST, math.ceil(1000.0 * spread / _WIDEST) / 1000.0)
         # The smallest amount may be a supply divided by the number of agents.
@@ -169,7 +173,9 @@ def check_stopping(spec: Scenario) -> None:
 
 
 def amounts_of(values: Amounts, targets: Amounts) -> Quantity:
-    """Return the displayed quantity for the agents' amounts and their targets."""
+    """Return the ``Quantity`` that displays each agent's bandwidth beside its optimal value in
+    ``targets``.
+    """
     return Quantity(
         "allocation",
         "allocations",

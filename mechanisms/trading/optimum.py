@@ -31,12 +31,14 @@ ACCURACY = 1e-13
 
 
 def links_of(own: Mapping[str, PrivateInput]) -> dict[str, float]:
-    """Return the supply of every link that these agents hold, sorted by name."""
+    """Return the capacity of every link that these agents manage, sorted by link name."""
     return dict(sorted((j, float(s)) for each in own.values() for j, s in each["holds"].items()))
 
 
 def needs_of(game: Game) -> dict[str, tuple[str, ...]]:
-    """Return each bidder's links, or () if the holder of one of them is gone or unreachable."""
+    """Return the links that each bidder needs. A bidder's entry is () if the agent that manages one of those
+    links has left or is not its neighbour.
+    """
     return {
         i: tuple(own["needs"])
         if all(h == i or game.graph.has_edge(i, h) for h in own["needs"].values())
@@ -55,7 +57,9 @@ def _demands(game: Game) -> dict[str, dict[str, float]]:
 
 
 def best(game: Game, rho: float) -> dict[str, float]:
-    """Return each agent's optimal amount, which is 0 if it is cut off from a link."""
+    """Return each agent's welfare-maximising bandwidth, which is 0 if it cannot reach a link that
+    it needs.
+    """
     links, needs = links_of(game.private), needs_of(game)
     served = {i: own for i, own in needs.items() if own}
     if not served:
@@ -76,7 +80,8 @@ def solve(
     rho: float,
     coefficients: Mapping[str, Mapping[str, float]] | None = None,
 ) -> tuple[dict[str, float], dict[str, float]]:
-    """Return the unique optimal amounts and supporting prices q, for rho < 1.
+    """Return the agents' unique welfare-maximising amounts, and link prices at which they demand those
+    amounts. The welfare exponent rho must be below 1.
 
     Args:
         coefficients: agent -> link -> how much of it one job needs; without them, 1.
@@ -95,7 +100,10 @@ def solve(
 
 
 def _prices(who: Index, what: Index, need: Vector, supplies: Vector, power: float) -> Vector:
-    """Solve D(q) + z = s and q z = centre for q, z > 0 by Newton's method, as centre falls to 0.
+    """Return the optimal link prices q, computed by a primal-dual interior-point method.
+
+    Newton's method solves demand(q) + z = supplies and q z = centre for positive prices q and slacks z, while
+    ``centre`` falls to 0.
 
     Args:
         who, what: the agent and the link of each need, sorted by agent.
@@ -113,7 +121,7 @@ def _prices(who: Index, what: Index, need: Vector, supplies: Vector, power: floa
     ]
     agent, one, other = np.array(couples).T
     one, other, product = what[one], what[other], need[one] * need[other]
-    # Start from prices that are high enough for all demands to fit.
+    # Start from prices so high that no link's demand exceeds its supply.
     least = np.full(size, np.inf)
     np.minimum.at(least, what, need)
     prices = (np.bincount(what, need) / supplies) ** power / least
@@ -125,8 +133,8 @@ def _prices(who: Index, what: Index, need: Vector, supplies: Vector, power: floa
         if np.isnan(slack[0]):
             slack = np.maximum(supplies - demand, 0.01 * supplies)
         off = np.abs(demand + slack - supplies) / supplies
-        # Complementary slackness: each link is either unpaid or full. Prices span many orders of magnitude,
-        # so test budget shares instead.
+        # Test complementary slackness: each link is either free or full. Prices span many orders of
+        # magnitude, so a link counts as free if every agent spends a negligible share of its budget on it.
         spent = np.zeros(size)
         np.maximum.at(spent, what, need * prices[what] / worth[who])
         left = slack / supplies
@@ -149,7 +157,7 @@ def _prices(who: Index, what: Index, need: Vector, supplies: Vector, power: floa
                 min(0.7, 5.0 * power),
                 worth,
                 np.bincount(who, need * step[what]),
-            ),  # amounts are a high power of ``worth``, so limit its decrease
+            ),  # limit the fall of each agent's total price, because its amount is very sensitive to it
         ]
         length = min(1.0, *(part / max(float((-by / of).max()), 1e-300) for part, of, by in falls))
         prices, slack = prices + length * step, slack + length * change

@@ -48,11 +48,13 @@ class Post:
         return self.coefficients[agent].get(link, 1.0) if agent in self.coefficients else 1.0
 
     def _weigh(self, agent: str, link: str, cost: float | None) -> float:
-        """Return the cost of the same bid for an agent whose coefficient is 1."""
+        """Normalise a bid's cost to what an agent that needs one unit of the link per job would pay
+        for it.
+        """
         return cost / raised(self._need(agent, link), self.rho) if cost else 0.0
 
     def _offer(self, agent: str, link: str, costs: Mapping[str, float | None]) -> Offer:
-        """Return a link's supply and competing bids in the agent's own units."""
+        """Return a link's supply and the other agents' bids on it, measured in jobs of ``agent``."""
         others = pooled((self._weigh(i, link, cost) for i, cost in costs.items() if i != agent), self.power)
         need = self._need(agent, link)
         return Offer(self.supplies[link] / need, others * raised(need, self.rho))
@@ -94,7 +96,9 @@ class Post:
         return {i: min(got[i].get(j, 0.0) for j in self.needs[i]) for i in bids}
 
     def offers(self, bids: Bids, agent: str) -> dict[str, Offer]:
-        """Return the competition on an agent's links. The other bids are summed, to avoid cancellation."""
+        """Return the supply and the competing bids on each link that ``agent`` needs. The other bids are
+        summed directly, because subtracting the agent's bid from the total would lose precision.
+        """
         return {
             j: self._offer(agent, j, {i: own[j] for i, own in bids.items() if j in own})
             for j in sorted(self.needs[agent])
@@ -128,7 +132,7 @@ class Post:
         return max(self.regrets(bids).values()) <= tolerance
 
     def is_certified(self, bids: Bids, tolerance: float = 1e-9) -> bool:
-        """Test three conditions that imply a welfare-maximising equilibrium.
+        """Return whether the bids meet sufficient conditions for a welfare-maximising equilibrium.
 
         Every agent gets a positive amount. Among priced links, it gets exactly that amount of those it needs
         and nothing of the others. It spends its whole budget. The paper states only the last two and treats

@@ -22,7 +22,8 @@ if TYPE_CHECKING:
 
 # A link becomes free when the fraction SLACK of its supply is unused and every bid costs less than WORTHLESS.
 SLACK, WORTHLESS = 1e-6, 1e-9
-# Free requests may exceed the supply by this fraction, so that an exactly full link causes no penalty.
+# Requests to use a link for free may exceed its supply by this fraction, so that they are not refused when
+# the link is exactly full.
 FITS = 1e-9
 ROUNDING = 1e-12
 
@@ -65,7 +66,8 @@ class Rule(Protocol):
 
 
 class Response:
-    """The rule that posts the price implied by the bids: q <- q (D/s)^power, for total demand D.
+    """A price rule that posts the price implied by the bids. It multiplies the link's price by (demand /
+    supply)^power in each round.
 
     By Jensen's inequality with weights q_j / P_i, this minimises an upper bound on the dual objective that is
     tight at the previous prices. The objective therefore never rises, and prices converge from any positive
@@ -91,7 +93,8 @@ class Response:
 
 
 class Curvature:
-    """A price rule whose steps do not vanish with the price, so a price can fall to 0 and recover.
+    """A rule for updating a link's price whose step size is not proportional to the price. A price can
+    therefore fall to 0 and rise again.
 
     For any weights w_ij > 0 that add up to 1 over an agent's links, convexity bounds phi(P_i) by the sum over
     j of w_ij phi(P_i + (q_j - previous q_j) / w_ij). The bound is tight at the previous prices and separates
@@ -105,7 +108,7 @@ class Curvature:
 
     def __init__(self, supply: float, power: float, *, momentum: bool) -> None:
         self._supply, self._power, self._momentum = supply, power, momentum
-        # The last price before extrapolation, and Nesterov's theta.
+        # Nesterov momentum needs the last price before extrapolation, and its parameter theta.
         self.memory: tuple[float, ...] = (math.nan, 1.0)
 
     def next(self, price: float, paid: float, wanted: Sequence[BidderDemand]) -> float:
@@ -122,7 +125,10 @@ class Curvature:
         return max(new + push * moved, 0.25 * new)
 
     def _minimum(self, price: float, wanted: Sequence[BidderDemand]) -> float:
-        """Solve sum_i (P_i + (x - q) / w_i)^(-1/power) = supply for x >= 0, where q is the previous price.
+        """Return the link's next price x >= 0, at which the bidders' predicted demand equals the supply.
+
+        The equation is sum_i (P_i + (x - q) / w_i)^(-1/power) = supply. Here q is the previous price, P_i is
+        the sum of the prices of bidder i's links, and w_i is the weight of its bid.
 
         The result is 0 if the sum is below the supply at x = 0. Both sides are raised to -power, which makes
         the left side concave and almost linear, so Newton's method rises to the root from its second step on.
@@ -131,8 +137,9 @@ class Curvature:
         budgets = [raised(one.amount, -power) for one in wanted]
         sides = [_side(total, one.cost, 1.0 / one.weight) for total, one in zip(budgets, wanted, strict=True)]
         sides = [(rest, slope * one.factor) for (rest, slope), one in zip(sides, wanted, strict=True)]
-        # A bid responds to the price given by its cost times the sum of the agent's prices. In asynchronous
-        # mode that price may be stale. Start at the highest one, where all terms are positive.
+        # The price that a bidder saw equals its bid's cost times the sum of its links' prices. In
+        # asynchronous mode that price may be stale. Start Newton's method at the highest price seen, where
+        # all ``terms`` are positive.
         start = max(
             price, *(total * one.cost / one.factor for total, one in zip(budgets, wanted, strict=True))
         )
@@ -142,7 +149,8 @@ class Curvature:
         for _ in range(100):
             terms = [(rest + x * slope, slope) for rest, slope in sides]
             least = min(term for term, _ in terms)
-            if not least > 0.0:  # rounding pushed x below the lowest price with positive terms
+            # Rounding made the trial price x so low that a term is not positive. Move back towards the start.
+            if not least > 0.0:
                 x = 0.5 * (x + start)
                 continue
             ratios = [(raised(term / least, -1.0 / power), least / term * slope) for term, slope in terms]
@@ -161,7 +169,10 @@ class Curvature:
 
 
 def _side(total: float, cost: float, slope: float) -> tuple[float, float]:
-    """Return P - q / w and 1 / w, where q / P is the cost of the bid.
+    """Return the intercept and slope of a bidder's predicted total price as a function of this link's price.
+
+    They are P - q / w and 1 / w, for the total price P, the link's previous price q and the bid's weight w.
+    The cost of the bid is q / P.
 
     For an agent that needs only this link, the difference is pure rounding error. It is set to 0, because it
     could swamp a price that is many orders of magnitude smaller.

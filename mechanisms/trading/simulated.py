@@ -1,4 +1,6 @@
-"""Random instances for ``vicinal simulate``. Each agent holds one link and needs some nearby ones."""
+"""Random trading post instances for ``vicinal simulate``. Each agent manages one link, and needs some of the
+links managed by itself and its neighbours.
+"""
 
 from __future__ import annotations
 

@@ -24,7 +24,7 @@ class Need(Strategy):
             raise ValueError(f"size {size:g}: expected a whole number of links")
 
     def needs(self, own: Mapping[str, Any]) -> dict[str, str]:
-        """Return link -> holder for all links that the agent claims to need."""
+        """Return the links that the agent claims to need, each mapped to the agent that manages it."""
         truth, others, size = dict(own["needs"]), dict(own.get("reach", {})), int(self.size)
         if size < 0:
             return dict(sorted(truth.items())[: max(1, len(truth) + size)])

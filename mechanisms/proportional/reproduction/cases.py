@@ -13,10 +13,11 @@ if TYPE_CHECKING:
 
 SUPPLIERS = (2, 10, 100)
 CONSUMERS = (2, 4, 10, 30, 100, 300)
-# The worst monopsony ratio according to the paper. It is actually the cost slope of the worst case.
+# Kuleshov and Vetta give this as the worst welfare ratio with a single consumer. It is actually the slope of
+# the marginal cost at which the worst ratio occurs.
 PRINTED = math.sqrt(3.0) - 1.0
 SLOPES = (0.45, 0.55, 0.65, PRINTED, 0.8, 0.9, 1.0, 1.15)
-MANY = 1000  # suppliers in the monopsony whose ratio falls below the published bound
+MANY = 1000  # With this many suppliers and one consumer, the welfare ratio falls below the published bound.
 EXPONENTS = (1, 2, 4, 8, 16, 32, 64)
 POWERS = (1.0, 1.25, 1.5, 2.0, 3.0)
 LINEAR = (0.5, 0.9, 0.99)
@@ -36,7 +37,7 @@ ROUNDS: dict[str, dict[str, int | None]] = {
 
 
 def cases(*, quick: bool) -> Iterator[MarketCase]:
-    """Yield the cases, short ones first. With ``quick``, skip the slowest."""
+    """Yield the markets to run, fastest first. With ``quick``, skip the slowest ones."""
     yield from _rounds(quick=quick)
     for r in (2, 5, 20):
         for slope in SLOPES:

@@ -1,4 +1,4 @@
-"""Three publication-style figures, plotted from the recorded runs."""
+"""Plot the proportional mechanism's equilibrium welfare, relative to the optimum, from recorded runs."""
 
 from __future__ import annotations
 
@@ -67,7 +67,9 @@ def _line(axes: Any, points: Mapping[float, float], k: int, name: str, **more: A
 
 
 def competition(figure: Any, runs: Sequence[MarketRun]) -> None:
-    """Plot the worst-case welfare ratio, and its distance from the bound, by number of consumers."""
+    """Plot the worst-case ratio of equilibrium to optimal welfare against the number of consumers. A second
+    panel shows its distance from the proved lower bound.
+    """
     left, right = figure.subplots(1, 2)
     for k, (name, points) in enumerate(_curves(runs, "worst").items()):
         least = worst_ratio(int(name.split()[-1]))

@@ -24,7 +24,7 @@ RESOURCE = "market"
 
 @dataclass(frozen=True, slots=True)
 class MarketCase:
-    """One market of the reproduction and its settings.
+    """One market that is run to test a published claim, with its mechanism settings.
 
     Attributes:
         family: the claim that the case tests.
@@ -57,9 +57,12 @@ def market(valuations: list[Own], costs: list[Own]) -> dict[str, Own]:
 def crowded(
     suppliers: int, consumers: int, price: float, supply: float, exponent: float = 2.0, power: float = 1.0
 ) -> dict[str, Own]:
-    """Build a market with costs ``factor * s**exponent`` and this equilibrium price and supply."""
+    """Build a market whose equilibrium has the given ``price`` and ``supply`` per supplier. Suppliers have
+    the cost ``factor * s**exponent`` for an amount s, with the factor chosen to fit.
+    """
     r, c = suppliers, power
-    first = (1.0 - price) / (1.0 + (c - 1.0) * price)  # the first consumer's amount per supplier
+    # This is the first consumer's equilibrium amount, divided by the number of suppliers.
+    first = (1.0 - price) / (1.0 + (c - 1.0) * price)
     slope = price * (1.0 - c * supply / (r - 1.0 + supply))
     cost = {"form": "power", "factor": slope / (exponent * supply ** (exponent - 1.0)), "exponent": exponent}
     valuations: list[Own] = [{"form": "linear", "slope": 1.0}]
@@ -82,7 +85,9 @@ def monopsony(suppliers: int, slope: float) -> dict[str, Own]:
 
 
 def monomial(d: float) -> tuple[float, float, float]:
-    """Return the price, supply and welfare ratio of the worst large market with costs c s^(1+1/d)."""
+    """Return the price, supply and welfare ratio of the least efficient large market in which supplying an
+    amount s costs a multiple of s^(1+1/d).
+    """
 
     def ratio(p: float, s: float) -> float:
         slope = p / s ** (1.0 / d)
@@ -93,7 +98,9 @@ def monomial(d: float) -> tuple[float, float, float]:
 
 
 def smooth(c: float) -> tuple[float, float, float]:
-    """Return the price, supply and ratio of the worst large market with quadratic costs and power c."""
+    """Return the price, supply and welfare ratio of the least efficient large market with quadratic costs,
+    when the price is the bid per unit raised to the power c.
+    """
 
     def ratio(p: float, s: float) -> float:
         first, slope = (1.0 - p) / (1.0 + (c - 1.0) * p), p / s
@@ -122,7 +129,9 @@ def _least(
 
 
 def drawn(seed: int, consumers: int, suppliers: int) -> dict[str, Own]:
-    """Sample logarithmic valuations and quadratic or cubic costs, as in ``two-sided-log-15``."""
+    """Sample a market from the scenario ``two-sided-log-15`` with the given numbers of players. Valuations
+    are logarithmic, and costs are quadratic or cubic.
+    """
     from vicinal.topologies import load_scenario
 
     sizes = (f"environment.consumers={consumers}", f"environment.suppliers={suppliers}")

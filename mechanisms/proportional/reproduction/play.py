@@ -1,4 +1,4 @@
-"""Run one market of the reproduction and summarise the result."""
+"""Run one of the markets that test the published claims, and summarise its result."""
 
 from __future__ import annotations
 
@@ -22,7 +22,8 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import Say
 
 LIFE = "vicinal.mechanisms.proportional.agent:proportional"
-# The distance from equilibrium at which round counting stops, for best responses and for posted prices.
+# A run counts as having reached equilibrium once its error is below NEAR (best-response dynamics) or POSTED
+# (posted prices).
 NEAR, POSTED = 1e-6, 1e-7
 
 
@@ -56,7 +57,9 @@ class MarketRun:
 
 
 def play(case: MarketCase, tolerance: float = 1e-9) -> MarketRun:
-    """Run a case in lockstep. Every other run mode gives bit-identical results."""
+    """Run a market with all agents in lockstep in this process, and return a summary. Every other run mode
+    gives bit-identical results.
+    """
     rules: dict[str, Any] = {
         "mechanism": "proportional",
         "life": LIFE,
@@ -108,7 +111,7 @@ def play(case: MarketCase, tolerance: float = 1e-9) -> MarketRun:
 
 
 def _off(players: Players, nash: MarketClearing, rows: Mapping[str, Mapping[str, float]]) -> float:
-    """Return the largest error of the price, the demands and the supplies."""
+    """Return the largest distance of one round's price, demands and supplies from the Nash equilibrium."""
     off = {i: abs(row["allocation"] - nash.amounts[i]) for i, row in rows.items()}
     buyers = {i for i, side in players.sides.items() if isinstance(side, Consumer)}
     return max(
@@ -119,7 +122,10 @@ def _off(players: Players, nash: MarketClearing, rows: Mapping[str, Mapping[str,
 
 
 def _reached(dynamics: str, errors: list[float], players: int) -> int | None:
-    """Return the rounds to equilibrium. The first posted price counts, but opening bids do not."""
+    """Return the number of rounds that a run took to reach equilibrium, or None if it never did.
+
+    With posted prices the first round is counted. With best responses the round of opening bids is not.
+    """
     most = POSTED if dynamics == "posting" else NEAR
     first = next((k for k, error in enumerate(errors) if error < most), None)
     if first is None:

@@ -25,7 +25,10 @@ RUNS = "runs.json"
 
 
 class Markets:
-    """The reproduction of worst-case ratios, monopsonies, cost and price exponents, and round counts."""
+    """The experiments that reproduce Kuleshov and Vetta's results on two-sided markets.
+
+    They cover worst-case welfare ratios, single-consumer markets, cost and price exponents, and round counts.
+    """
 
     def play(self, wish: ReproduceOptions) -> None:
         """Run all markets in lockstep, saving the results after each one."""

@@ -12,7 +12,8 @@ if TYPE_CHECKING:
 
     from vicinal.mechanisms.proportional.reproduction.play import MarketRun
 
-# Tolerances for the paper's six-digit value, and for its limit of 0.64 when approximated by 100 suppliers.
+# Tolerances for matching the published worst welfare ratios: SIX_DIGITS for 0.588727 with two suppliers, and
+# ALMOST for the limit 0.64, which is approximated with 100 suppliers.
 SIX_DIGITS, ALMOST = 1e-6, 1e-4
 MONOPSONY = (
     "the paper's number is the slope of the costs where the ratio is least, and not that ratio: with V(d) = "
@@ -26,17 +27,21 @@ def _verdict(same: bool) -> Verdict:
 
 
 def judge(runs: Sequence[MarketRun]) -> list[Claim]:
-    """Evaluate every claim for which there are runs."""
+    """Compare each published claim with the runs that test it, and return the verdicts."""
     return [*_competition(runs), *_monopsony(runs), *_costs(runs), *_others(runs), *_rounds(runs)]
 
 
 def of(runs: Sequence[MarketRun], family: str, market: str | None = None) -> dict[float, float]:
-    """Return the welfare ratios of the matching runs, keyed by their x coordinate."""
+    """Return the welfare ratios of the runs in an experiment ``family``, optionally for one ``market``. The
+    keys are the values of the varied parameter, such as the number of consumers.
+    """
     return {run.at: run.ratio for run in runs if run.family == family and market in (None, run.market)}
 
 
 def limit(ratios: dict[float, float]) -> float:
-    """Extrapolate ratios that converge like 1/(Q-1) from the two largest numbers of consumers Q."""
+    """Estimate the welfare ratio for infinitely many consumers. This extrapolates from the two largest
+    numbers of consumers Q in ``ratios``, assuming convergence like 1/(Q-1).
+    """
     (q, first), (more, second) = sorted(ratios.items())[-2:]
     return ((more - 1) * second - (q - 1) * first) / (more - q)
 

@@ -17,7 +17,9 @@ if TYPE_CHECKING:
 
 
 class _Round(NamedTuple):
-    """One bidding round. ``claim`` and ``price`` have one entry per agent, the others one per bid."""
+    """The bidders' data from one round. ``claim`` and ``price`` have one entry per agent, and the other
+    arrays have one entry per bid.
+    """
 
     costs: Vector
     supply: Vector
@@ -27,7 +29,8 @@ class _Round(NamedTuple):
 
 
 class Bidders:
-    """The m bids of n agents. A cost of nan represents beta, the request to use a link for free.
+    """The bidding state of n agents with m bids in total, stored in arrays. A bid whose cost is nan is a
+    request to use the link for free (Plaut's special bid beta).
 
     Args:
         contract: the public rules.
@@ -48,14 +51,20 @@ class Bidders:
         self.satisfied = self._idle = agents.sizes == 0
 
     def bids(self) -> Matrix:
-        """Return each bid's cost, affordable amount, weight and previous amount; shape (m, 4)."""
+        """Return the current bids as an array of shape (m, 4), with one row per bid.
+
+        The columns are the bid's cost, the amount that the bidder can afford, the bid's weight in the price
+        update, and the bidder's amount in the previous round.
+        """
         own = self._agents.owner
         weight = 0.5 * (np.minimum(np.nan_to_num(self._costs), 1.0) + 1.0 / self._agents.sizes[own])
         claim = self._last.claim[own] if self._last is not None else np.zeros(len(own))
         return np.column_stack([self._costs, self._amount[own], weight, claim])
 
     def hear(self, grants: Matrix) -> None:
-        """Process the replies, shape (m, 5): evaluate the previous round and choose new bids."""
+        """Evaluate the previous round and choose new bids. ``grants`` has shape (m, 5), and holds the link's
+        reply to each of the m bids.
+        """
         agents = self._agents
         prices, paid, rest, supply, fits = grants.T
         if self._last is not None:

@@ -27,14 +27,16 @@ def raised(base: Vector, exponent: float) -> Vector:
 
 
 def pooled(links: Segments, costs: Vector, power: float) -> Vector:
-    """Return, for each link, the cost of a single bid equal to the sum of its bids."""
+    """Return, for each link, what the sum of its bids would cost as one bid. A bid b costs b^power."""
     top = links.max(costs, 0.0)
     parts = raised(np.where(costs > 0.0, costs / top[links.owner], 0.0), 1.0 / power)
     return top * raised(links.sum(parts), power)
 
 
 def most(agents: Segments, supply: Vector, others: Vector, power: float) -> Vector:
-    """Return, for each agent, the supremum of the amount that it can get of all its links at once."""
+    """Return the most bandwidth (a supremum) that each agent can get on all its needed links at once, while
+    the competing bids stay fixed.
+    """
     contested = others != 0.0
     cap = agents.min(np.where(contested, np.inf, supply))
     rivals = agents.any(contested)
@@ -44,7 +46,9 @@ def most(agents: Segments, supply: Vector, others: Vector, power: float) -> Vect
 
 
 def _bought(offers: Segments, supply: Vector, others: Vector, power: float) -> Vector:
-    """Solve for the amount that costs each agent its whole budget. Solved agents leave the iteration."""
+    """Return the bandwidth that costs each agent its whole budget, found by Newton's method. An agent is
+    dropped from the arrays once its value has converged.
+    """
     smallest = least = offers.min(supply)
     logs, more = each(math.log, others), supply - least[offers.owner]
     found, searching = np.zeros(offers.count), np.arange(offers.count)

@@ -28,13 +28,14 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, AgentId
     from vicinal.node.protocol.block import Block, Outside
 
-# Smaller groups run faster agent by agent, because a vectorised round makes about a thousand NumPy calls.
+# Groups with fewer agents than this run faster one agent at a time, because a vectorised round makes about a
+# thousand NumPy calls.
 FEWEST = 48
 BIDS, PRICES = "bids+counters", "prices+counters"
 
 
 def fits(part: AgentConfig) -> bool:
-    """Return True, because ``block`` supports every configuration."""
+    """Return True, because the vectorised trading post accepts every agent configuration."""
     return True
 
 
@@ -48,7 +49,9 @@ def longest(part: AgentConfig, agents: int) -> int:
 
 
 def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
-    """Run a group of agents like ``trading``. Best responses and coefficients are not vectorised.
+    """Run a group of agents in one generator, with the same results as the per-agent ``trading`` protocol.
+
+    Small groups, best-response dynamics and needs with per-link coefficients run one agent at a time.
 
     Raises:
         Misaligned: if members stop in different rounds.
@@ -64,7 +67,9 @@ def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
 
 
 def _bidding(parts: list[AgentConfig], edges: Edges, agents: int, diameter: int) -> Block:
-    """Alternate rounds of bids and prices, with the stopping counters in the same messages."""
+    """Alternate rounds of bids and of prices for a group of agents, and return their results. The same
+    messages carry the counters by which agents decide when to stop.
+    """
     market, counters = MarketBatch(parts), Counters(edges, diameter)
     progress, monitored = Progress(diameter, proved=False), "detect_stall" in parts[0].contract
     side = MonitoredRule(edges, counters, counter, progress, market._position, enabled=monitored)

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 class Links:
-    """The state of n links.
+    """The prices and convergence state of n links, stored in arrays.
 
     Args:
         contract: the public rules.
@@ -34,14 +34,16 @@ class Links:
         self._price: Vector | None = None
         self.was = self._paid = self._rest = np.zeros(len(supply))
         self._fits, self.settled = np.ones(len(supply), dtype=bool), np.zeros(len(supply), dtype=bool)
-        # State of the price rules: the price before a link became free, the last price before extrapolation,
-        # and Nesterov's theta.
+        # ``_dormant`` is each link's last price before it became free. ``_before`` and ``_theta`` are the
+        # last price before extrapolation and the parameter theta of Nesterov momentum.
         self._dormant = np.zeros(len(supply))
         self._before, self._theta = np.full(len(supply), np.nan), np.ones(len(supply))
 
     @property
     def grants(self) -> Matrix:
-        """The links' replies to their bidders, shape (n, 5). Available after the first bids."""
+        """Each link's reply to its bidders, as a row with the five fields of ``LinkMarket.grant``. It is
+        available only after the first bids have arrived.
+        """
         assert self._price is not None
         return np.column_stack([self._price, self._paid, self._rest, self._supply, self._fits])
 
@@ -74,7 +76,9 @@ class Links:
         self._price[wanted] = self._pushed(wanted, price, new) if pushed else new
 
     def _fall_back(self) -> None:
-        """Continue without momentum, if the response is ``"auto"``."""
+        """Turn off momentum in the price updates if ``mechanism.response`` is "auto"; otherwise do
+        nothing.
+        """
         if self._response == "auto":
             self._response = "curvature"
 
@@ -90,7 +94,7 @@ class Links:
         self.settled = ~there.any(got <= 0.0) & self._fits & (used | ~there.any(costs > tolerance)) & worthy
 
     def _responded(self, wanted: Flags, price: Vector, demand: Vector, top: Vector) -> Vector:
-        """Compute ``Response.next`` for all links that have bidders."""
+        """Return the next price of each link that has bidders. This is ``Response.next`` on arrays."""
         supply, paid, last = self._supply[wanted], self._paid[wanted], self._dormant[wanted]
         priced = price != 0.0
         new = price * raised(np.where(priced, paid / price, 0.0), self._relaxation)
@@ -110,7 +114,9 @@ class Links:
 def _minimum(
     links: Segments, price: Vector, supply: Vector, bids: tuple[Vector, Vector, Vector], power: float
 ) -> Vector:
-    """Compute ``Curvature._minimum`` for many links. Solved links leave the iteration."""
+    """Return the next price of each link under the curvature rule, as ``Curvature._minimum`` does for one
+    link. A link is dropped from the arrays once its Newton iteration has converged.
+    """
     costs, amount, weight = bids
     budgets, slopes = raised(amount, -power), 1.0 / weight
     rests = budgets * (1.0 - costs * slopes)

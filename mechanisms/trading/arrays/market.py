@@ -1,4 +1,6 @@
-"""Map a group's bidders and links to array rows, and convert messages to and from other groups."""
+"""Store the bids and links of a group of agents in arrays, and convert between these arrays and the messages
+exchanged with agents outside the group.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +23,9 @@ if TYPE_CHECKING:
 
 
 class ClosedRound(NamedTuple):
-    """A fully evaluated round: one cost per bid, one price per link, and the other fields per member."""
+    """The outcome of one bidding round for a group of agents. ``costs`` has one entry per bid, ``prices`` one
+    per link, and the other fields one per agent.
+    """
 
     allocation: list[float]
     costs: list[float]
@@ -60,7 +64,7 @@ class MarketBatch:
         self._by_holder = Segments(np.array([k for k, _, _ in held], dtype=np.intp), len(parts))
         self._links = Links(parts[0].contract, np.array([supply for _, _, supply in held], dtype=np.float64))
 
-        # Links held outside the group are numbered after the group's own links.
+        # Links managed by agents outside this vectorised group are numbered after the group's own links.
         self._number = {(name, parts[k].agent): row for row, (k, name, _) in enumerate(held)}
         rows = [self._number.setdefault(link, len(self._number)) for link in self._wanted]
         self._link_of = np.array(rows, dtype=np.intp)
@@ -72,7 +76,9 @@ class MarketBatch:
         self._grants = np.zeros((0, 5))
 
     def bids(self, k: int) -> dict[AgentId, tuple[Any, ...]]:
-        """Return member k's bids by holder, like ``LinkBidder.bids`` but without its own links."""
+        """Return the bids of the group's k-th agent, keyed by the agent that manages the link. Unlike
+        ``LinkBidder.bids``, omit bids on links that the bidder manages itself.
+        """
         said: dict[AgentId, tuple[Any, ...]] = {}
         own = self._by_bidder.slices[k]
         for (link, holder), (cost, *rest) in zip(self._wanted[own], self._bids[own].tolist(), strict=True):
@@ -81,15 +87,19 @@ class MarketBatch:
         return said
 
     def _position(self, k: int) -> tuple[float, ...]:
-        """Return the costs of member k's current bids, for stall detection."""
+        """Return what the group's k-th agent currently spends on each link, for stall detection."""
         return tuple(_or_beta(cost) or 0.0 for cost in self._bids[self._by_bidder.slices[k], 0].tolist())
 
     def _fall_back(self) -> None:
-        """Continue without momentum, if the response is ``"auto"``."""
+        """Turn off momentum in the price updates if ``mechanism.response`` is "auto"; otherwise do
+        nothing.
+        """
         self._links._fall_back()
 
     def hear_bids(self, told: Iterable[tuple[AgentId, AgentId, Any]]) -> None:
-        """Deliver the members' bids to the links, with validated (bidder, holder, bids) from outside."""
+        """Pass this round's bids to the links that the group manages, and update their prices. ``told`` holds
+        the validated bids from outside the group, as (sender, recipient, bids).
+        """
         foreign = {(self._number[bid[0], i], j): bid[1:] for j, i, bids in told for bid in bids}
         rows = np.append(self._link_of[self._here], np.array([row for row, _ in foreign], dtype=np.intp))
         order, none = np.argsort(rows, kind="stable"), (None,) * 4
@@ -107,13 +117,17 @@ class MarketBatch:
             raise ValueError(f"the price of link {self._names[int(np.argmin(finite))]} is not finite")
 
     def grants(self, k: int) -> tuple[Any, ...]:
-        """Return the broadcast replies of member k's links, like ``HostedLinks.grants``."""
+        """Return the price replies that the group's k-th agent broadcasts for the links that it manages. The
+        format is that of ``HostedLinks.grants``.
+        """
         own = self._by_holder.slices[k]
         grants = zip(self._names[own], self._grants[own].tolist(), strict=True)
         return tuple((name, *numbers, bool(fits)) for name, (*numbers, fits) in grants)
 
     def hear_grants(self, said: Mapping[AgentId, Any]) -> None:
-        """Deliver the replies of the group's links, and validated ones from outside, to the bidders."""
+        """Pass the links' price replies to the group's bidders, which then choose new bids. ``said`` holds
+        the validated replies from agents outside the group.
+        """
         foreign = {(grant[0], j): grant[1:] for j, grants in said.items() for grant in grants}
         theirs = np.array([foreign[link] for link in self._abroad], dtype=np.float64).reshape(-1, 5)
         with np.errstate(all="ignore"):
@@ -121,14 +135,16 @@ class MarketBatch:
         self._bids = self._bidders.bids()
 
     def close(self) -> tuple[ClosedRound, Flags]:
-        """Return the second to last round, and which members had converged in it."""
+        """Return the outcome of the second to last bidding round, which is the latest that is fully known,
+        and a flag per agent that tells whether it had converged in that round.
+        """
         bidders, links = self._bidders, self._links
         columns = bidders.allocation, bidders.costs, links.was, bidders.could, bidders.regret
         quiet = bidders.satisfied & ~self._by_holder.any(~links.settled)
         return ClosedRound(*(column.tolist() for column in columns)), quiet
 
     def profile(self, closed: ClosedRound, k: int) -> Profile:
-        """Return member k's outcome of a round."""
+        """Return the outcome of the bidding round ``closed`` for the group's k-th agent."""
         own = self._by_bidder.slices[k]
         bids = zip(self._wanted[own], closed.costs[own], strict=True)
         costs = {link: _or_beta(cost) for (link, _), cost in bids}
@@ -138,7 +154,7 @@ class MarketBatch:
     def measured(
         self, closed: ClosedRound, k: int
     ) -> tuple[dict[str, float], tuple[float, ...], float | None]:
-        """Return the prices, allocation and regret of member k in a round."""
+        """Return the link prices, allocation and regret of the group's k-th agent in the round ``closed``."""
         held, regret = self._by_holder.slices[k], closed.regret[k]
         own = self._parts[k].utility
         return (

@@ -20,10 +20,12 @@ _CROWDED = (-0.5, 0.4)  # values of rho whose tick labels would overlap others
 
 
 def lies(pairs: Sequence[Pair], path: Path) -> Path:
-    """Plot agent 4's amount against rho, with truthful and with misreported needs."""
+    """Plot the bandwidth of agent 4 in Plaut's example against the welfare exponent rho, both when it reports
+    its needs truthfully and when it claims an extra link.
+    """
     played = sorted((pair for pair in pairs if pair.rho > -math.inf), key=lambda pair: pair.rho)
     rhos = [pair.rho for pair in played]
-    # Position points by the elasticity 1 / (1 - rho), with which the amounts change evenly.
+    # Space the x axis by the elasticity 1 / (1 - rho), so that the amounts change evenly along it.
     at = [_place(rho) for rho in rhos]
     truth, lie = np.array([pair.amounts() for pair in played]).T
     with page(path, (6.4, 3.6)) as figure:

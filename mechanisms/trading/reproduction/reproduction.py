@@ -30,7 +30,8 @@ PRINTED = 1e-3
 
 @dataclass(frozen=True, slots=True)
 class Pair:
-    """Two recorded runs: one truthful, and one in which agent 4 also claims the common link.
+    """Two recorded runs of Plaut's example on misreporting. In one, all agents are truthful. In the other,
+    agent 4 also claims the common link, which it does not need.
 
     Attributes:
         rho: the exponent, or -inf for maxmin.
@@ -47,10 +48,12 @@ class Pair:
 
 
 class Plaut:
-    """The reproduction of equilibria, price curves and gains from misreported needs."""
+    """The experiments that reproduce Plaut's results on equilibria, price curves and misreported needs."""
 
     def play(self, wish: ReproduceOptions) -> None:
-        """Run each rho with and without the misreport. With ``over``, run one rho over a broker."""
+        """Run Plaut's example for each welfare exponent rho, once truthfully and once with an agent claiming
+        an extra link. If ``wish.over`` is set, run only rho = 0 and maxmin, over an MQTT broker.
+        """
         from vicinal.runner.api import run
 
         rhos = (0.0,) if wish.over else QUICK if wish.quick else RHOS
@@ -97,7 +100,7 @@ class Plaut:
 
 
 def name_of(rho: float) -> str:
-    """Return the prefix of the two run directories for this rho."""
+    """Return the name prefix of the directories of the truthful and the misreporting run for this rho."""
     return "maxmin" if rho == -math.inf else f"rho-{rho:g}"
 
 
@@ -115,7 +118,7 @@ def _pairs(where: Path) -> Iterator[Pair]:
 
 
 def printed(rho: float) -> float:
-    """Return agent 4's amount under truthful reports according to lemma 5.1 of the paper.
+    """Return the bandwidth that lemma 5.1 of Plaut's paper predicts for agent 4 if all agents are truthful.
 
     The amount is 1/3 if the unconstrained formula would overload the common link.
     """
@@ -125,7 +128,7 @@ def printed(rho: float) -> float:
 
 
 def _lies(pairs: list[Pair]) -> Iterator[Claim]:
-    """Yield the claims about misreported needs (theorems 5.1 and 5.2)."""
+    """Yield comparisons of the runs with Plaut's theorems 5.1 and 5.2 on misreported needs."""
     for pair in pairs:
         rho, (truth, lie) = pair.rho, pair.amounts()
         where = "maxmin" if rho == -math.inf else f"rho = {rho:g}"
@@ -149,7 +152,7 @@ def _lies(pairs: list[Pair]) -> Iterator[Claim]:
 
 
 def _equilibria(pairs: list[Pair]) -> Iterator[Claim]:
-    """Yield the claims about equilibria, welfare and price curves (theorems 3.1 and 4.1)."""
+    """Yield comparisons of the runs with Plaut's theorems 3.1 and 4.1 on equilibria, welfare and prices."""
     runs = [run for pair in pairs if pair.rho > -math.inf for run in (pair.truth, pair.lie)]
     powers = [1.0 - pair.rho for pair in pairs if pair.rho > -math.inf for _ in range(2)]
     if not runs:
@@ -171,7 +174,7 @@ def _equilibria(pairs: list[Pair]) -> Iterator[Claim]:
 
 
 def _wasteful() -> Claim:
-    """Test theorem 4.1, that every equilibrium is optimal, on a counterexample."""
+    """Test Plaut's theorem 4.1, which says that every equilibrium is optimal, on a counterexample."""
     post = Post({"l1": 1.0, "l2": 10.0}, {"a1": ("l1", "l2"), "a2": ("l2",)}, 0.0)
     bids: Bids = {"a1": {"l1": 0.01, "l2": 0.99}, "a2": {"l2": 1.0}}
     optimal = post.is_certified(bids) or not post.is_equilibrium(bids)
