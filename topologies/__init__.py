@@ -1,4 +1,4 @@
-"""The scenario file format, graph generators, and the bundled scenarios.
+"""The scenario file format, graph generators, and the example scenarios that ship with vicinal.
 
 The exported names are imported on first use. Loading a scenario needs pydantic and networkx, but listing the
 scenarios or printing the help does not.

@@ -20,7 +20,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
 _MAX_DATA_BYTES = 64 * 2**20
-# The bundle is copied next to these files of run directories, containers and workers.
+# The user's files must not have these names. They are copied into run directories, containers and workers'
+# folders, where vicinal writes its own files under these names.
 _RESERVED = re.compile(
     r"(meta|resolved|result|failed|live|view|scenario|recorder|observer|part|agent-.*|host-\d+)\.json"
     r"|scenario\.toml|(accounts|events)\.jsonl|telemetry(\.parquet)?|convergence\.png|said"
@@ -30,7 +31,7 @@ _RESERVED = re.compile(
 
 @dataclass
 class Bundle:
-    """The user's files as they were when the scenario was loaded.
+    """A snapshot of the user's Python modules and data files that a scenario needs, taken when it was loaded.
 
     Attributes:
         paths: name relative to the import root, such as ``tariffs/night.py`` -> the original file.
@@ -52,7 +53,7 @@ class Bundle:
         return {name: hashlib.sha256(data).hexdigest() for name, data in sorted(self.contents.items())}
 
     def add(self, root: Path, path: Path) -> bytes:
-        """Add a file and return its contents."""
+        """Read a file into this snapshot, under its path relative to ``root``, and return its contents."""
         name = path.relative_to(root).as_posix()
         try:
             self.paths[name], self.contents[name] = path, path.read_bytes()
@@ -66,7 +67,8 @@ class Bundle:
 
 
 def collect(names: Iterable[str], folder: Path, include: Iterable[str] = ()) -> Bundle:
-    """Collect the modules of ``module:name`` paths, their local imports, and the files in ``include``.
+    """Return a snapshot of the user's files that a scenario needs. It holds the module of each
+    ``module:name`` reference in ``names``, the local modules that they import, and the files in ``include``.
 
     Raises:
         Invalid: if an entry of ``include`` is missing, too large, reserved or outside the folder.
@@ -86,7 +88,9 @@ def collect(names: Iterable[str], folder: Path, include: Iterable[str] = ()) -> 
 
 
 def _expand(entry: str, roots: list[Path]) -> Iterator[tuple[Path, Path]]:
-    """Yield (root, file) for an entry of ``include``, which names a file or a folder."""
+    """Yield (root, file) for each file covered by one entry of the scenario's ``include`` list. The entry
+    names a file or a folder, and is taken from the first of ``roots`` that has it.
+    """
     relative, got = Path(entry), f"got {shown(entry)}"
     if relative.is_absolute() or ".." in relative.parts or not relative.parts:
         raise invalid("include", got, "a relative path to a file or folder inside the scenario's folder")
@@ -129,7 +133,7 @@ def _locate(module: str, folder: Path) -> tuple[Path, Path] | None:
     top = module.partition(".")[0]
     if top in ("vicinal", "__main__") or top in sys.stdlib_module_names:
         return None
-    # Finding a top-level name imports nothing.
+    # Look up only the top-level package, which find_spec() can do without running any user code.
     spec = (
         getattr(sys.modules[top], "__spec__", None) if top in sys.modules else importlib.util.find_spec(top)
     )
@@ -152,7 +156,7 @@ def _scan(source: bytes, package: str) -> tuple[list[str], list[str]]:
     try:
         tree = ast.parse(source)
     except (SyntaxError, ValueError):
-        return [], []  # importing the module reports the error
+        return [], []  # Ignore the error here. It is reported when the module is imported.
     for node in ast.walk(tree):
         match node:
             case ast.Import():

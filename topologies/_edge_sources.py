@@ -1,4 +1,4 @@
-"""Convert frames of edges, weighted triples and adjacency matrices to networkx graphs."""
+"""Convert data frames of edges, lists of (node, node, weight) and adjacency matrices to networkx graphs."""
 
 from __future__ import annotations
 

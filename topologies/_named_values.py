@@ -1,4 +1,6 @@
-"""Convert values that are given by name into the ordered lists of a scenario."""
+"""Convert agents' values that are keyed by name, such as ``{"gas": 1, "water": 2}``, into the ordered lists
+that a scenario stores.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +17,8 @@ if TYPE_CHECKING:
 
 @dataclass(slots=True)
 class NamedValues:
-    """The rows of a table whose columns name the entries of each agent's list.
+    """A table of values with one row per agent and named columns, such as one per good. Its methods convert
+    each row to a list in a required order.
 
     Attributes:
         rows: agent -> name -> value, without empty cells. Agents that gave a plain list are left out.
@@ -37,11 +40,12 @@ class NamedValues:
 
     @property
     def ambiguous(self) -> bool:
-        """Whether the rows list their names in different orders."""
+        """Whether the agents' rows differ in their column names or in the order of those names."""
         return len({tuple(row) for row in self.rows.values()}) > 1
 
     def match(self, agent: str, names: Sequence[str]) -> list[Any]:
-        """Return one agent's values in the order of ``names``. Columns 0, 1, ... count as positions.
+        """Return one agent's values as a list in the order of ``names``. If the table's columns are just
+        numbered 0, 1, ..., match them by position instead of by name.
 
         Raises:
             Invalid: if the row has an unknown name or lacks a value.
@@ -72,7 +76,10 @@ class NamedValues:
         return matched
 
     def match_declared(self, section: dict[str, Any], key: str) -> dict[str, list[Any]]:
-        """Match against the names in ``section[key]``. If it names none, store the columns there."""
+        """Return each agent's values in the order of the names that the scenario lists in ``section[key]``.
+        If it lists none, use the order of the table's columns. The column names are then stored in
+        ``section[key]``, if that is unset or equals their number.
+        """
         declared = section.get(key)
         if isinstance(declared, list | tuple | dict):
             return self.match_all([str(name) for name in declared])
@@ -81,7 +88,9 @@ class NamedValues:
         return self.match_all()
 
     def by_agent_id(self) -> NamedValues:
-        """Return the same table with node names in the columns replaced by agent ids."""
+        """Return a copy of the table in which each column named after a graph node is renamed to that node's
+        agent id.
+        """
         rows = {i: {self.ids.get(name, name): x for name, x in row.items()} for i, row in self.rows.items()}
         for agent, row in rows.items():
             if len(row) < len(self.rows[agent]):
@@ -91,14 +100,17 @@ class NamedValues:
 
 
 def _numbered(names: Sequence[str], start: int) -> list[str]:
-    """Return the names in numeric order if they count from ``start`` (``0`` or ``x.0``), else nothing."""
+    """Return column names in numeric order if they are numbered consecutively from ``start``, like ``0, 1``
+    or ``x.0, x.1``. Otherwise return [].
+    """
     prefix = "".join(names[0].rpartition(".")[:2]) if names else ""
     numbered = [f"{prefix}{start + k}" for k in range(len(names))]
     return numbered if set(numbered) == set(names) else []
 
 
 def match_goods(tables: dict[str, Any], places: Mapping[str, str], goods: Sequence[str] | None) -> None:
-    """Replace each parameter that is given as good -> value by a list, in place.
+    """Replace each utility parameter that is given as a dict from good to value with a list in the order of
+    ``goods``. This modifies ``tables`` in place.
 
     Args:
         tables: agent -> the parameters of its utility.

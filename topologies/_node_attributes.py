@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
     from vicinal.interface.environment import Environment
 
-# The environment keys that specify a source of preferences.
+# These keys of a scenario's [environment] section say how to read or sample the agents' preferences.
 _SOURCES = frozenset({"file", "draw", "counts", "seed"})
 
 
@@ -32,7 +32,8 @@ def lacks_utilities(data: Mapping[str, Any], kind: Environment) -> bool:
 
 
 def read_attributes(graph: nx.Graph, kind: Environment) -> tuple[dict[Hashable, Any], list[str]]:
-    """Return node -> its preferences, and the names of the attributes used. Both are empty if none fit.
+    """Read the agents' preferences from a graph's node attributes. Return the preferences by node and the
+    names of the attributes used. Both are empty if no attributes match the environment's parameters.
 
     Graphs carry unrelated attributes such as ``width`` or ``family``, so parameters count only if some node
     has a complete set of them.
@@ -63,7 +64,9 @@ def read_attributes(graph: nx.Graph, kind: Environment) -> tuple[dict[Hashable, 
 
 
 def _fits(model: type[BaseModel], names: frozenset[str]) -> bool:
-    """Return whether the names include every required key of the model, and at least one parameter."""
+    """Return whether a node's attribute names include every required field of the pydantic model, and at
+    least one of its fields other than ``family``.
+    """
     fields = keys_of(model)
     required = {key for key, info in fields.items() if info.is_required()}
     return required <= names and bool(fields.keys() & names - {"family"})

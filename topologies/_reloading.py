@@ -18,16 +18,20 @@ from vicinal.topologies._bundle import Bundle, collect
 if TYPE_CHECKING:
     from types import ModuleType
 
-# ``module:name`` -> the files that it was last imported from.
+# This maps each ``module:name`` reference to a snapshot of the files that it was last imported from.
 _imported: dict[str, Bundle] = {}
-# The contents of each file at its last import, for modules that several names share.
+# This holds the contents of each file at its last import. It detects edits to a module that several
+# ``module:name`` references share.
 _contents: dict[Path, bytes] = {}
-# Undeclared data files may be large, so their modification times stand in for their contents.
+# This holds the modification times of data files that the user's code mentions. Files outside the scenario's
+# `include` list may be large, so edits are detected by time and not by content.
 _stamps: dict[tuple[str, Path], int] = {}
 
 
 def remember(name: str, bundle: Bundle) -> None:
-    """Note the files that ``module:name`` depends on, including undeclared data files that it mentions."""
+    """Remember the current state of the files that ``module:name`` depends on, to detect later edits. This
+    covers data files that its source mentions, even if the scenario does not list them in ``include``.
+    """
     watched = _imported.setdefault(name, Bundle())
     watched.modules |= bundle.modules
     for key, path in bundle.paths.items():
@@ -63,7 +67,8 @@ def import_current(name: str, folder: Path) -> Bundle:
             _reload(name, loaded)
         resolve(name)
     finally:
-        remember(name, bundle)  # after a failure too: some of its imports may have succeeded
+        # Remember the files even if the import failed, because some of the modules may have been loaded.
+        remember(name, bundle)
     return bundle
 
 
@@ -80,13 +85,16 @@ def _drop_outdated_bytecode(source: Path) -> bool:
     cached = Path(importlib.util.cache_from_source(str(source)))
     outdated = 0 < _stamp(cached) < _stamp(source)
     if outdated:
-        with contextlib.suppress(OSError):  # in a read-only folder, Python's own comparison applies
+        # In a read-only folder the bytecode stays, and Python's own check decides whether it is stale.
+        with contextlib.suppress(OSError):
             cached.unlink()
     return outdated
 
 
 def _reload(name: str, modules: dict[str, ModuleType]) -> None:
-    """Execute the modules again in their natural import order, keeping the objects that the user holds."""
+    """Import ``name`` again, executing the given modules anew as the import reaches them. The existing module
+    objects are reused, so that the user's references to them stay valid.
+    """
 
     class ReusingLoader(SourceFileLoader):
         def create_module(self, spec: ModuleSpec) -> ModuleType:
@@ -106,7 +114,8 @@ def _reload(name: str, modules: dict[str, ModuleType]) -> None:
         del sys.modules[key]
         parent, _, child = key.rpartition(".")
         if getattr(sys.modules.get(parent), child, None) is module:
-            delattr(sys.modules[parent], child)  # or `from parent import child` would skip the import
+            # Remove the attribute too. Otherwise `from parent import child` would not import the child again.
+            delattr(sys.modules[parent], child)
     plugins.family.cache_clear()
     plugins.environment.cache_clear()
     sys.meta_path.insert(0, finder := Finder())

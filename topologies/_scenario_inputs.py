@@ -1,4 +1,6 @@
-"""Read the table of agents that a scenario names, and detect values that it leaves to chance."""
+"""Read the file of per-agent values that a scenario refers to. Also detect when a scenario omits the agents'
+values, so that they are drawn at random.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +26,7 @@ if TYPE_CHECKING:
 
     from vicinal.interface.environment import Environment
 
-# Keys with which a scenario states where its values come from.
+# A scenario that has any of these keys states explicitly how the agents' values are read or sampled.
 _STATED = frozenset({"uniform", "draw", "seed", "file", "counts", "opening"})
 
 
@@ -36,7 +38,9 @@ class _GraphKeys(BaseModel):
 
 
 def name_agents(data: Mapping[str, Any], folder: Path) -> dict[str, Hashable] | None:
-    """Return agent id -> its name in ``[topology]``; None if the graph follows from the environment."""
+    """Map each agent id to its node's name in the scenario's ``[topology]``. Return None if that section is
+    invalid, or if the graph is derived from the environment's links.
+    """
     try:
         keys = _GraphKeys.model_validate({key: data[key] for key in ("topology", "seed") if key in data})
     except ValidationError:
@@ -50,12 +54,15 @@ def name_agents(data: Mapping[str, Any], folder: Path) -> dict[str, Hashable] | 
 
 
 def insert_table(data: dict[str, Any], folder: Path) -> ParsedAgents:
-    """Replace a ``[utilities]`` section that names a file with that file's rows. Raises Invalid."""
+    """If the scenario's ``[utilities]`` section names a file with one row per agent, replace the section with
+    the data from that file. Raise ``Invalid`` if the file cannot be used.
+    """
     if not _names_file(data.get("utilities")):
         return ParsedAgents()
     table, section = data.pop("utilities"), with_mechanism(data).get("environment")
     if not isinstance(section, dict):
-        return ParsedAgents()  # validation reports this, and an unknown kind
+        # Validation of the scenario later reports a malformed [environment] section or an unknown kind.
+        return ParsedAgents()
     try:
         kind = plugins.environment(str(section.get("kind", plugins.USUAL)))
     except KeyError:
@@ -70,7 +77,9 @@ def insert_table(data: dict[str, Any], folder: Path) -> ParsedAgents:
 def describe_default_draw(
     path: Path, spec: Scenario, kind: Environment, graph: nx.DiGraph, private: Mapping[str, Any]
 ) -> list[str]:
-    """Return a notice if the values in a user's scenario file depend on the seed, and it requests no draw."""
+    """Return a list with one notice if the agents' values were drawn at random although the user's scenario
+    file did not ask for that. Otherwise return [].
+    """
     written = path.is_file() and path.name != "resolved.json" and path.parent.resolve() != _FOLDER.resolve()
     if kind.agent_table is None or not written:
         return []
@@ -81,10 +90,12 @@ def describe_default_draw(
         f"values that the scenario does not give were drawn at random (seed {spec.seed}); "
         f"set {kind.agent_table} or utilities.file"
     )
-    try:  # two other seeds, because a draw among few values can repeat
+    # Detect random values by rebuilding them with other seeds. Try two, because one may give the same values
+    # by chance.
+    try:
         others = (spec.model_copy(update={"seed": spec.seed + k}) for k in (1, 2))
         drawn = any(repr(kind.build(other, graph, path.parent)) != repr(private) for other in others)
-    except Invalid:  # only the seed differs, so something depends on it
+    except Invalid:  # Changing only the seed made the values invalid, so they must be random.
         drawn = True
     return [notice] if drawn else []
 

@@ -16,7 +16,9 @@ if TYPE_CHECKING:
 
 
 def build_schema() -> dict[str, Any]:
-    """Return a schema that checks keys, types and ranges. Rules that involve several keys are left out."""
+    """Return the JSON schema of scenario files, which checks keys, types and ranges. It leaves out rules that
+    involve several keys.
+    """
     variants = {
         "environment": {kind: plugins.environment(kind).section for kind in plugins.kinds()},
         "mechanism": {name: plugins.family(name).section for name in plugins.names()},
@@ -47,17 +49,20 @@ def build_schema() -> dict[str, Any]:
         }
         if section == "mechanism":
             cases.append({"if": {"required": [key]}, "else": {"anyOf": list(named.values())}})
-            for reference in named.values():  # the environment may imply the name
+            # mechanism.name is optional, because the environment may have a default mechanism.
+            for reference in named.values():
                 _make_optional(schema["$defs"][reference["$ref"].rpartition("/")[2]], key)
         else:
-            # Without a kind, a user's mechanism brings its own environment, and others use the usual one.
+            # If environment.kind is omitted, validate the section as the default environment. Skip that for a
+            # user-defined mechanism, which brings its own environment.
             custom = {"required": ["name"], "properties": {"name": {"pattern": ":|^protocol$"}}}
             root["if"] = {"required": ["mechanism"], "properties": {"mechanism": custom}}
             root["else"] = {
                 "properties": {section: {"if": {"required": [key]}, "else": named[plugins.USUAL]}}
             }
     for definition in schema["$defs"].values():
-        _make_optional(definition, "family")  # it can be inferred from the parameters
+        # The utility family is optional, because it can be inferred from the parameters.
+        _make_optional(definition, "family")
     return {"$schema": "https://json-schema.org/draft/2020-12/schema", **_loosen_unions({**root, **schema})}
 
 
@@ -67,7 +72,9 @@ def _make_optional(definition: dict[str, Any], key: str) -> None:
 
 
 def _loosen_unions(node: Any) -> Any:
-    """Replace ``oneOf`` with ``anyOf``: a table that leaves its tag at the default fits several variants."""
+    """Replace ``oneOf`` with ``anyOf`` throughout a JSON schema. A section that omits the key that selects
+    its variant can match several variants, which ``oneOf`` would reject.
+    """
     if isinstance(node, dict):
         return {
             "anyOf" if k == "oneOf" else k: _loosen_unions(v) for k, v in node.items() if k != "discriminator"

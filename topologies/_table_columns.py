@@ -1,4 +1,6 @@
-"""Match the columns of a table of agents to an environment's keys, and leave out unrelated ones."""
+"""Match the columns of a user's table, which has one row per agent, to the parameters that the scenario's
+environment expects. Unrelated columns are dropped.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +18,8 @@ Rows = list[dict[str, Any]]
 
 
 def match_parameters(rows: Rows, known: Collection[str], notes: list[str]) -> None:
-    """Rename columns to the ``known`` keys and remove the others, in place.
+    """Rename each column to the parameter in ``known`` that it matches, ignoring case, spaces and units.
+    Remove unrelated columns. This modifies ``rows`` in place.
 
     A column that looks like a misspelling of an absent key is kept, so that validation reports it.
     """
@@ -29,7 +32,8 @@ def match_parameters(rows: Rows, known: Collection[str], notes: list[str]) -> No
             unknown.append(name)
         elif (first := renamed.setdefault(key + dot + rest, name)) != name:
             raise invalid("utilities", f"the columns {first!r} and {name!r} both give {key}", "one of them")
-    if not renamed or "class" in renamed:  # a custom class takes any argument
+    # Keep all columns if none matches, or if the table names a custom class, which may take any argument.
+    if not renamed or "class" in renamed:
         return
     absent = sorted(set(known) - renamed.keys())
     unrelated = [n for n in unknown if _is_text(rows, n) or nearest(fold(n), absent) is None]
@@ -39,13 +43,16 @@ def match_parameters(rows: Rows, known: Collection[str], notes: list[str]) -> No
 
 
 def keep_values(rows: Rows, declared: Collection[str], notes: list[str], *, scores: bool) -> None:
-    """Remove identifiers, remarks and a total of ``scores`` in place, unless their names are ``declared``."""
+    """Remove columns of identifiers and remarks from ``rows`` in place. If ``scores`` is true, also remove
+    columns that hold the sum or mean of the others. Columns named in ``declared`` are always kept.
+    """
     columns, wanted = _columns(rows), set(map(fold, declared))
     numeric = [
         n for n in columns if not (_is_text(rows, n) or REMARK.fullmatch(n) or IDENTIFIER.fullmatch(n))
     ]
     others = [n for n in columns if n not in numeric and fold(n) not in wanted]
-    if not numeric:  # the values are words, such as the names of links
+    # Without numeric columns, the values must be words such as link names, so drop only remarks.
+    if not numeric:
         others = [n for n in others if REMARK.fullmatch(n)]
     if scores:
         others += [n for n in numeric if fold(n) not in wanted and _is_summary(rows, n, numeric)]
@@ -64,7 +71,9 @@ def _is_text(rows: Rows, name: str) -> bool:
 
 
 def _is_summary(rows: Rows, name: str, numeric: Sequence[str]) -> bool:
-    """Return whether a column is named as, and equals, the sum or the mean of the others."""
+    """Return whether a column has a name such as "total" or "mean", and in every row is within 5% of the sum
+    or the mean of the other numeric columns.
+    """
     parts = [other for other in numeric if not SUMMARY.fullmatch(other)]
     if name in parts or not all(isinstance(row.get(n), int | float) for row in rows for n in numeric):
         return False

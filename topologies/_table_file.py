@@ -20,7 +20,8 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from pathlib import Path
 
-Records = list[tuple[str, dict[str, Any]]]  # (location, column -> value without empty cells)
+# Each row of a table is a pair: its location for error messages, and its non-empty cells by column name.
+Records = list[tuple[str, dict[str, Any]]]
 
 
 class TableFile(Section):
@@ -37,7 +38,9 @@ class TableFile(Section):
 
 
 def read_cells(table: TableFile, folder: Path, key: str, notes: list[str]) -> tuple[list[str], Records, str]:
-    """Return the header, the rows as text, and the separator. Raises Invalid."""
+    """Read a CSV file or workbook, and return its header, its rows as text and the cell separator. Raise
+    ``Invalid`` if it is unreadable or has no data.
+    """
     try:
         text = load_text(folder / table.file, notes, table.encoding, table.sheet)
         header, body, separator = split_table(text, notes, table.agent or "agent")
@@ -55,7 +58,8 @@ def read_cells(table: TableFile, folder: Path, key: str, notes: list[str]) -> tu
             "; ".join([f"{table.file}: has no data", *notes]),
             "a header of at least 2 columns, and rows below it",
         )
-    header = [name or f"Unnamed: {k}" for k, name in enumerate(header)]  # as pandas calls them
+    # Give columns without a header the names that pandas would give them.
+    header = [name or f"Unnamed: {k}" for k, name in enumerate(header)]
     check_distinct(header, key)
     records = [
         (f"line {line}", {name: cell for name, cell in zip(header, cells, strict=False) if cell})
@@ -71,7 +75,9 @@ def check_distinct(header: Sequence[str], key: str) -> None:
 
 
 def find_column(name: str, header: Sequence[str], key: str) -> str:
-    """Return the column that the user means by ``name``. Raises Invalid."""
+    """Return the entry of ``header`` that equals ``name``, if necessary ignoring case, accents and word
+    separators. Raise ``Invalid`` unless exactly one matches.
+    """
     found = [name] if name in header else [other for other in header if fold(other) == fold(name)]
     if len(found) != 1:
         raise invalid(key, f"got {shown(name)}", f"one of {listed(header)}{did_you_mean(name, header)}")
@@ -79,7 +85,9 @@ def find_column(name: str, header: Sequence[str], key: str) -> str:
 
 
 def parse_cells(records: Records, table: TableFile, separator: str, key: str, notes: list[str]) -> None:
-    """Convert numbers, and lists in brackets, in place. Raises Invalid for ambiguous or malformed ones."""
+    """Parse the text cells that hold a number or a list such as ``[10, 12]``, and replace them in place.
+    Raise ``Invalid`` if a number is ambiguous or malformed.
+    """
     cells = [(f"{place}, column {name!r}", row, name) for place, row in records for name in row]
     remarks = {n for n in {n for *_, n in cells} if REMARK.fullmatch(n) or IDENTIFIER.fullmatch(n)}
     try:
@@ -104,9 +112,10 @@ def _parse(cell: str, point: str) -> Any:
         return int(cell) if cell.lstrip("+-").isdecimal() else amount(cell, point)
     if not (cell.startswith("[") and cell.endswith("]")):
         return cell
-    if point == "," and "," in cell.replace(", ", ""):  # [1,5] could hold one number or two
+    # With decimal commas, [1,5] could hold one number or two.
+    if point == "," and "," in cell.replace(", ", ""):
         raise ValueError(cell)
     try:
         return json.loads(cell.replace("'", '"'))
     except (ValueError, RecursionError):
-        return cell  # text in brackets
+        return cell  # The brackets do not hold a valid list, so keep the cell as text.

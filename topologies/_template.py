@@ -1,4 +1,6 @@
-"""Commented scenarios, with values from a bundled example and comments from the models."""
+"""Generate a commented scenario file for the user to edit. Its values come from an example that ships with
+vicinal, and its comments from the descriptions in the pydantic models.
+"""
 
 from __future__ import annotations
 
@@ -53,7 +55,9 @@ def build_template(mechanism: str) -> str:
 
 
 def _find_example(mechanism: str) -> tuple[Mapping[str, Any], str]:
-    """Return the sections and name of the shortest bundled scenario that runs a mechanism without faults."""
+    """Return the parsed sections and the name of the shortest built-in example scenario that runs this
+    mechanism without injected faults.
+    """
     examples: dict[str, tuple[Mapping[str, Any], str]] = {}
     found = [(with_mechanism(tomllib.loads(path.read_text("utf-8"))), name) for name, _, path in bundled()]
     for data, name in sorted(found, key=lambda pair: _rank(*pair)):
@@ -68,13 +72,17 @@ def _find_example(mechanism: str) -> tuple[Mapping[str, Any], str]:
 
 
 def _rank(data: Mapping[str, Any], name: str) -> tuple[bool, int]:
-    """Order examples by length, those with many agents last. A bundled name ends in the number of agents."""
+    """Return a sort key that puts short example scenarios first and those with over 50 agents last. The
+    number of agents is the last part of an example's name.
+    """
     size = name.rpartition("-")[2]
     return size.isdigit() and int(size) > 50, len(str({**data, "title": ""}))
 
 
 def _format_section(section: BaseModel, given: Mapping[str, Any]) -> Iterator[str]:
-    """Yield the keys that the example sets, and then the others as comments with their defaults."""
+    """Yield the TOML lines of one scenario section. The keys set in ``given`` come first, followed by the
+    other keys as comments that show their defaults.
+    """
     fields = keys_of(type(section))
     for key in sorted(fields, key=lambda key: key not in given):
         if key in given:

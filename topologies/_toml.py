@@ -15,7 +15,7 @@ def format_key(key: str) -> str:
 
 
 def format_value(value: Any) -> str:
-    """Return a value on one line. Entries of a table that are None are omitted."""
+    """Format a value as one line of TOML. Dict entries whose value is None are omitted."""
     if isinstance(value, Mapping):
         pairs = [f"{format_key(str(k))} = {format_value(v)}" for k, v in value.items() if v is not None]
         return f"{{ {', '.join(pairs)} }}" if pairs else "{}"
@@ -27,7 +27,9 @@ def format_value(value: Any) -> str:
 
 
 def format_entry(key: str, value: Any, width: int = 100) -> list[str]:
-    """Return the lines that assign a value to a formatted key. Long tables and nested lists are split."""
+    """Return the TOML lines for ``key = value``, where ``key`` is already quoted if necessary. Dicts and
+    nested lists that exceed ``width`` are split over several lines.
+    """
     line = f"{key} = {format_value(value)}"
     if len(line) > width and isinstance(value, Mapping) and value:
         entries = ((f"{key}.{format_key(k)}", v) for k, v in value.items() if v is not None)

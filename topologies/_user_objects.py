@@ -18,7 +18,8 @@ if TYPE_CHECKING:
 def translate_objects(
     arguments: Mapping[str, Any], nodes: Mapping[str, Hashable] | None
 ) -> tuple[dict[str, Any], list[Path]]:
-    """Rewrite the arguments ``protocol``, ``private`` and ``rules`` as ``mechanism`` and ``environment``.
+    """Convert the ``protocol``, ``private`` and ``rules`` arguments of ``vicinal.run`` into the scenario
+    sections ``mechanism`` and ``environment``.
 
     Args:
         arguments: the keyword arguments of ``vicinal.run``.

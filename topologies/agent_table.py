@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from collections.abc import Hashable, Sequence
 
 AGENT = "agent"  # the column that identifies the agent
-_INDEX = "Unnamed: index"  # the column that stands for the index of a pandas frame
+_INDEX = "Unnamed: index"  # A pandas frame's index is treated as an extra column with this name.
 _UNNAMED = re.compile(r"Unnamed: (index|[\d.]+)|__index_level_0__")
 _NAMING = re.compile(
     r"(agent|node|bus|voter|player|household|user|flow|good|link|item|resource)?(s|id|name)?"
@@ -37,7 +37,7 @@ _NAMING = re.compile(
 
 @dataclass(frozen=True, slots=True)
 class AgentRow:
-    """One agent's row of a table.
+    """One agent's row in the table of input data that the user supplied.
 
     Attributes:
         place: the location for error messages: ``row 3`` (from 0) in a frame, ``line 4`` in a file.
@@ -58,7 +58,8 @@ def read(
     folder: Path = Path(),
     notes: list[str] | None = None,
 ) -> list[AgentRow]:
-    """Return the rows of a table.
+    """Read a table of per-agent data from a file or a Python object, and return each row with its agent's
+    name.
 
     Args:
         table: a dict or pandas Series from agent to data, an array in the order of ``nodes``, a list of
@@ -104,7 +105,9 @@ def read(
 
 
 def _names_file(table: Any) -> bool:
-    """Return whether a value has the keys of a ``TableFile``, as opposed to the data itself."""
+    """Return whether ``table`` is a reference to a file, such as ``{"file": "agents.csv"}``, and not the data
+    itself.
+    """
     return isinstance(table, Mapping) and isinstance(table.get("file"), str | Path)
 
 
@@ -142,7 +145,9 @@ def _read_file(table: TableFile, folder: Path, key: str, names: set[str], notes:
 
 
 def _read_frame(table: Any, key: str) -> tuple[list[str], Records] | None:
-    """Return the header and the rows of a frame or of records; None for any other object."""
+    """Return the column names and the rows of a data frame, a structured array or a list of dicts. Return
+    None for any other object.
+    """
     if hasattr(table, "to_dicts"):  # polars
         records = table.to_dicts()
     elif hasattr(table, "iloc") and table.ndim == 2:  # pandas
@@ -152,7 +157,8 @@ def _read_frame(table: Any, key: str) -> tuple[list[str], Records] | None:
         records = [dict(zip(fields, row, strict=True)) for row in table.tolist()]
     elif isinstance(table, list) and table and all(isinstance(row, Mapping) for row in table):
         records = table
-    elif hasattr(table, "tolist") or hasattr(table, "to_list"):  # a single column
+    # A plain array or a Series has no named columns, so it is not a frame.
+    elif hasattr(table, "tolist") or hasattr(table, "to_list"):
         return None
     elif hasattr(table, "__arrow_c_stream__") or hasattr(table, "__dataframe__"):
         import pyarrow
@@ -171,7 +177,9 @@ def _read_frame(table: Any, key: str) -> tuple[list[str], Records] | None:
 
 
 def _keep_labels(value: Any) -> Any:
-    """Convert as ``plain`` does, except that a pandas Series with labels becomes a dict."""
+    """Convert a value to built-in numbers, lists and dicts. Unlike in ``plain``, a pandas Series with a
+    labelled index becomes a dict and not a list.
+    """
     if isinstance(value, Mapping):
         return {str(name): _keep_labels(item) for name, item in value.items()}
     if hasattr(value, "iloc") and value.ndim == 1 and value.index.tolist() != list(range(len(value))):
@@ -193,14 +201,18 @@ def _missing(value: Any) -> bool:
 
 
 def _whole(name: Any) -> Any:
-    """Restore a node that a frame has changed: an integer stored as a float, or a tuple as a list."""
+    """Undo a data frame's conversion of a graph node's name: turn a float such as 2.0 back into an integer,
+    and a list back into a tuple.
+    """
     if isinstance(name, list):
         return tuple(name)
     return int(name) if isinstance(name, float) and name.is_integer() else name
 
 
 def _find_agents(header: Sequence[str], records: Records, names: set[str], key: str, notes: list[str]) -> str:
-    """Return the column that names the agents. ``names`` are the folded names of the graph's nodes."""
+    """Return the header of the column that holds the agents' names. ``names`` are the graph's node names,
+    normalised by ``fold`` to ignore case and accents.
+    """
     if exact := [column for column in header if fold(column) == AGENT]:
         check_distinct([AGENT] * len(exact), key)
         return exact[0]
@@ -233,7 +245,9 @@ def _find_agents(header: Sequence[str], records: Records, names: set[str], key: 
 
 
 def _name_rows(records: Records, column: str, names: set[str], key: str, notes: list[str]) -> list[AgentRow]:
-    """Build the agents' rows, leaving out totals, footnotes and columns without a name."""
+    """Convert a table's rows to ``AgentRow`` objects, taking each agent's name from ``column``. Skip rows of
+    totals, footnotes and columns without a header.
+    """
     rows, unnamed = [], False
     for place, row in records:
         first = next(iter(row.values()), "")

@@ -1,4 +1,4 @@
-"""List the bundled scenarios, and find a scenario by name or path."""
+"""List the example scenarios that ship with vicinal, and find a scenario by name or path."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ _FOLDER = Path(__file__).parent
 
 
 def bundled() -> list[tuple[str, str, Path]]:
-    """Return (name, title, path) for each bundled scenario, sorted by name."""
+    """Return (name, title, path) for each example scenario that ships with vicinal, sorted by name."""
     return [
         (path.stem, str(tomllib.loads(path.read_text("utf-8")).get("title", "")), path)
         for path in sorted(_FOLDER.glob("*.toml"))

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from vicinal.topologies.families import CustomFamily
 
 _skipped: ContextVar[list[str] | None] = ContextVar("skipped", default=None)
-# A scenario can be resolved without importing the objects that these keys name.
+# These scenario keys name user code that need not be imported just to load the scenario.
 _SKIPPABLE = ("utilities.class", "learning.dynamics", "mechanism.function")
 
 
@@ -33,7 +33,9 @@ class _CodeRequired(Exception):
 
 @contextlib.contextmanager
 def _skipping_imports() -> Iterator[list[str]]:
-    """Within the block, list the user's objects instead of importing them."""
+    """Disable imports of the user's code while scenarios are loaded inside the ``with`` block. Yield a list
+    that collects the ``module:name`` of each skipped import.
+    """
     names: list[str] = []
     token = _skipped.set(names)
     try:
@@ -43,7 +45,9 @@ def _skipping_imports() -> Iterator[list[str]]:
 
 
 def inside(curvature: float, eta: float) -> bool:
-    """Return whether the curvature and its computed inverse both lie strictly inside (1/eta, eta)."""
+    """Return whether a utility's curvature lies strictly between 1/eta and eta. Its reciprocal is tested too,
+    because rounding can put that outside the range.
+    """
     return 1 / eta < curvature < eta and 1 / eta < 1 / curvature < eta
 
 
@@ -57,7 +61,8 @@ def rule(eta: float) -> str:
 def utilities(
     section: CustomFamily, arguments: Mapping[str, Mapping[str, Any]], goods: int, eta: float, folder: Path
 ) -> dict[str, dict[str, Any]]:
-    """Return agent -> ``{"family": "custom", "class": ..., "goods": K, "parameters": {...}}``.
+    """Check that the user's utility class works with each agent's arguments. Return each agent's utility as
+    ``{"family": "custom", "class": ..., "goods": K, "parameters": {...}}``.
 
     Args:
         section: the section that names the class.
@@ -125,14 +130,18 @@ def find_in(folder: Path, key: str, name: str) -> None:
 
 
 def _require_same(key: str, name: str, what: str, used: str | Path | None, own: Path) -> None:
-    """Raise ``Invalid`` if this process uses another folder's version of a file."""
+    """Raise ``Invalid`` if the file that this process has loaded (``used``) differs in content from the
+    scenario's file of the same name (``own``).
+    """
     if used is not None and Path(used).is_file() and Path(used).read_bytes() != own.read_bytes():
         got = f"got {shown(name)}, but Python takes {what} from {used}, not {own}"
         raise invalid(key, got, "a module name that is not already in use, or a new process")
 
 
 def _register(names: Sequence[str], bundle: Bundle) -> list[str]:
-    """Watch a scenario's files for edits, and return a notice for each data file that is left out."""
+    """Remember the user's code and data files of a scenario, to detect later edits. Return a notice for each
+    data file that the code mentions but the scenario's ``include`` list lacks.
+    """
     if _skipped.get() is not None:
         return []
     for name in dict.fromkeys(names):

@@ -16,7 +16,8 @@ if TYPE_CHECKING:
     from vicinal.topologies.layout import Places
 
 MOST_DRAWN = 60  # graphs with more agents are unreadable in a terminal and are summarised
-MOST_EXACT = 500  # with more agents, the diameter of a graph with cycles is only bounded
+# Above this many agents, only a lower bound on the diameter is shown, unless the graph is a tree.
+MOST_EXACT = 500
 DENSE = 6.0  # the mean degree above which drawn edges hide each other
 MOST_DENSE = 12  # dense graphs with more agents are shown as an adjacency matrix
 LONGEST = 16  # the longest agent id shown in full in a picture
@@ -54,7 +55,8 @@ def _headline(plain: nx.Graph, directed: bool, tree: bool) -> str:
 def _diameter(plain: nx.Graph, tree: bool) -> str:
     if len(plain) <= MOST_EXACT and not tree:
         return str(nx.diameter(plain))
-    # Double sweep: measure the eccentricity of the farthest agent. This lower bound is exact on trees.
+    # Find the agent farthest from an arbitrary start, then the greatest distance from that agent (double
+    # sweep). This is a lower bound on the diameter, and exact on trees.
     far = list(nx.single_source_shortest_path_length(plain, next(iter(plain))))[-1]
     bound = max(nx.single_source_shortest_path_length(plain, far).values())
     return str(bound) if tree else f">= {bound}"
@@ -162,11 +164,11 @@ def _folded(entry: str, width: int, indent: int) -> Iterator[str]:
     yield line
 
 
-Spot = tuple[int, int]  # character cell: column, row
+Spot = tuple[int, int]  # The position of a character on the canvas, as (column, row).
 
 # The bit of each dot of a braille character, by row and column of the cell (Unicode, block 2800).
 _DOTS = ((0x01, 0x08), (0x02, 0x10), (0x04, 0x20), (0x40, 0x80))
-_ARROWS = "→↘↓↙←↖↑↗"  # by eighths of a turn, y downwards
+_ARROWS = "→↘↓↙←↖↑↗"  # The arrows go clockwise in steps of 45 degrees, because the y axis points down.
 
 
 class Canvas:
@@ -178,7 +180,8 @@ class Canvas:
         self._text: dict[Spot, str] = {}
 
     def spread(self, places: Places, label: int) -> list[Spot]:
-        """Map positions in the plane to cells, filling the canvas and leaving room for each label.
+        """Return a character cell for each node's (x, y) position. The layout is scaled to fill the canvas
+        and leaves room for the nodes' labels.
 
         Args:
             places: shape (n, 2).
@@ -228,7 +231,7 @@ class Canvas:
                 round(start[1] + part * (end[1] - start[1])),
             )
             if spot not in self._text:
-                # A cell is twice as high as wide.
+                # Double the vertical distance, because a character cell is twice as high as it is wide.
                 turn = np.arctan2(2 * (end[1] - start[1]), end[0] - start[0]) / (2 * np.pi)
                 self._text[spot] = _ARROWS[round(turn * 8) % 8]
                 return

@@ -1,4 +1,4 @@
-"""The models of the ``[utilities]`` section, one per utility family.
+"""The pydantic models of a scenario's ``[utilities]`` section, one for each family of utility functions.
 
 These models validate single values. Checks that need the number of goods or the curvature bound eta are in
 ``vicinal.topologies.valuations``.
@@ -176,7 +176,9 @@ class MixedFamily(UtilityFamily):
 
 
 def which_family(value: Any) -> Any:
-    """Return a table's utility family, which pydantic uses as the union tag."""
+    """Return the ``family`` of a ``[utilities]`` section, by default "quadratic". Pydantic uses it to select
+    the section's model.
+    """
     found = value.get("family", "quadratic") if isinstance(value, dict) else "quadratic"
     return getattr(value, "family", found)
 
@@ -188,7 +190,8 @@ FAMILIES: dict[str, type[UtilityFamily]] = {
     "custom": CustomFamily,
     "mixed": MixedFamily,
 }
-# Family -> the model of one agent's table. A custom class defines its own arguments.
+# This maps each utility family to the model that validates one agent's parameters. A custom class defines its
+# own arguments.
 GIVEN: dict[str, type[Section]] = {
     "quadratic": Quadratic,
     "quadratic-form": QuadraticForm,
@@ -208,13 +211,16 @@ AnyUtilities = Annotated[
 
 
 class Utilities(BaseModel):
-    """A wrapper that validates a generated ``[utilities]`` section with the error locations of a scenario."""
+    """A model that validates a generated ``[utilities]`` section on its own. Its errors have the same key
+    paths as if the section were part of a scenario.
+    """
 
     utilities: AnyUtilities
 
 
 def sections_of(agents: Mapping[str, Mapping[str, Any]]) -> list[dict[str, Any]]:
-    """Group the agents' tables into one ``[utilities]`` section per family and custom class.
+    """Group the agents' utility parameters into ``[utilities]`` sections: one for each utility family, and
+    one for each custom class.
 
     Args:
         agents: agent -> its table, including ``family`` and, for a custom utility, ``class``.

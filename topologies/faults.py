@@ -204,7 +204,7 @@ class Faults(Section):
 
     @property
     def lasting(self) -> bool:
-        """Whether any random link faults are configured."""
+        """Whether random message loss, duplication, reordering or delay is configured for any link."""
         return bool(self.loss or self.duplicate or self.reorder or self.delay or self.link)
 
     @model_validator(mode="after")

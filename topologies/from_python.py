@@ -39,14 +39,15 @@ if TYPE_CHECKING:
 # modules and files are looked up.
 PLACE = Path("run(...)")
 BROUGHT = ("utilities", "capacities", "environment", "mechanism")
-MOST_LINES = 5  # the most errors reported for one table
+MOST_LINES = 5  # At most this many errors are reported for one table of per-agent data.
 _SECTIONS = {"topology", "environment"}  # a dict with one of these keys is a scenario and not a graph
 
 
 def load(
     source: Any, *, overrides: Overrides = (), seed: int | None = None, **brought: Any
 ) -> LoadedScenario:
-    """Assemble, validate and resolve a scenario.
+    """Build a scenario from the arguments of ``vicinal.run``, validate it, and fill in its defaults and
+    random values.
 
     Args:
         source: a scenario or a graph, as for ``vicinal.run``. A directed edge i -> j means that i receives
@@ -82,10 +83,11 @@ def load(
             shared = (kind or Environment()).shared(_amounts(capacities), list(nodes or ()))
             if (
                 kind is not None and "capacities" in shared
-            ):  # the labels of a Series need not be valid link ids
+            ):  # keep a Series' labels only here, as they may be invalid link ids
                 shared = kind.shared(_amounts(_keep_labels(capacities)), list(nodes or ()))
             if nodes is None and (own := sorted(shared.keys() & section.keys() - {"capacity", "capacities"})):
-                # Replacing these keys would discard the scenario's assignment of agents to resources.
+                # The `capacities` argument would overwrite environment keys that also assign agents to
+                # resources, so refuse it.
                 expected = f"overrides of single amounts in environment.{own[0]}"
                 raise Invalid(
                     Problem("capacities", f"the scenario has {', '.join(own)} of its own", expected)
@@ -99,7 +101,7 @@ def load(
         if kind is not None and utilities is not None:
             named = _keep_labels(capacities)
             if _names_file(data.get("utilities")):
-                del data["utilities"]  # the argument replaces the scenario's table
+                del data["utilities"]  # The `utilities` argument replaces the file that the scenario names.
             agents = nodes or name_agents(data, path.parent)
             table = put(data, kind, utilities, agents, list(named) if isinstance(named, dict) else None)
         elif kind is not None and path == PLACE:
@@ -113,7 +115,7 @@ def load(
         first, rest = str(error).split("\n")[:MOST_LINES], str(error).split("\n")[MOST_LINES:]
         if not rest or not table.agents:
             raise
-        # Truncate the list, because one wrong column causes an error for every agent.
+        # Show only the first few errors, because one wrong column causes an error for every agent.
         raise ScenarioError("\n".join([*first, f"and {len(rest)} more errors"])) from None
     missing = [agent for agent in loaded.agents if agent not in table.agents]
     if table.agents and missing and kind is not None and kind.all_want:
@@ -132,14 +134,17 @@ def load(
 
 
 def _convert(source: Any, notes: list[str]) -> Any:
-    """Return a scenario unchanged, and any other source as a networkx graph."""
+    """Return ``source`` unchanged if it is a scenario or names one. Otherwise it describes a graph, as a file
+    or a Python object, so convert it to networkx.
+    """
     if isinstance(source, str | Path):
         if not _is_graph_file(Path(source)):
             return source
         graph, directed = build_graph(GraphFile(file=str(source)), 0, Path())
         notes += graph.graph["notes"]
         labels = graph.graph["labels"]
-        # Use the file's own names as nodes, provided that they lead to the same ids.
+        # Label the nodes with their original names from the graph file, unless that would change the agent
+        # ids derived from them.
         if list(agent_ids(labels.get(i, i) for i in graph).values()) == list(graph):
             graph = nx.relabel_nodes(graph, labels)
         return graph if directed else nx.Graph(graph)
@@ -151,7 +156,9 @@ def _convert(source: Any, notes: list[str]) -> Any:
 
 
 def _is_graph_file(path: Path) -> bool:
-    """Tell a graph file from a scenario by its suffix or, if both can have that suffix, by its content."""
+    """Return whether the path is a graph file and not a scenario file. The suffix decides, except for .json
+    and .txt files, whose content is inspected.
+    """
     if path.suffix.lower() not in SUFFIXES or not path.is_file():
         return False
     if path.suffix.lower() == ".json":
@@ -163,7 +170,9 @@ def _is_graph_file(path: Path) -> bool:
 
 
 def _read_capacities(capacities: Any, notes: list[str]) -> Any:
-    """Convert a file or a frame to good -> amount. Other values are returned unchanged."""
+    """If the capacities are given as a file or a data frame, read them into a dict from good to amount.
+    Return any other value unchanged.
+    """
     if not (isinstance(capacities, str | Path) or _names_file(capacities) or hasattr(capacities, "columns")):
         return capacities
     rows = read_table(capacities, "capacities", notes=notes)
@@ -188,7 +197,9 @@ def _describe_draw(source: Any, seed: int) -> str:
 
 
 def _read(source: Any) -> tuple[Path, str, dict[str, Any], dict[str, Hashable] | None]:
-    """Return a source's path, text and sections, and each agent's node if the source is a graph."""
+    """Return (path, text, scenario sections, nodes) for a scenario or a graph. For a graph, ``nodes`` maps
+    each agent id to its original node. For a scenario it is None.
+    """
     if isinstance(source, str | Path):
         path = find(source)
         return path, *read_file(path), None
@@ -252,12 +263,13 @@ def _left_out(source: Any, loaded: LoadedScenario) -> tuple[str, ...]:
 
 
 def _sections(spec: Scenario) -> dict[str, Any]:
-    """Return the keys of a validated scenario that were set explicitly."""
+    """Convert a validated scenario back to a dict that holds only the keys that were set explicitly."""
     return spec.model_dump(mode="json", by_alias=True, exclude_unset=True, warnings=False)
 
 
 def _kind(data: dict[str, Any], *, told: bool) -> Environment | None:
-    """Return the environment that the sections name, or None for an unknown name, which validation reports.
+    """Return the environment that the scenario's ``environment.kind`` selects. Return None if the name is
+    unknown; validation reports that later.
 
     Args:
         data: the sections. If they name a mechanism and no environment, its default environment is added.

@@ -18,16 +18,16 @@ from vicinal.interface.section import Section
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-# The number of consecutive seeds tried for a connected graph. At the connectivity threshold about one graph
-# in three is connected, so a failure means that the parameters are far below it.
+# Random generators try this many consecutive seeds to find a connected graph. At the connectivity threshold
+# about one graph in three is connected, so a failure means that the parameters are far below that threshold.
 TRIES = 200
-# Give up at once if more isolated agents than this are expected: a connected graph has probability ~
-# exp(-20).
+# Reject an Erdos-Renyi graph at once if its expected number of isolated agents exceeds this. At this value,
+# the chance of a connected graph is only about exp(-20).
 HOPELESS = 20.0
 _MOST_EDGES = 10_000_000
 
 Agents = Annotated[int, Field(ge=2, le=262144, description="a number of agents, 2 to 262144")]
-# A lower size limit for generators whose cost is quadratic in the number of agents.
+# Generators whose cost is quadratic in the number of agents have a smaller maximum size.
 FewAgents = Annotated[int, Field(ge=2, le=4096, description="a number of agents, 2 to 4096")]
 Side = Annotated[int, Field(ge=1, le=256, description="a whole number from 1 to 256")]
 Seed = Annotated[int | None, Field(ge=0, description="a whole number >= 0; by default the scenario's seed")]

@@ -1,4 +1,6 @@
-"""Insert a table with one row per agent into the scenario section that its environment expects."""
+"""Insert a user's table with one row per agent into a scenario. The scenario's environment determines which
+section receives the data.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +31,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class ParsedAgents:
-    """A summary of a parsed table of agents.
+    """The agent ids, source locations and notices that result from reading a table with one row per agent.
 
     Attributes:
         agents: the ids of the agents in the table.
@@ -108,7 +110,9 @@ def _match_columns(
     rows: Mapping[str, AgentRow],
     notes: list[str],
 ) -> None:
-    """Rename or remove the columns of a file or a frame. The keys of a dict are taken as they are."""
+    """Rename the columns of a file or data frame to the parameters that the environment expects, and drop
+    unrelated columns. Rows that were passed in a dict stay unchanged.
+    """
     cells = [row.said for row in rows.values() if row.place and isinstance(row.said, dict)]
     if kind.takes_utilities:
         known = {key for model in GIVEN.values() for key in keys_of(model)} - {"agents", "parameters", "seed"}
@@ -123,7 +127,9 @@ def _match_columns(
 
 
 def _move_bounds(told: Mapping[str, Any], data: dict[str, Any], kind: Environment) -> None:
-    """Move each agent's ``floor`` and ``ceiling`` to the environment, if it has such bounds."""
+    """Move each agent's ``floor`` and ``ceiling`` from its utility parameters to ``environment.floors`` and
+    ``environment.ceilings``. Do nothing if the environment does not support these keys.
+    """
     for key in {"floors", "ceilings"} & keys_of(kind.section).keys():
         bounds = {
             agent: row.pop(key[:-1])
@@ -135,7 +141,9 @@ def _move_bounds(told: Mapping[str, Any], data: dict[str, Any], kind: Environmen
 
 
 def _table_of(agent: str, row: AgentRow) -> Any:
-    """Return a row with its dotted columns nested."""
+    """Return an agent's row with dotted column names, such as ``theta.0``, converted to nested lists and
+    dicts.
+    """
     try:
         return nested(row.said) if isinstance(row.said, dict) else row.said
     except ValueError as error:
@@ -144,7 +152,9 @@ def _table_of(agent: str, row: AgentRow) -> Any:
 
 
 def _entries(rows: Mapping[str, AgentRow]) -> dict[str, Any]:
-    """Return each agent's entry: its row, or its cell if the only column holds lists or dicts."""
+    """Return each agent's input data, which is normally its whole row. If the table has a single column that
+    holds lists or dicts, return the agent's cell instead.
+    """
     entries = {agent: row.said for agent, row in rows.items()}
     named = {agent: entry for agent, entry in entries.items() if isinstance(entry, dict)}
     if len({name for entry in named.values() for name in entry}) == 1:
@@ -166,7 +176,9 @@ def _is_section(utilities: Any, nodes: Mapping[str, Hashable] | None) -> bool:
 
 
 def _one_or_mixed(told: dict[str, Any]) -> dict[str, Any]:
-    """Build the ``[utilities]`` section. An agent's family is inferred from its keys if it is not given."""
+    """Build the ``[utilities]`` section from each agent's parameters. A missing utility family is inferred
+    from the parameter names. If the agents' families differ, the section's family is "mixed".
+    """
     tables = {
         agent: {"family": _family(said), **said} if isinstance(said, dict) else said
         for agent, said in told.items()
@@ -214,12 +226,16 @@ def _by_agent(rows: Sequence[AgentRow], nodes: Mapping[str, Hashable] | None) ->
 
 
 def holds_tables(model: type[BaseModel], keys: Sequence[str]) -> bool:
-    """Return whether each agent's entry under these keys is a table, as opposed to a number or a list."""
+    """Return whether the field of ``model`` at the path ``keys`` holds named parameters for each agent, as
+    opposed to a number or a list.
+    """
     return bool(_table_models(model, keys))
 
 
 def _table_models(model: type[BaseModel], keys: Sequence[str]) -> list[type[BaseModel]]:
-    """Return the models that one agent's table under these keys may have."""
+    """Return the pydantic models allowed for one agent's parameters. ``keys`` is the path within ``model`` to
+    the dict that holds the parameters by agent.
+    """
     *tables, last = keys
     for name in tables:
         model = keys_of(model)[name].annotation  # type: ignore[assignment]

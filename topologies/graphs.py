@@ -21,7 +21,8 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 Edges = list[tuple[str, str]]
-# Extra advice for disconnected graph files, which the user may be unable to edit.
+# This advice is added to the error for a disconnected graph from a file, which the user may be unable to
+# edit.
 _HINTS = {"topology.file": '; topology.component = "largest" selects its largest component'}
 _BOTH_WAYS = {"topology.file": ", and topology.directed = false lets edges go both ways"}
 
@@ -147,7 +148,9 @@ def _check_connected(graph: nx.DiGraph, directed: bool, key: str) -> None:
 
 
 def _read(topology: GraphFile, folder: Path) -> tuple[nx.DiGraph, bool]:
-    """Read a graph file, and set the attributes ``labels`` and ``notes`` described in ``build_graph``."""
+    """Read a graph file, and return the graph and whether it is directed. The graph's attribute ``labels``
+    holds the agents' display names, and ``notes`` holds notices for the user.
+    """
     sheet = read(
         "topology",
         topology.file,

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
     Places = NDArray[np.float64]
 
-SWEEPS = 300  # majorisation steps; a layout of 60 nodes converges much sooner
+SWEEPS = 300  # The number of iterations of the stress layout. A layout of 60 nodes converges much sooner.
 
 
 def circle(n: int) -> Places:
@@ -21,7 +21,8 @@ def circle(n: int) -> Places:
 
 
 def stress(distances: Places) -> Places:
-    """Return positions whose distances approximate the hop distances, with the long side along the x axis.
+    """Return 2D positions for a graph's nodes whose distances approximate the hop distances. The layout is
+    rotated so that its long side lies along the x axis.
 
     Stress majorisation (SMACOF) with weights 1/d^2 starts from classical scaling.
 

@@ -35,7 +35,8 @@ def joiners(events: Sequence[AnyEvent]) -> dict[str, float]:
 def check(
     spec: Scenario, agents: Sequence[str], directed: bool, leaving: Collection[str] = ("leave", "silence")
 ) -> None:
-    """Refuse membership changes that would stall the run or make its result wrong.
+    """Reject a scenario in which agents leave, join late or crash permanently in a way that would stall the
+    run or make its result wrong.
 
     Args:
         spec: the validated scenario.

@@ -87,7 +87,8 @@ Topology = Annotated[
 
 
 def section_of(name: str, key: str, value: Any) -> type[Section]:
-    """Return the model of a section whose keys depend on the plugin that it names.
+    """Return the pydantic model for a scenario's ``[environment]`` or ``[mechanism]`` section. The model
+    comes from the plugin that the section names.
 
     Args:
         name: ``environment`` or ``mechanism``.
@@ -113,7 +114,9 @@ def section_of(name: str, key: str, value: Any) -> type[Section]:
 
 
 def with_mechanism(data: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return the sections with the environment's default mechanism, or the default environment, filled in."""
+    """Return the scenario data with a missing ``mechanism.name`` set to the environment's default mechanism.
+    If the named mechanism takes only generic private inputs, fill in a missing ``environment.kind`` instead.
+    """
     environment, mechanism = data.get("environment"), data.get("mechanism", {})
     if isinstance(environment, dict) and "kind" not in environment and _uses_private_inputs(mechanism):
         return {**data, "environment": {"kind": PRIVATE_INPUTS, **environment}}
@@ -121,14 +124,17 @@ def with_mechanism(data: Mapping[str, Any]) -> Mapping[str, Any]:
     kind = getattr(environment, "kind", kind)
     name = plugins.environment(kind).mechanism if kind in plugins.kinds() else plugins.USUAL
     if name is None and not mechanism:
-        name = ""  # there is no default; the empty name causes an error that lists the mechanisms
+        # This environment has no default mechanism. An empty name causes an error that lists the choices.
+        name = ""
     if name is not None and isinstance(mechanism, dict):
         return {**data, "mechanism": {"name": name, **mechanism}}
     return data
 
 
 def _uses_private_inputs(mechanism: Any) -> bool:
-    """Return whether an unvalidated ``[mechanism]`` names a mechanism with the default environment."""
+    """Return whether an unvalidated ``[mechanism]`` section names a mechanism that supports only the default
+    environment of generic private inputs.
+    """
     if not isinstance(mechanism, dict) or not isinstance(mechanism.get("name"), str):
         return False
     try:
@@ -146,7 +152,8 @@ def _picked(name: str, key: str) -> PlainValidator:
     return PlainValidator(validate)
 
 
-if TYPE_CHECKING:  # the keys depend on the plugin, and only that plugin reads them
+# These two sections are untyped, because each plugin defines their keys and only that plugin reads them.
+if TYPE_CHECKING:
     AnyEnvironment = Any
     AnyMechanism = Any
 else:
@@ -175,8 +182,8 @@ class Learning(Section):
         return self
 
 
-# The default number of seconds between two ticks in asynchronous mode. At this rate, 31 agent processes use a
-# quarter of two cores.
+# The default number of seconds between two updates (ticks) of an agent in asynchronous mode. At this rate, 31
+# agent processes use a quarter of two cores.
 TICK = 0.02
 
 
@@ -196,7 +203,9 @@ class Synchrony(Section):
 
     @property
     def period(self) -> float | None:
-        """Seconds between two ticks; None in rounds mode."""
+        """The seconds between two updates of an agent in asynchronous mode, or None with
+        synchronous rounds.
+        """
         if self.mode == "rounds":
             return None
         return TICK if self.tick is None else self.tick

@@ -11,12 +11,14 @@ from vicinal.interface.errors import ScenarioError
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-Origin = dict[str, str]  # dotted key -> the option that set it
+# This maps a dotted scenario key to the command-line option that set it, for error messages.
+Origin = dict[str, str]
 Overrides = str | Sequence[str] | Mapping[str, Any]
 
 
 def apply(data: dict[str, Any], overrides: Overrides) -> Origin:
-    """Apply the overrides to ``data`` in place and in order, creating missing tables.
+    """Apply overrides such as ``environment.eta=30`` to the parsed scenario ``data``, in place and in order.
+    Missing sections are created.
 
     Values are replaced, not merged: ``topology={generator="ring", agents=12}`` replaces the whole table.
 
@@ -77,5 +79,5 @@ def parse_value(text: str) -> Any:
         parsed = tomllib.loads(f"value = {text}")
     except (tomllib.TOMLDecodeError, RecursionError):
         return text.strip()
-    # A line break inside the text could have started a second key.
+    # Text with a line break may parse as several TOML keys. Treat such text as a plain string.
     return parsed["value"] if len(parsed) == 1 else text.strip()

@@ -32,9 +32,10 @@ GENERATORS: dict[str, type[BaseModel]] = {
 }
 
 EMPTY: Mapping[str, Any] = {}
-# Section -> the key whose value selects the section's model.
+# In these scenario sections, the value of the given key selects the model that validates the section.
 PICKED = {"environment": "kind", "mechanism": "name"}
-# Section -> the key that is probably meant if the section itself is set to a word.
+# If the user sets a whole section to a string, as in topology = "ring", the error suggests this key of the
+# section.
 _MAIN_KEYS = PICKED | {
     "topology": "generator",
     "utilities": "family",
@@ -50,8 +51,8 @@ SECTIONS: dict[str, type[BaseModel]] = {
 
 
 def problems_of(error: ValidationError, data: Mapping[str, Any] = EMPTY) -> list[Problem]:
-    """Convert validation errors to problems. Unknown keys come first, since a typo often explains a missing
-    key.
+    """Convert pydantic's validation errors to ``Problem`` objects that name scenario keys. Unknown keys come
+    before missing ones, because a typo often explains a missing key.
     """
     items = sorted(error.errors(), key=lambda item: item["type"] != "extra_forbidden")
     # The keys that the environment needs depend on the mechanism, so report an unknown mechanism first.
@@ -102,7 +103,7 @@ def _problem(item: dict[str, Any], data: Mapping[str, Any]) -> Problem:
 
 
 def _find_in_sections(key: str) -> list[str]:
-    """Return the dotted keys that end in ``key``, in the order of the sections."""
+    """Return ``section.key`` for each scenario section that accepts ``key``, in the order of the sections."""
     known = dotted_keys()
     return [dotted for section in keys_of(Scenario) if (dotted := f"{section}.{key}") in known]
 
@@ -112,7 +113,8 @@ def _one_of(names: Sequence[str], seen: str) -> str:
 
 
 def locate(loc: Keys, data: Mapping[str, Any] = EMPTY) -> tuple[Keys, type[BaseModel] | None]:
-    """Convert pydantic's error location to the keys in the file, removing union tags.
+    """Convert pydantic's error location to the key path in the scenario file. This removes the tags that
+    pydantic inserts for the variants of a union.
 
     Args:
         loc: the location from pydantic.
@@ -150,7 +152,9 @@ def locate(loc: Keys, data: Mapping[str, Any] = EMPTY) -> tuple[Keys, type[BaseM
 
 
 def _in_utilities(family: str, rest: Keys) -> tuple[Keys, type[BaseModel]]:
-    """Convert an error location inside the ``[utilities]`` section, as ``locate`` does."""
+    """Convert pydantic's location of an error inside ``[utilities]`` to the key path in the scenario file.
+    Return that path and the model that defines the key.
+    """
     match rest:
         case ():
             return ("utilities",), Scenario
@@ -189,6 +193,8 @@ def dotted_keys() -> list[str]:
 
 
 def _field(keys: Keys, model: type[BaseModel] | None) -> FieldInfo | None:
-    """Return the field of ``model`` named by the innermost matching key, or None."""
+    """Return the field of ``model`` that an error's key path refers to: the last of ``keys`` that is a field
+    name. Return None if there is no such key.
+    """
     fields = {} if model is None else keys_of(model)
     return next((fields[str(key)] for key in reversed(keys) if key in fields), None)

@@ -40,7 +40,8 @@ if TYPE_CHECKING:
     from vicinal.interface.mechanism import Mechanism
     from vicinal.node.protocol.part import AgentConfig
 
-# Optional keys that every resolved scenario contains. They distinguish it from a hand-written JSON file.
+# These keys are optional in a scenario but always present in a run's resolved.json. They distinguish that
+# file from a hand-written JSON scenario.
 _RESOLVED_KEYS = frozenset(
     {"title", "seed", "learning", "synchrony", "stopping", "broker", "recovery", "record"}
 )
@@ -72,7 +73,8 @@ class LoadedScenario:
 
     def __post_init__(self) -> None:
         plain = self.resolved()
-        plain["topology"].pop("labels", None)  # labels do not affect the run
+        # Exclude the agents' display names from the hash, because they do not affect the run.
+        plain["topology"].pop("labels", None)
         content = json.dumps(plain, sort_keys=True, allow_nan=False)
         object.__setattr__(self, "hash", hashlib.sha256(content.encode()).hexdigest())
 
@@ -102,7 +104,9 @@ class LoadedScenario:
 
     @property
     def _stand_in(self) -> Mechanism | None:
-        """The object that replaces the mechanism if a stored run was opened without its code."""
+        """A display-only substitute for the mechanism, if a stored run was opened without importing the
+        user's code. It is None for a normally loaded scenario.
+        """
         return None
 
     def _own_classes(self) -> tuple[str, ...]:
@@ -119,7 +123,7 @@ class LoadedScenario:
 
     @property
     def environment(self) -> Environment:
-        """The scenario's environment."""
+        """The ``Environment`` plugin that ``environment.kind`` selects. It defines the problem to solve."""
         return plugins.environment(self.spec.environment.kind)
 
     @property
@@ -129,7 +133,9 @@ class LoadedScenario:
 
     @property
     def rules(self) -> dict[str, Any]:
-        """The public rules. With ``private`` and ``graph``, this lets a scenario be used as a ``Game``."""
+        """The mechanism's public rules, which every agent receives. With ``private`` and ``graph``, this
+        property lets a scenario be used as a ``Game``.
+        """
         return self.contract()
 
     @property
@@ -174,7 +180,9 @@ class LoadedScenario:
         return {**rules, MEMBERS_SHARE: {"key": self.environment.capacity_rule, "agents": len(self.graph)}}
 
     def _why_indivisible(self) -> str | None:
-        """Return why ``recovery.capacity = "members"`` cannot be used, or None if it can."""
+        """Return why the capacity cannot be scaled to the agents that are present, as ``recovery.capacity =
+        "members"`` requests. Return None if it can.
+        """
         reason = self.environment.why_indivisible(self.game())
         if reason is None and self.spec.synchrony.mode == "free":
             return 'members are counted in rounds, and synchrony.mode = "free"'
@@ -194,7 +202,9 @@ class LoadedScenario:
 
     @property
     def recorded(self) -> frozenset[str]:
-        """The agents that are recorded: all, or ``record.agents`` of them, evenly spaced by id."""
+        """The agents whose measurements are recorded. Normally these are all agents. If there are more than
+        ``record.agents``, that many are chosen, evenly spaced in id order.
+        """
         agents, most = self.agents, self.spec.record.agents
         if not self.spec.record.every:
             return frozenset()
@@ -219,13 +229,14 @@ class LoadedScenario:
         if spec.record.agents == Record().agents:
             del plain["record"]["agents"]  # omit the default, so that older runs keep their hash
         if spec.recovery.on_down == "wait":
-            del plain["recovery"]["on_down"], plain["recovery"]["grace"]  # older runs lack these keys too
+            # Older runs lack these two keys, so omit their defaults to keep those runs' scenario hash.
+            del plain["recovery"]["on_down"], plain["recovery"]["grace"]
         plain["topology"] = {"nodes": list(self.agents), "edges": edges, "directed": self.directed}
         if self.labels:
             plain["topology"]["labels"] = self.labels
         plain |= spelt
         if not plain["mechanism"].get("unguaranteed"):
-            # Omit the default, so that older runs keep their hash.
+            # Omit `unguaranteed` when it is false, so that older runs keep their scenario hash.
             plain["mechanism"].pop("unguaranteed", None)
         if spec.broker.url is not None:
             parts = urlsplit(spec.broker.url)
@@ -239,7 +250,7 @@ def _named(spec: Scenario) -> tuple[str, str]:
 
 
 def load_scenario(source: str | Path, overrides: Overrides = (), seed: int | None = None) -> LoadedScenario:
-    """Read, validate and resolve a scenario.
+    """Read and validate a scenario file, build its graph, and fill in its defaults and random values.
 
     Args:
         source: the path of a TOML file or of a run's ``resolved.json``, or the name of a bundled scenario.
@@ -284,7 +295,8 @@ def resolve(
         origin.update(table.places)
         spec = Scenario.model_validate(data)
         if spec.defaults == 1 and (legacy := getattr(spec.mechanism, "legacy_defaults", None)):
-            # These keys had fixed defaults in version 0.1, which are part of the scenario's hash.
+            # With `defaults = 1`, fill in the fixed mechanism defaults of version 0.1. They are part of the
+            # scenario's hash.
             spec = Scenario.model_validate({**data, "mechanism": legacy | data.get("mechanism", {})})
         environment, family = (
             plugins.environment(spec.environment.kind),
@@ -322,7 +334,9 @@ def resolve(
 
 @contextlib.contextmanager
 def reporting(path: Path, data: Mapping[str, Any], origin: Mapping[str, str]) -> Iterator[None]:
-    """Convert validation errors raised in the block into a ``ScenarioError`` that names the file."""
+    """Convert validation errors raised in the ``with`` block into a ``ScenarioError`` that names the scenario
+    file.
+    """
     try:
         yield
     except ValidationError as error:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import codecs
 
-# Test UTF-32 before UTF-16, because their little-endian marks begin with the same bytes.
+# Test for UTF-32 before UTF-16, because their little-endian byte-order marks begin with the same bytes.
 _MARKS = (
     (codecs.BOM_UTF8, "utf-8"),
     (codecs.BOM_UTF32_LE, "utf-32-le"),

@@ -32,12 +32,13 @@ if TYPE_CHECKING:
 
 Specs = dict[str, dict[str, Any]]
 
-# The eta of the thesis' simulations. It sets the default ranges of random utilities if none is given.
+# The simulations in Sinha's thesis use this curvature bound eta. It sets the default ranges of random
+# utilities if the scenario gives no eta.
 _THESIS_ETA = 25.0
 
 
 class UtilityEnvironment(Protocol):
-    """The section of an environment whose agents have utilities.
+    """The attributes that a scenario's ``[environment]`` section must have for agents' utilities to be built.
 
     Attributes:
         goods: the number K of goods or features.
@@ -108,7 +109,7 @@ def draw_utilities(
 
 
 class _Draw:
-    """A source of utility parameters for all agents, from the file or from the random generator.
+    """A source of utility parameters for all agents. It takes them from the scenario or samples them.
 
     Attributes:
         goods, shape: K and (N, K), for N agents and K goods.
@@ -129,8 +130,8 @@ class _Draw:
         self._section, self._rng = section, rng
 
     def numbers(self, key: str, default: Rule) -> np.ndarray[Any, np.dtype[np.float64]]:
-        """Return one parameter for all agents, shape (N, K). It may be given per agent, sampled or
-        constant.
+        """Return the utility parameter ``key`` as an array with one row per agent and one column per good.
+        The scenario may give it per agent, as a distribution to sample, or as a constant.
         """
         given = self._section.agents
         if given is not None:
@@ -147,11 +148,13 @@ class _Draw:
         return np.broadcast_to(np.array(self._one_per_good(own, f"utilities.{key}")), self.shape)
 
     def normals(self) -> np.ndarray[Any, np.dtype[np.float64]]:
-        """Sample standard normal numbers, shape (N, K, K)."""
+        """Sample a K x K matrix of standard normal numbers for each agent, where K is the number of goods."""
         return self._rng.standard_normal((*self.shape, self.goods))
 
     def arguments(self, rules: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
-        """Return each agent's arguments, sampling K numbers for each random one and copying the rest."""
+        """Return each agent's arguments for a custom utility class. An argument given as a distribution is
+        sampled once per good, and the others are copied.
+        """
         values: dict[str, list[Any]] = {
             name: self._rng.uniform(*value.uniform, self.shape).tolist()
             if isinstance(value, Uniform)
@@ -171,7 +174,8 @@ class _Draw:
         return list(value)
 
     def blame(self, key: str, wrong: Mapping[str, str], expected: str) -> Invalid:
-        """Build the error for invalid values of ``key``. ``wrong`` describes each affected agent's value.
+        """Build the error for invalid values of the utility parameter ``key``. ``wrong`` maps each affected
+        agent to a description of its value.
 
         Values given per agent get one line each. A key shared by all agents gets a single line.
         """
@@ -202,7 +206,7 @@ class _Draw:
 def _mixed(
     section: MixedFamily, environment: UtilityEnvironment, agents: Sequence[str], folder: Path
 ) -> Specs:
-    """Build each agent's utility according to its own family.
+    """Build the utilities of a scenario in which each agent names its own utility family, such as quadratic.
 
     Raises:
         Invalid: in the same cases as ``draw_utilities``.
@@ -305,14 +309,16 @@ def _log_coshes(section: LogCoshFamily, draw: _Draw) -> Specs:
 
 
 def rotated(curvature: Any, normals: Any) -> list[list[float]]:
-    """Return the Hessian with eigenvalues -curvature (K,) and eigenvectors from ``normals`` (K, K).
+    """Return a K x K Hessian whose eigenvalues are the K entries of ``-curvature``. Its eigenvectors are the
+    orthonormalised rows of the matrix ``normals``.
 
     The rows of ``normals`` are orthonormalised by Gram-Schmidt. The result is exactly symmetric and does not
     depend on a linear algebra library.
     """
     basis: list[list[float]] = []
     for row in normals.tolist():
-        for other in basis * 2:  # the second pass removes the rounding error of the first
+        # Orthogonalise twice. The second pass removes the rounding error of the first.
+        for other in basis * 2:
             along = math.fsum(a * b for a, b in zip(row, other, strict=True))
             row = [a - along * b for a, b in zip(row, other, strict=True)]
         length = math.sqrt(math.fsum(a * a for a in row))

@@ -89,5 +89,5 @@ Parameter = Annotated[
 
 
 def crossed(key: str, value: Any, expected: str) -> PydanticCustomError:
-    """Build the error for a value that conflicts with another key of the same table."""
+    """Build the validation error for a value that conflicts with another key in the same scenario section."""
     return PydanticCustomError("crossed", "{expected}", {"key": key, "value": value, "expected": expected})

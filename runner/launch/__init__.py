@@ -1,1 +1,1 @@
-"""Runs in operating-system processes: launching, monitoring, fault injection and restarts."""
+"""Run agents in operating-system processes: launch and monitor them, inject faults and restart them."""

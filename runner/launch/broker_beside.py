@@ -1,4 +1,5 @@
-"""Control of a compose project's Mosquitto from the recorder container, for broker-kill faults.
+"""Let the recorder's container kill and restart the Mosquitto broker of a Docker Compose project, so that it
+can inject broker-kill faults.
 
 If a scenario kills the broker, `vicinal compose` shares the broker container's process namespace with the
 recorder. Mosquitto runs under a shell that suspends itself after a kill and restarts Mosquitto on SIGCONT.
@@ -66,7 +67,9 @@ class KillableBroker:
     async def keep(
         self, revival: Callable[[], Awaitable[bool]], journal: Journal, warn: Callable[[str], None]
     ) -> None:
-        """Restart the broker after each kill, once ``revival`` returns. Runs until cancelled."""
+        """Restart the broker each time it is killed, until this task is cancelled. Before each restart, await
+        ``revival()``, which returns when the scheduled downtime is over.
+        """
         while True:
             await asyncio.sleep(LOOK_EVERY)
             if any(one.pid == self._shell and one.state == "T" for one in _processes()):
@@ -82,7 +85,9 @@ class KillableBroker:
 
 
 def _is_ours(process: _Process) -> bool:
-    """Return whether the process is this project's broker shell, so that no other broker is ever killed."""
+    """Return whether the process is the shell that runs this Compose project's Mosquitto. The check ensures
+    that no other broker on the machine is ever killed.
+    """
     # The shell's parent is Docker's init, which has PID 1 only inside the container's namespace.
     if process.parent != 1:
         return False

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class FaultEndpoints:
-    """The endpoints through which faults are injected.
+    """The address, ports and TLS files on which the fault injector listens for the agents' containers.
 
     Attributes:
         shares: the agents of each process.
@@ -71,7 +71,8 @@ async def play(
     listening: Callable[[], None],
     moved: Callable[[], None],
 ) -> None:
-    """Start the agents once all hosts have connected, then inject faults until cancelled.
+    """Wait until every agent process has connected, and start the agents. Then inject the scenario's faults
+    until this task is cancelled.
 
     Args:
         loaded: the scenario.
@@ -111,5 +112,7 @@ def standstill_of(loaded: LoadedScenario) -> float:
 
 
 def _lost(agent: str, died: bool) -> None:
-    """Fail on the permanent loss of an agent. `vicinal compose` rejects such scenarios in advance."""
+    """Raise AssertionError, because runs in containers do not support an agent that leaves or dies
+    permanently. `vicinal compose` rejects such scenarios in advance.
+    """
     raise AssertionError(f"{agent} is permanently gone, which is not supported in containers")

@@ -1,4 +1,6 @@
-"""Manual link cuts during a run: ``vicinal cut`` writes them to a file that the runner polls."""
+"""Let the user cut links between agents during a run. ``vicinal cut`` lists the links in ``cuts.json`` in the
+run directory, and the runner polls that file.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +22,8 @@ Links = list[tuple[str, str]]
 
 
 def read(directory: Path) -> Links:
-    """Return the cut links as ordered pairs of agents, or [] if the file does not exist.
+    """Return the cut links in the run directory's ``cuts.json`` as ordered pairs of agent ids. Return [] if
+    the file does not exist.
 
     Raises:
         UserError: if the file is unreadable or malformed.
@@ -62,7 +65,9 @@ class Cuts:
         self._directory, self._tell, self._journal = directory, tell, journal
 
     def look(self) -> None:
-        """Read the file, and log and forward any changes."""
+        """Read ``cuts.json``. If the list of cut links has changed, log each change and send the new list to
+        the agents.
+        """
         try:
             links = read(self._directory)
         except UserError as error:

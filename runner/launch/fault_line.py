@@ -1,4 +1,5 @@
-"""Control connections for starting and signalling hosts that run in other containers.
+"""Control connections over which the fault injector starts and signals agent processes (hosts) that run in
+other containers.
 
 ``vicinal.node.process.fault_target`` implements the host's side and documents the messages.
 """
@@ -20,7 +21,8 @@ Line = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
 
 class Targets:
-    """The host processes in other containers into which ``Chaos`` injects faults.
+    """A remote control for the agent processes (hosts) in other containers. The fault injector ``Chaos`` uses
+    it to send them signals and commands.
 
     Args:
         shares: host -> its agents.
@@ -52,7 +54,7 @@ class Targets:
         self._arrived: asyncio.Queue[Line] = asyncio.Queue()
 
     def arrive(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """Queue a new connection for ``keep`` to serve."""
+        """Queue a new control connection from an agent process. The ``keep`` method then serves it."""
         self._arrived.put_nowait((reader, writer))
 
     async def keep(self) -> None:
@@ -62,13 +64,17 @@ class Targets:
                 group.create_task(self._hear(*await self._arrived.get()))
 
     def start(self, host: int, forget: set[str] | None = None) -> None:
-        """Tell a host to start, after deleting the stores of the agents in ``forget``."""
+        """Tell a host process to start its agents. It first deletes the saved state of the agents in
+        ``forget``.
+        """
         self._moved()
         self.pids[host] = next(self._numbers)
         self.send(host, {"start": sorted(forget or ())})
 
     def kill(self, pid: int, number: int) -> None:
-        """Send a signal to the host with this id in ``pids``, like ``os.kill``."""
+        """Send signal ``number`` to a remote host process, like ``os.kill``. ``pid`` is the synthetic process
+        id that ``self.pids`` lists for that host.
+        """
         for host, own in self.pids.items():
             if own == pid:
                 return self.send(host, {"signal": int(number)})

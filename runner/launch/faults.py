@@ -48,7 +48,7 @@ if TYPE_CHECKING:
 # Duty cycle of a slow agent, in seconds: its process runs for a fraction of this period and is paused for the
 # rest.
 SLOW_PERIOD = 0.05
-# Seconds between checks for a killed process having restarted.
+# Seconds between two checks of whether a killed process has restarted.
 LOOK_EVERY = 0.05
 
 
@@ -121,7 +121,8 @@ class Chaos:
         self._tasks: set[asyncio.Task[None]] = set()
         self._stopped: dict[int, int] = {}  # process id -> number of active pauses
         self._back_at: dict[int, float] = {}  # host -> earliest restart time
-        self._to_forget: dict[int, set[str]] = {}  # host -> agents whose stores must be deleted
+        # This maps a host process to its agents whose saved state must be deleted before it restarts.
+        self._to_forget: dict[int, set[str]] = {}
         self._broker_back_at = 0.0
         self._broker_keeps = True
         self._doomed: set[int] = set()
@@ -132,7 +133,9 @@ class Chaos:
 
     @property
     def late(self) -> frozenset[int]:
-        """The hosts that start only when their agents' join event occurs."""
+        """The indices of the host processes that start late, at the scheduled ``join`` event of
+        their agents.
+        """
         return frozenset(self._host_of[agent] for agent in joiners(self._events))
 
     def clock(self) -> float:
@@ -144,7 +147,8 @@ class Chaos:
         return standstill(self._events)
 
     async def interpose(self, stack: AsyncExitStack, address: Address, **listening: Any) -> Address:
-        """Return the address that agents should connect to, starting a proxy if there are message faults.
+        """Return the address that agents should connect to. If the scenario has message faults such as loss
+        or delay, start a proxy that injects them and return its address. Otherwise return the broker's.
 
         The keyword arguments are passed to ``Proxy`` and specify where it listens.
         """
@@ -167,7 +171,7 @@ class Chaos:
         lose: Callable[..., None],
         join: Callable[[int], None],
     ) -> None:
-        """Start injecting faults. Call this right after telling the hosts to start.
+        """Start injecting the scheduled faults. Call this right after telling the agent processes to start.
 
         Args:
             stack: exit stack on which ``close`` is registered.
@@ -195,16 +199,18 @@ class Chaos:
     # -- hooks for restarting killed processes ---------------------------------------------------------
 
     async def before_revival(self, host: int) -> None:
-        """Wait until a killed host may restart, then delete the stores of agents that must lose
-        their state.
+        """Wait until the scheduled downtime of a killed host process is over. Then delete the saved state of
+        its agents that were hit by an ``amnesia`` fault.
         """
         for agent in await self.revival(host):
-            # Delete in a thread, because a durable store may be large.
+            # Delete the agent's saved state in a thread, because the directory may be large.
             if agent in self._stores:
                 await asyncio.to_thread(shutil.rmtree, self._stores[agent], ignore_errors=True)
 
     async def revival(self, host: int) -> set[str]:
-        """Wait until a killed host may restart, and return the agents that must lose their state."""
+        """Wait until the scheduled downtime of a killed host process is over. Return its agents that were hit
+        by an ``amnesia`` fault and must lose their saved state.
+        """
         await asyncio.sleep(max(0.0, self._back_at.get(host, 0.0) - time.monotonic()))
         if host in self._doomed:
             await asyncio.Event().wait()  # the host has since crashed permanently: wait until cancelled
@@ -215,7 +221,9 @@ class Chaos:
         self._broker = broker
 
     async def before_broker(self) -> bool:
-        """Wait until a killed broker may restart, and return whether it keeps its store."""
+        """Wait until the killed broker's scheduled downtime is over. Return True if it should restart with
+        its stored messages, and False if the fault erases them.
+        """
         await asyncio.sleep(max(0.0, self._broker_back_at - time.monotonic()))
         keeps, self._broker_keeps = self._broker_keeps, True
         return keeps
@@ -268,7 +276,8 @@ class Chaos:
         if down == math.inf:
             self._doomed.add(host)
             if (pid := self._pid(host)) is not None:
-                self._signal(pid, signal.SIGKILL)  # the exit handler marks its agents as lost
+                # When the process exits, the runner's exit handler marks its agents as permanently lost.
+                self._signal(pid, signal.SIGKILL)
             else:
                 for other in self._shares[host]:
                     self._lose(other, died=True)
@@ -280,7 +289,8 @@ class Chaos:
             self._signal(pid, signal.SIGKILL)
 
     async def _let_leave(self, host: int, agents: list[str]) -> None:
-        """Make agents of a host leave permanently, by SIGTERM if the host has no other agents.
+        """Make the given agents of one host process leave the run permanently. Send SIGTERM if the process is
+        running and has no other agents, and a control message otherwise.
 
         If the host is down, wait for its restart first.
         """
@@ -292,8 +302,8 @@ class Chaos:
         if pid is None:
             return
         if again or set(agents) != set(self._shares[host]):
-            # Use a control message: it can name single agents, and it is queued for a newly started process
-            # that has no signal handlers yet.
+            # Send a control message instead of SIGTERM. A message can name single agents, and it waits in the
+            # socket if the process has just restarted and has no signal handlers yet.
             self._hosts.send(host, {"type": "leave", "agents": agents})
         else:
             self._signal(pid, signal.SIGTERM)
@@ -320,7 +330,7 @@ class Chaos:
                 self._continue(pid)
 
     async def _slow(self, agent: str, factor: float) -> None:
-        """Let a process run for 1/factor of the time."""
+        """Slow an agent down by pausing its process repeatedly, so that it runs for 1/factor of the time."""
         while True:
             await self._pause(self._host_of[agent], SLOW_PERIOD * (1.0 - 1.0 / factor))
             await asyncio.sleep(SLOW_PERIOD / factor)
@@ -365,7 +375,8 @@ def check(faults: Faults, events: Sequence[AnyEvent], loaded: LoadedScenario, ow
 
 
 def check_shares(events: Sequence[AnyEvent], shares: Sequence[Sequence[str]]) -> None:
-    """Reject a late join or permanent crash of an agent that shares its process with unaffected agents.
+    """Check that an agent that joins late or crashes permanently shares its process only with agents that the
+    same event names. These faults always affect a whole process.
 
     Raises:
         UserError: naming the agents.

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 # Agents' arrays are small, so BLAS threads would only compete for the cores.
 _THREADS = ("OMP_NUM_THREADS", "OPENBLAS_NUM_THREADS", "MKL_NUM_THREADS", "VECLIB_MAXIMUM_THREADS")
-# File descriptors per message, matching the number that the server reads at once.
+# The maximum number of file descriptors in one message to the fork server, which reads this many at once.
 _AT_ONCE = 64
 _LOOK_EVERY = 0.005
 
@@ -44,23 +44,28 @@ class ForkServer:
         self.control, theirs = socket.socketpair()
         with theirs:
             self.process = subprocess.Popen(
-                # -P keeps a folder named `node` in the working directory from shadowing ours.
+                # Python's -P flag keeps a folder named `node` in the working directory from shadowing
+                # vicinal's package.
                 [sys.executable, "-P", "-m", "vicinal.node", str(theirs.fileno())],
                 pass_fds=[theirs.fileno()],
                 cwd="/",
                 stdin=subprocess.DEVNULL,
                 env=environment | dict.fromkeys(_THREADS, "1"),
-                start_new_session=True,  # only the runner gets Ctrl-C, and then shuts the hosts down
+                # With a new session, Ctrl-C reaches only the runner, which then stops the agent processes.
+                start_new_session=True,
             )
 
     def prepare(self, played: Sequence[str]) -> None:
         """Send the server the modules to preload and the current limit on open files."""
         order = {"played": played, "files": resource.getrlimit(resource.RLIMIT_NOFILE)}
-        with contextlib.suppress(ConnectionError):  # the task that reads from the server reports its exit
+        # If the fork server has exited, the task that reads its socket reports that.
+        with contextlib.suppress(ConnectionError):
             self.control.sendall(json.dumps(order).encode() + b"\n")
 
     def lines(self, count: int) -> list[socket.socket]:
-        """Return the runner's control sockets for ``count`` hosts, forking any that do not exist yet."""
+        """Return the runner's end of the control socket of each host process. If fewer than ``count`` hosts
+        exist, have the fork server fork the missing ones.
+        """
         pairs = {host: socket.socketpair() for host in range(len(self._lines), count)}
         self._lines += [mine for mine, _ in pairs.values()]
         self.fork({host: theirs for host, (_, theirs) in pairs.items()})
@@ -73,7 +78,8 @@ class ForkServer:
             for first in range(0, len(every), _AT_ONCE):
                 some = every[first : first + _AT_ONCE]
                 numbers = "".join(f"{host}\n" for host, _ in some).encode()
-                with contextlib.suppress(ConnectionError):  # as in ``prepare``
+                # If the fork server has exited, the task that reads its socket reports that.
+                with contextlib.suppress(ConnectionError):
                     socket.send_fds(self.control, [numbers], [line.fileno() for _, line in some])
         finally:
             for line in hosts.values():
@@ -86,22 +92,25 @@ class ForkServer:
         return code
 
     def dismiss(self) -> None:
-        """Stop an unused server and its hosts."""
+        """Stop a fork server that no run has used, and any host processes that it has already forked."""
         for line in (*self._lines, self.control):
             line.close()
-        if not self._lines:  # a server with hosts must stay alive to reap them
+        # A fork server that has child processes is not killed, because it must reap them.
+        if not self._lines:
             self.process.kill()
         self.process.wait()
 
 
 def take() -> ForkServer:
-    """Return the server started by ``ahead``, or start a new one."""
+    """Return the fork server that ``ahead()`` started in advance, or start a new one if there is none."""
     return _ahead.pop() if _ahead else ForkServer()
 
 
 @contextlib.contextmanager
 def ahead() -> Iterator[ForkServer]:
-    """Start a fork server for the next launch, and stop it on exit if no launch used it."""
+    """Start a fork server in advance for the next run. If no run has taken it by the end of the ``with``
+    block, stop it.
+    """
     _ahead.append(ForkServer())
     try:
         yield _ahead[-1]

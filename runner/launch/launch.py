@@ -48,9 +48,11 @@ if TYPE_CHECKING:
 STALL_TIMEOUT = 60.0
 # Seconds that finished agents get to exit. They linger in case a neighbour still needs their last message.
 GOODBYE_TIMEOUT = 20.0
-# Maximum seconds to delay the recorder's start while agents start. Late joiners must not block it.
+# The recorder starts after the agents, but waits at most this many seconds for them, so that agents that join
+# late do not hold it up.
 HEAD_START = 0.5
-# A process that sends heartbeats causes about as much load as this many agents in a shared process.
+# A weight for estimating the machine's load. One separate process that sends heartbeats costs about as much
+# as this many agents that share a process.
 PROCESS = 5
 
 
@@ -129,11 +131,13 @@ async def run_processes(
             [*_played(settings.protocol, next(iter(parts.values()))), module_of(spec.client)],
         )
         stack.push_async_callback(hosts.close)
-        # The fork server imports while the broker starts.
+        # Start the fork server in the background, so that it imports its modules while the broker starts.
         starting = asyncio.create_task(hosts.start(), name="hosts")
         stack.push_async_callback(asyncio.wait, {starting})  # start-up must finish before hosts.close runs
         address, own = await _broker(stack, settings, loaded, grants, launched, chaos, journal)
-        if own:  # credentials for an external broker allow publishing, so never write them to a file
+        # Save the observer's credentials only for the embedded broker. Those of an external broker allow
+        # publishing, so they must never be written to a file.
+        if own:
             observer = credentials(grants["observer"], address, own)
             announce(settings.directory, client=spec.client, broker=address.place(), observer=observer)
         await asyncio.shield(starting)
@@ -185,9 +189,9 @@ async def run_processes(
                 stores={agent: str(directory) for agent, directory in stores.items()},
                 sync=recovery.durable == "round",
                 import_path=[str(Path(folder).resolve()) for folder in settings.import_path],
-                # Retry a failed first connection to the embedded broker. It is monitored, so a failure only
-                # means a stalled machine or a broker that is moving its store. With restarts enabled, any
-                # broker may be down when a host comes back.
+                # Let agents retry a failed first connection in two cases. The embedded broker is monitored,
+                # so a failure only means that the machine is stalled or the broker is moving its data
+                # directory. With restarts enabled, any broker may be down when an agent process restarts.
                 patient=own or recovery.restart,
             )
             return {
@@ -217,7 +221,8 @@ async def run_processes(
             )
             hosts.send(host, message_for(host, 0))
 
-        # Start no host until all are forked, or running agents would take CPU time from the fork server.
+        # Start no agent until all host processes are forked. Running agents would take CPU time from the fork
+        # server.
         forked = asyncio.create_task(hosts.all_forked.wait(), name="forked")
         stack.push_async_callback(_call_off, forked)
         either: set[asyncio.Future[Any]] = {forked, launched.outcome}
@@ -267,7 +272,8 @@ async def _outcome(launched: LaunchState, stall_timeout: float, cuts: Cuts) -> N
         await asyncio.wait({launched.outcome}, timeout=LOOK_EVERY)
         cuts.look()
         if cuts.links:
-            launched.moved = time.monotonic()  # suspend the stall timeout during manual cuts
+            # While the user has cut a link with `vicinal cut`, waiting does not count as a stall.
+            launched.moved = time.monotonic()
         if patience.is_over(launched.moved):
             launched.fail(RunFailed(f"no progress for {stall_timeout:g} s: {launched.stuck()}"))
     launched.outcome.result()
@@ -282,7 +288,9 @@ async def _broker(
     chaos: Chaos | None,
     journal: Journal,
 ) -> tuple[Address, bool]:
-    """Start the embedded broker unless one is given. Return the address and whether it is embedded."""
+    """Return the broker's address and whether it is the embedded broker. The embedded broker is started here,
+    unless the settings name an external one.
+    """
     spec = loaded.spec.broker
     if settings.broker is not None:
         return settings.broker, False
@@ -319,7 +327,9 @@ async def _broker(
 
 
 def _receipts(hosts: Hosts, shares: Sequence[Sequence[str]]) -> dict[str, Callable[..., None]]:
-    """Return callbacks that forward the recorder's acknowledgements and state changes to the hosts."""
+    """Return callbacks for ``RecorderProcess``. They tell the agent processes which telemetry the recorder
+    has saved, and when it starts or stops listening.
+    """
     host_of = {agent: host for host, share in enumerate(shares) for agent in share}
 
     def recorded(marks: Sequence[Mark]) -> None:
@@ -349,7 +359,9 @@ def _ended(launched: LaunchState, task: asyncio.Task[None]) -> None:
 def _revive(
     supervisor: Supervisor, journal: Journal, shares: Sequence[Sequence[str]], host: int, code: int
 ) -> bool:
-    """Log a host's exit and ask the supervisor to restart it. Return whether it will be restarted."""
+    """Log the exit of a host process and ask the supervisor to restart it. Return whether the process will be
+    restarted.
+    """
     share = shares[host]
     names = ", ".join(share[:4]) + (" ..." if len(share) > 4 else "")
     journal.note("down", f"{names} ended by signal {-code}" if code < 0 else f"{names} ended", share)
@@ -372,7 +384,8 @@ def _chaos(
 
 
 def _stores(stack: AsyncExitStack, loaded: LoadedScenario) -> dict[str, Path]:
-    """Create a temporary store directory for each agent if durable state is enabled.
+    """Create a temporary directory (store) in which each agent saves its state for crash recovery, and return
+    the paths by agent. Return {} if ``recovery.durable`` is "none".
 
     Stores are kept outside the run directory, because an agent that knew that path could read the files with
     all private utilities. They are deleted when the run ends.

@@ -1,4 +1,6 @@
-"""The per-link message fault model that the proxy applies in runs over a real broker."""
+"""Decide which messages are lost, duplicated or delayed in a run over a real broker. A proxy between the
+agents and the broker applies these decisions on each link.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +26,9 @@ _USER = access.agent_user("")
 
 
 def harms_messages(faults: Faults, events: Iterable[AnyEvent]) -> bool:
-    """Return whether any fault affects messages and therefore needs the proxy."""
+    """Return whether any fault drops, duplicates, reorders or delays messages. Such faults need a proxy
+    between the agents and the broker.
+    """
     packets = (faults.loss, faults.duplicate, faults.reorder, faults.delay, faults.link)
     return any(packets) or any(isinstance(event, Cut | Partition) for event in events)
 

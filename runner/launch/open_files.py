@@ -1,4 +1,4 @@
-"""Raising the limit on open files, which most shells set to 1024."""
+"""Raise the operating system's limit on open files for large runs. Most shells set it to 1024."""
 
 from __future__ import annotations
 
@@ -6,13 +6,15 @@ import resource
 
 from vicinal.runner.errors import UserError
 
-# Allowance for descriptors that do not depend on the size of the run (libraries, event loop, guard,
-# recorder). The runner was measured at 13 and the broker at 15.
+# The allowance for file descriptors that every run needs regardless of its size: for libraries, the event
+# loop, the broker's guard process and the recorder. The runner was measured to use 13 and the broker 15.
 _SPARE = 32
 
 
 def needed(connections: int, processes: int) -> int:
-    """Return the required limit. The runner needs two files per process, the broker one per connection."""
+    """Return the limit on open files that a run needs. The runner opens two files per agent process, and the
+    broker opens one per connection.
+    """
     return max(2 * processes, connections) + _SPARE
 
 
@@ -22,7 +24,8 @@ def enough(limit: int, wanted: int) -> bool:
 
 
 def allow(connections: int, processes: int) -> None:
-    """Raise the soft limit of this process and its future children, if the run needs it.
+    """Raise the soft limit on open files if it is too low for the run. Child processes that start later
+    inherit the new limit.
 
     Raises:
         UserError: if the hard limit is too low.

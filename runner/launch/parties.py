@@ -1,4 +1,6 @@
-"""Planning of host groups, in which a host runs all its agents behind a single driver."""
+"""Plan host groups. In a host group, one process runs all its agents together and communicates with the other
+processes as a single node.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +23,8 @@ BLOCK = "vicinal.interface.registry:block_of"
 
 @dataclass(frozen=True, slots=True)
 class HostGroupPlan:
-    """The configuration of one host group.
+    """The configuration of a host group: a process whose agents communicate with other processes as a single
+    node.
 
     Attributes:
         seat: the host's configuration as a node in the graph of hosts.
@@ -39,7 +42,8 @@ def parties_of(
     word: int | None = None,
     block: str = BLOCK,
 ) -> list[HostGroupPlan] | None:
-    """Return one plan per host, or None if the agents cannot run in host groups.
+    """Return a plan for each host process to run its agents as one group, which communicates as a single
+    node. Return None if the run does not allow such groups.
 
     Groups require synchronous rounds without faults or durable stores, and each host's outgoing traffic must
     fit into one message per round.

@@ -1,4 +1,4 @@
-"""The stall timeout of a run."""
+"""A timer that detects when a run has made no progress for too long."""
 
 from __future__ import annotations
 

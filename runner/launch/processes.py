@@ -1,4 +1,6 @@
-"""Management of a run's host processes: starting them, exchanging control messages and stopping them."""
+"""Start and stop the host processes, each of which runs one or more agents, and exchange control messages
+with them.
+"""
 
 from __future__ import annotations
 
@@ -21,8 +23,9 @@ if TYPE_CHECKING:
 # before this expires.
 LEAVE_TIMEOUT = 6.0
 _LINE_LIMIT = 16 * 1024 * 1024
-# Bytes that may be buffered for a paused host before telemetry acknowledgements are dropped. Dropping is
-# safe, because agents retransmit unacknowledged rows and are then acknowledged again.
+# If more than this many bytes are waiting to be sent to a paused host process, the runner drops further
+# telemetry acknowledgements for it. This is safe, because agents retransmit unacknowledged telemetry and the
+# recorder then acknowledges it again.
 SEND_LIMIT = 1 << 20
 
 Message = dict[str, Any]
@@ -64,8 +67,8 @@ class Hosts:
         """Start the fork server and have it fork the hosts, which then wait for a start message."""
         self._server = fork_server.take()
         self._server.prepare(self._played)
-        # Duplicate the server's socket: the original passes file descriptors, which asyncio streams cannot
-        # do.
+        # Give asyncio a duplicate of the fork server's socket. The original is still needed for passing file
+        # descriptors, which asyncio streams cannot do.
         for index, mine in enumerate([self._server.control.dup(), *self._server.lines(self._count)]):
             reader, writer = await asyncio.open_connection(sock=mine, limit=_LINE_LIMIT)
             self._writers.append(writer)
@@ -73,7 +76,9 @@ class Hosts:
             self._readers.append(asyncio.create_task(listen, name=f"host-{index - 1}"))
 
     async def restart(self, host: int) -> None:
-        """Fork a replacement for a host that has exited. It waits for a start message."""
+        """Fork a replacement for a host process that has exited. The new process waits for a start
+        message.
+        """
         assert self._server is not None
         mine, theirs = socket.socketpair()
         self._server.fork({host: theirs})
@@ -106,7 +111,7 @@ class Hosts:
             writer.close()
         if self._server is not None:
             with contextlib.suppress(OSError):  # the fork server has already exited
-                # close() sends no EOF while a duplicate is open
+                # Call shutdown(), because close() sends no EOF while a duplicate of the socket is open.
                 self._server.control.shutdown(socket.SHUT_WR)
             self._server.control.close()
             try:
@@ -166,7 +171,8 @@ async def _messages(reader: asyncio.StreamReader) -> Any:
 
 
 def distribute(agents: Sequence[str], count: int, graph: nx.DiGraph | None = None) -> list[list[str]]:
-    """Split the agents among hosts as evenly as possible.
+    """Split the agents as evenly as possible among ``count`` host processes, and return the agent ids of each
+    process.
 
     Args:
         agents: the agent ids.

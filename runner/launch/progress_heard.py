@@ -1,4 +1,6 @@
-"""Tracking of the hosts' reports during a run, to detect completion, failures and restart storms."""
+"""Track the progress messages and results that agent processes send to the runner. They show when the run has
+finished or failed, and whether an agent keeps forcing its neighbours to restart the protocol.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +18,8 @@ from vicinal.runner.record.counters import IncarnationCounters
 
 
 class RestartStormDetector:
-    """Detector that warns once about each agent that repeatedly makes its neighbours start a new epoch.
+    """Detector that warns once about each agent that repeatedly makes its neighbours restart the protocol in
+    a new epoch.
 
     Args:
         warn: called with the warning.
@@ -26,7 +29,9 @@ class RestartStormDetector:
         self._warn, self._named = warn, set[str]()
 
     def heard(self, agent: str, info: Mapping[str, Any]) -> None:
-        """Check an agent's progress report for a restart storm."""
+        """Warn if an agent's progress message shows that it rejects excessive requests to restart the
+        protocol. The warning names the neighbour that caused the most restarts.
+        """
         if "epoch-storm" not in info["rejected"] or not (by := info["restarted_by"]):
             return
         src = max(by, key=lambda j: (by[j], j))
@@ -112,7 +117,8 @@ class LaunchState:
                     self.progress[agent] = info
                     self.watch(agent, info)
                     if agent in self.reports and info["epoch"] > self.reports[agent]["epoch"]:
-                        del self.reports[agent]  # the agent has started a new epoch, so its result is stale
+                        # The agent has restarted the protocol in a new epoch, so its earlier result is stale.
+                        del self.reports[agent]
             case "result":
                 self.reports[message["agent"]] = message
                 self.lives.heard(message["agent"], message)
@@ -129,7 +135,9 @@ class LaunchState:
                 self._left(host)
 
     def ended(self, host: int, code: int) -> None:
-        """Handle a host's exit: restart it, mark its agents as lost, or fail the run."""
+        """Handle the exit of a host process, and restart it if that is allowed. Otherwise mark its agents as
+        lost if the run may continue without them, or else fail the run if their results are missing.
+        """
         gone = self.roll.gone
         missing = [agent for agent in self.shares[host] if agent not in self.reports and agent not in gone]
         final = host in self.doomed or host in self.failures or host in self.farewells
@@ -158,7 +166,7 @@ class LaunchState:
         self.stalled.discard(agent)
         if agent in self.progress:
             self.watch(agent, {**self.progress[agent], "state": "gone", "suspects": {}, "absent": {}})
-            del self.progress[agent]  # exclude it from stall diagnostics
+            del self.progress[agent]  # An agent that is gone must not be named as the cause of a later stall.
         self.moved = time.monotonic()
         self._settle()
 
@@ -195,7 +203,8 @@ def who_waits(progress: Mapping[str, Mapping[str, Any]]) -> str:
     waiting = {agent: info["waiting_for"] for agent, info in progress.items() if info.get("waiting_for")}
     if not progress:
         return "no agent has reported"
-    # The agent in the earliest round is the most likely to be waiting for the culprit.
+    # The waiting agent in the earliest round is the most likely to wait directly for the agent that caused
+    # the stall.
     agent = min(waiting or progress, key=lambda a: (progress[a]["round"], a))
     info = progress[agent]
     awaited = ", ".join(waiting.get(agent, ())) or "nobody"

@@ -28,7 +28,7 @@ _NAMED = 5  # maximum number of agents listed in an error message
 
 
 class ReportCollector:
-    """Collector of the reports and statuses that agents publish on the broker.
+    """Collector of the progress, results, errors and connection statuses that agents publish on the broker.
 
     Args:
         parts: agent -> its expected configuration.
@@ -65,12 +65,14 @@ class ReportCollector:
 
     @property
     def reports(self) -> dict[str, dict[str, Any]]:
-        """The final report of each agent, with counters summed over its incarnations."""
+        """Each agent's final report, which holds its result and message counters. The counters are summed
+        across the agent's restarts.
+        """
         return {agent: {**found, **self._lives.total(agent)} for agent, found in self._results.items()}
 
     @property
     def missing(self) -> list[str]:
-        """The agents without a result, ascending."""
+        """The ids of the agents that have not reported a result yet, in ascending order."""
         return [agent for agent in self._digests if agent not in self._results]
 
     def receive(self, topic: str, payload: bytes) -> None:
@@ -144,7 +146,9 @@ class ReportCollector:
             self._down.discard(agent)
 
     def _count(self, agent: str, account: dict[str, Any]) -> None:
-        """Store an agent's counters, and count a restart if its incarnation number has increased."""
+        """Save an agent's latest message counters. A higher incarnation number than before means that its
+        process has restarted, so count one restart.
+        """
         known = self._incarnations.setdefault(agent, account["incarnation"])
         if account["incarnation"] > known:
             self._incarnations[agent] = account["incarnation"]

@@ -1,4 +1,4 @@
-"""Restarting of killed hosts. To its neighbours, a restarted agent just looks slow."""
+"""Restart agent processes that were killed. To its neighbours, a restarted agent just looks slow."""
 
 from __future__ import annotations
 
@@ -16,7 +16,8 @@ MOST_RESTARTS = 20
 
 
 class Supervisor:
-    """Supervisor that restarts hosts killed by a signal. Hosts that exit by themselves are not restarted.
+    """Supervisor that restarts agent processes (hosts) that a signal has killed. A process that exits by
+    itself is not restarted.
 
     Args:
         hosts: the host processes.
@@ -67,6 +68,7 @@ class Supervisor:
         if self._before is not None:
             await self._before(host)
         await self._hosts.restart(host)
-        # Build the message only now, so that it tells the host if the run finished while it was down.
+        # Build the start message only now, because it tells the new process whether the run finished during
+        # its downtime.
         self._hosts.send(host, self._start_message(host, self._lives[host]))
         back()

@@ -1,4 +1,4 @@
-"""Supervision of the embedded broker, which is restarted if it dies or cannot write its store."""
+"""Supervise the embedded broker, and restart it if it dies or cannot write to its data directory."""
 
 from __future__ import annotations
 
@@ -14,7 +14,8 @@ if TYPE_CHECKING:
     from vicinal.broker.embedded import EmbeddedBroker
     from vicinal.runner.record.events import Journal
 
-# Maximum number of store relocations. If disks keep filling up, moving again will not help.
+# The maximum number of times that the broker's data directory is moved after a write error. If disks keep
+# filling up, moving it again will not help.
 MOVES = 3
 
 
@@ -26,7 +27,8 @@ async def keep(
     revive: bool,
     keeps_store: Callable[[], Awaitable[bool]],
 ) -> None:
-    """Monitor the broker and restart it when necessary, until cancelled.
+    """Monitor the embedded broker until this task is cancelled. Restart the broker if it cannot write to its
+    data directory (store), or if it dies and ``revive`` is set.
 
     If the store fails, the broker restarts with a new store elsewhere, regardless of ``revive``. Nothing is
     lost, because agents reconnect and republish their status. Left running, a nats-server that cannot write

@@ -1,4 +1,6 @@
-"""The start message of a host (``vicinal.node.process.host.Host``), passed by socket or in a file."""
+"""Build the start message, which tells a host process (``vicinal.node.process.host.Host``) which agents to
+run and how to reach the broker. It is passed over a socket or in a file.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +17,9 @@ Credentials = dict[str, str | None]  # user, password, client_id
 
 
 def sealed(parts: Mapping[AgentId, AgentConfig]) -> dict[AgentId, AgentConfig]:
-    """Return the agent configurations with a new random launch id in ``seal``."""
+    """Return copies of the agents' configurations whose ``seal`` field holds one new random id. The id
+    distinguishes this launch from other launches of the same run.
+    """
     seal = secrets.token_hex(4)
     return {agent: replace(part, seal=seal) for agent, part in parts.items()}
 
@@ -33,7 +37,7 @@ def start_message(
     import_path: Sequence[str],
     patient: bool,
 ) -> dict[str, Any]:
-    """Build the JSON-serialisable ``start`` message for one host.
+    """Build the JSON-serialisable ``start`` message, which configures one host process and its agents.
 
     Args:
         parts: the configurations of the host's agents; at least one.

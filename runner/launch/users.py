@@ -22,7 +22,9 @@ def grants_of(
     shared: bool,
     parties: Sequence[HostGroupPlan] | None = None,
 ) -> dict[str, access.Grant]:
-    """Return all grants, keyed by user name because an agent's id could be "recorder" or "host-0"."""
+    """Return the password and topic permissions of each broker user of a run. The keys are user names and not
+    agent ids, because an agent could be called "recorder" or "host-0".
+    """
     grants = [access.recorder_grant(run), access.observer_grant(run)]
     if parties is not None:
         for host, (share, own) in enumerate(zip(shares, parties, strict=True)):
@@ -36,7 +38,9 @@ def grants_of(
 
 
 def credentials(grant: access.Grant, address: Address, own: bool) -> dict[str, str | None]:
-    """Return credentials for one connection: generated for the embedded broker, else from the URL."""
+    """Return the user name, password and client id for one broker connection. The login comes from ``grant``
+    for the embedded broker (``own``), and from the broker's URL for an external one.
+    """
     # A client that knows another's id can take over its connection, so make the id unguessable.
     client_id = f"{grant.user}-{secrets.token_hex(8)}"
     if own:

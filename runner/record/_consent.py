@@ -1,4 +1,4 @@
-"""Name the code in a run directory, and ask before it runs."""
+"""List the Python files stored in a run directory, and ask the user before importing them."""
 
 from __future__ import annotations
 
@@ -16,20 +16,25 @@ if TYPE_CHECKING:
 
 @dataclass
 class _Policy:
-    """How a command treats stored code. Calls from Python name the files but never ask."""
+    """Whether a command refuses, or asks about, the Python code stored in a run directory. Calls through the
+    Python API print the file names but never ask.
+    """
 
     forbid: bool | None = None  # None if the command has no --no-code
     ask: bool = False
     accepted: set[Path] = field(default_factory=set)
 
 
-# A stack and not a context variable, because the page's server opens runs in other threads.
+# The last entry is the active policy. This is a global stack and not a context variable, because the web
+# server of `vicinal page` opens runs in other threads.
 _policies = [_Policy()]
 
 
 @contextlib.contextmanager
 def command_policy(*, no_code: bool | None) -> Iterator[None]:
-    """Within the block, refuse stored code if ``no_code`` is set, and otherwise ask on a terminal."""
+    """Set how Python code stored in run directories is treated inside the ``with`` block. If ``no_code`` is
+    true, refuse to run it. Otherwise ask the user first, provided that there is a terminal.
+    """
     _policies.append(_Policy(no_code, ask=True))
     try:
         yield
@@ -38,7 +43,9 @@ def command_policy(*, no_code: bool | None) -> Iterator[None]:
 
 
 def confirm(directory: Path, names: list[str]) -> None:
-    """Name the files that ``names`` may import, and raise ``UserError`` if the user declines."""
+    """Print the run directory's Python files, which importing ``names`` may execute. Raise ``UserError`` if
+    ``--no-code`` was given, or if the user is asked and declines.
+    """
     policy = _policies[-1]
     if directory.resolve() in policy.accepted:
         return

@@ -1,4 +1,6 @@
-"""Open a run's scenario without its code where possible, and otherwise announce the code before it runs."""
+"""Load the scenario of a stored run, if possible without importing the user's Python files saved with it. If
+they must be imported, tell the user first.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +22,8 @@ if TYPE_CHECKING:
 
 
 def load_for_display(directory: Path) -> LoadedScenario:
-    """Return a run's scenario. Code runs only if the mechanism needs it and the run has no ``view.json``.
+    """Load a stored run's scenario for display. The user's saved Python code is imported only if the
+    mechanism needs it and the run has no ``view.json`` with precomputed display data.
 
     Raises:
         UserError: if the files are damaged, or code is needed and refused.
@@ -43,7 +46,8 @@ def load_for_display(directory: Path) -> LoadedScenario:
 
 
 def load_with_code(directory: Path) -> LoadedScenario:
-    """Return a run's scenario with its code imported, after verifying and naming the files.
+    """Load a stored run's scenario and import the user's Python files saved with it. Before the import,
+    verify the files' hashes and print their names.
 
     Raises:
         UserError: if a file differs from the one that was run, or the code is refused.
@@ -72,7 +76,9 @@ def verify_files(directory: Path) -> None:
 
 
 def _load_without_imports(path: Path) -> tuple[LoadedScenario | None, list[str]]:
-    """Return the scenario, or None if it cannot be loaded without code, and the code that it names."""
+    """Load a scenario without importing user code, and return (scenario, names of the skipped imports). The
+    scenario is None if it cannot be loaded without them.
+    """
     with custom._skipping_imports() as names:
         try:
             return given.load(path), names

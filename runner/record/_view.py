@@ -1,4 +1,6 @@
-"""Write and read ``view.json``: what figures and the page would otherwise ask of the user's code."""
+"""Write and read ``view.json``, which holds a run's labels, targets and check results. With it, figures and
+the web page can display the run without importing the user's code.
+"""
 
 from __future__ import annotations
 
@@ -29,12 +31,12 @@ if TYPE_CHECKING:
 
 NAME = "view.json"
 FORMAT = 1
-# The page shows no target while a larger run is live.
+# For runs with more agents than this, the live web page omits the values that the agents should converge to.
 _MAX_TARGET_AGENTS = 2000
 
 
 def describe(loaded: LoadedScenario) -> dict[str, Any]:
-    """Return the part of the view that is known before the run, as JSON data."""
+    """Return the entries of ``view.json`` that are known before the run starts, such as rules and labels."""
     family, rules, base = loaded.family, loaded.contract(), loaded.spec.mechanism.name
     if ":" in base:
         names = plugins.names() if family._bundled else ()
@@ -56,18 +58,21 @@ def describe(loaded: LoadedScenario) -> dict[str, Any]:
 
 
 def write_start(directory: Path, loaded: LoadedScenario, *, live: bool) -> None:
-    """Store the view of a run that is about to start, with its target if it can be watched live."""
+    """Write ``view.json`` for a run that is about to start. If the run can be watched live, include the
+    target values that the agents should converge to.
+    """
     view = describe(loaded)
     if live and loaded.spec.record.every and len(loaded.agents) <= _MAX_TARGET_AGENTS:
         try:
             view["target"] = loaded.family.target(loaded.game())
-        except Exception as error:  # the run needs no target, and reports errors of the user's code itself
+        # The target is only for display, so continue. The run itself reports errors in the user's code.
+        except Exception as error:
             view["target_error"] = repr(error)
     _write(directory, view)
 
 
 def write_end(directory: Path, loaded: LoadedScenario, result: Result, record: Record | None) -> None:
-    """Store the view of a finished run."""
+    """Write ``view.json`` for a finished run, including its check results and the quantities to plot."""
     quantities, series = result.quantities, {}
     if record is not None and len(record):
         record = loaded.family.counted(record, result.as_dict())
@@ -97,7 +102,9 @@ def _encode(value: Any) -> Any:
 
 
 class StoredMechanism(Mechanism):
-    """A stand-in that answers from a stored view. It cannot run or judge anything."""
+    """A stand-in for a mechanism that returns the display data saved in ``view.json``. It cannot run agents
+    or evaluate results.
+    """
 
     def __init__(self, view: Mapping[str, Any]) -> None:
         self._base = plugins.family(view["base"]) if view["base"] in plugins.names() else Mechanism()
@@ -115,7 +122,8 @@ class StoredMechanism(Mechanism):
             main: dict[str, Any] = {"extra": tuple(Column(**column) for column in outcome["extra"])}
             main |= {key: outcome[key] and Column(**outcome[key]) for key in ("payment", "allocation")}
             vars(self)["outcome"] = OutcomeSpec(**main)
-            # A layout names a function, so it must come from the installed mechanism.
+            # An outcome's layout names a function to call, so take it from the installed mechanism and never
+            # from view.json.
             if self._base._declared_outcome is not None and self._checks is None:
                 vars(self)["outcome"] = self._base._declared_outcome
 
@@ -143,7 +151,7 @@ class StoredMechanism(Mechanism):
 
 @dataclass(frozen=True)
 class _StoredSeries:
-    """The stored return value of ``Quantity.read``."""
+    """A callable that replaces ``Quantity.read`` and returns the per-round values saved in ``view.json``."""
 
     series: list[Any] | None
 
@@ -193,7 +201,9 @@ class StoredScenario(LoadedScenario):
 
 
 def restore(path: Path, text: str, data: dict[str, Any], view: Mapping[str, Any]) -> StoredScenario:
-    """Rebuild a scenario from ``resolved.json`` and a view. Custom sections are not validated."""
+    """Rebuild a scenario for display from the contents of ``resolved.json`` and ``view.json``. Scenario
+    sections that user code may define are not validated.
+    """
     if view["format"] != FORMAT:
         raise ValueError(f"format {view['format']!r}, but this version of vicinal reads format {FORMAT}")
     any_table = create_model("AnyTable", __config__=ConfigDict(extra="allow"))

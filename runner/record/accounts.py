@@ -1,4 +1,4 @@
-"""The agents' final reports, stored in ``accounts.jsonl``.
+"""Write and read ``accounts.jsonl``, which holds each agent's final report: its result and message counters.
 
 The file has one JSON line per agent, sorted by id, with the raw output of
 ``vicinal.node.process.account.describe``. A later check of the run uses this file and the record instead of
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 NAME = "accounts.jsonl"
-# The report fields needed to evaluate a run, with their types.
+# The fields that an agent's final report must have for the run to be evaluated, with their types.
 _NEEDED: Mapping[str, type] = {
     "agent": str,
     "result": dict,
@@ -61,7 +61,9 @@ def read(directory: Path, agents: Sequence[str], *, some: bool = False) -> dict[
 
 
 def _read_all(directory: Path, agents: Sequence[str], *, some: bool) -> dict[str, dict[str, Any]]:
-    """Return the reports as ``read`` does, but include those of agents that ended without a result."""
+    """Read the agents' final reports from ``accounts.jsonl``. Unlike ``read``, keep the reports of agents
+    that ended without a result.
+    """
     path = directory / NAME
     try:
         lines = path.read_text("utf-8").splitlines()

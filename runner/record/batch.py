@@ -54,17 +54,21 @@ class Batch:
 
     @property
     def rows(self) -> int:
-        """The number of rows that this batch adds to the record, one per value."""
+        """The number of rows that this batch adds to the run's telemetry table, one per measured value."""
         return self.values.size
 
     @property
     def stream(self) -> tuple[int, int]:
-        """The (epoch, origin) pair that identifies the stream in which rows are numbered."""
+        """The pair (epoch, origin) that identifies this batch's telemetry stream. An agent numbers the rows
+        of each stream from 0, and ``origin`` says which incarnation of its process began the stream.
+        """
         return self.epoch, self.origin
 
     @property
     def end(self) -> int:
-        """The sequence number after this batch. The final-batch flag counts as one extra row."""
+        """The sequence number that follows this batch's last row. In an agent's final batch, the ``last``
+        flag takes up one extra number.
+        """
         return self.first + len(self.rounds) + self.last
 
     def since(self, row: int) -> Batch:

@@ -1,4 +1,4 @@
-"""Message counters summed over an agent's incarnations, since each restart resets them."""
+"""Sum each agent's message counters across restarts of its process, since each restart resets them."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ COUNTERS = ("sent", "sent_bytes", "received", "received_bytes", "resent")
 
 
 class IncarnationCounters:
-    """The latest counters of each incarnation of each agent.
+    """The latest message counters of each agent, kept separately for each start of its process (incarnation).
 
     Counters (``vicinal.node.process.account.counts``) arrive five times per second with progress reports, and
     with the result. Up to 0.2 s of activity before a kill is therefore missing, and an incarnation killed
@@ -24,7 +24,9 @@ class IncarnationCounters:
         self._restarts: Counter[str] = Counter()
 
     def heard(self, agent: str, account: Mapping[str, Any]) -> None:
-        """Store an incarnation's counters. They are cumulative, so they replace the previous ones."""
+        """Save the message counters that an agent has reported. They are cumulative, so they replace those
+        reported earlier by the same process.
+        """
         self._accounts.setdefault(agent, {})[account["incarnation"]] = account
 
     def restarted(self, agent: str) -> None:
@@ -32,7 +34,7 @@ class IncarnationCounters:
         self._restarts[agent] += 1
 
     def total(self, agent: str) -> dict[str, Any]:
-        """Return the agent's counters summed over all incarnations.
+        """Return the agent's message counters, summed across all restarts of its process.
 
         The result also has ``restarts`` and ``first_round_at``, the time at which round 0 first completed.
         """

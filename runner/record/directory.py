@@ -1,4 +1,6 @@
-"""The run directory. It is created before the launch, so that failed runs also leave a trace."""
+"""Create and read the run directory, which holds a run's scenario, metadata and results. It is created before
+the agents start, so that failed runs also leave a trace.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +33,9 @@ _VERSIONS_OF = ("vicinal", "numpy", "msgpack", "gmqtt", "aiomqtt", "nats-server-
 
 
 def new_run_id(name: str) -> str:
-    """Return ``<scenario>-<local time>-<random>``, an id that sorts by time and is a valid topic level."""
+    """Return a run id of the form ``<scenario>-<local time>-<random>``. Such ids sort by time and are valid
+    as one level of an MQTT topic.
+    """
     return f"{name[:32]}-{time.strftime('%Y%m%d-%H%M%S')}-{secrets.token_hex(2)}"
 
 
@@ -44,7 +48,8 @@ def create(out: Path | None, run: str) -> Path:
     directory = out if out is not None else Path("runs") / run
     try:
         directory.parent.mkdir(parents=True, exist_ok=True)
-        directory.mkdir(mode=0o700)  # resolved.json contains all private utilities
+        # Only the owner gets access, because resolved.json contains every agent's private utility.
+        directory.mkdir(mode=0o700)
     except OSError as error:
         if directory.exists():
             raise UserError(f"run directory {directory} exists already; choose another --out") from None
@@ -53,7 +58,8 @@ def create(out: Path | None, run: str) -> Path:
 
 
 def describe(directory: Path, loaded: LoadedScenario, run: str, settings: dict[str, Any]) -> None:
-    """Write the scenario, its resolved form and the run's metadata to the directory.
+    """Write the scenario's original text, its fully resolved form (``resolved.json``) and the run's metadata
+    (``meta.json``) to the run directory.
 
     Raises:
         UserError: if it cannot be written, naming the directory and the cause.
@@ -70,11 +76,12 @@ def _describe(directory: Path, loaded: LoadedScenario, run: str, settings: dict[
     text = loaded.text
     if loaded.spec.broker.url is not None and (password := urlsplit(loaded.spec.broker.url).password):
         text = text.replace(f":{password}@", ":***@")  # run directories get shared, so mask the password
-    # TOML never starts with a brace.
+    # Scenario text that starts with a brace must be JSON, because TOML never starts with one.
     name = "scenario.json" if text.lstrip().startswith("{") else "scenario.toml"
     (directory / name).write_text(text, encoding="utf-8")
     write_json(directory / "resolved.json", loaded.resolved())
-    for name, content in loaded._bundle.contents.items():  # so that resolved.json can be rerun
+    # Copy the user's files that the scenario needs, so that resolved.json can be run again.
+    for name, content in loaded._bundle.contents.items():
         (directory / name).parent.mkdir(parents=True, exist_ok=True)
         (directory / name).write_bytes(content)
     if loaded._own_classes():
@@ -127,7 +134,8 @@ def announce(directory: Path, **content: Any) -> None:
 
 @contextlib.contextmanager
 def traced(directory: Path, warn: Callable[[str], None]) -> Iterator[None]:
-    """Write any exception from the block to ``failed.json`` and re-raise it.
+    """If the ``with`` block raises an exception, write its message to ``failed.json`` in the run directory
+    and re-raise it.
 
     A ``UserError`` removes the run directory instead.
     """

@@ -26,7 +26,8 @@ MOST = 50_000
 
 
 class Journal:
-    """Writer of the event log. Each event is written immediately, so that the live page can show it.
+    """Writer of a run's log of faults and restarts. Each event is written immediately, so that the web page
+    can show it during the run.
 
     Args:
         directory: the run directory.

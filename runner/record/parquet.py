@@ -1,4 +1,4 @@
-"""The Parquet record of a run: its schema, a chunk writer and a reader that returns arrays.
+"""Write and read a run's record: the Parquet table of the measurements that agents report in each round.
 
 During a run, measurements go to self-contained chunks named ``telemetry/part-NNNNN.parquet``. ``merge``
 combines them into ``telemetry.parquet``, and ``read`` accepts both forms. The table is in long format, with
@@ -36,18 +36,22 @@ SCHEMA: Mapping[str, str] = {
     "name": "category",
     "value": "float64",
 }
-# Rows per chunk: about 2 MB in memory and 10 ms to write.
+# The number of rows per Parquet chunk file. They take about 2 MB in memory and 10 ms to write.
 PART_ROWS = 50_000
-# `merge` sorts in memory, using about 100 bytes per row. Larger records are left in chunks.
+# Runs with more rows than this keep their separate chunk files, because `merge` sorts in memory and needs
+# about 100 bytes per row.
 MERGE_ROWS = 10_000_000
 
 
 class RecordError(Exception):
-    """Raised when the record cannot be written. The message gives the path and the cause."""
+    """Raised when a run's measurements cannot be written to disk. The message gives the path and
+    the cause.
+    """
 
 
 class ChunkWriter:
-    """Writer that buffers batches and stores them as numbered chunks in ``<directory>/telemetry``.
+    """Writer that buffers batches of measurements and saves them as numbered Parquet files (chunks) in
+    ``<directory>/telemetry``.
 
     Call ``append`` and ``take`` from one thread. ``write`` may run in another, one call at a time.
 
@@ -76,7 +80,7 @@ class ChunkWriter:
         self._next = max(numbers, default=-1) + 1
 
     def append(self, batch: Batch) -> None:
-        """Buffer a batch, and flush if the row limit is reached.
+        """Buffer a batch of measurements. Write the buffer to disk once it holds at least ``limit`` rows.
 
         Raises:
             RecordError: if the flush fails.
@@ -93,7 +97,8 @@ class ChunkWriter:
         return batches
 
     def write(self, batches: Sequence[Batch]) -> Path | None:
-        """Write the batches atomically as one chunk. Return its path, or None if there are no batches.
+        """Write batches of measurements atomically to the next numbered Parquet file. Return its path, or
+        None if there are no batches.
 
         Raises:
             RecordError: naming the path and the cause (no space, read-only, ...).
@@ -107,7 +112,7 @@ class ChunkWriter:
         return path
 
     def flush(self) -> Path | None:
-        """Write the buffered batches as one chunk."""
+        """Write all buffered measurements to one new Parquet file."""
         return self.write(self.take())
 
 
@@ -140,11 +145,14 @@ class Record:
 
     @property
     def epochs(self) -> tuple[int, ...]:
-        """The epochs that have rows, in ascending order."""
+        """The epochs in which measurements were recorded, in ascending order. A new epoch begins whenever the
+        agents restart the computation.
+        """
         return tuple(np.unique(self.epoch).tolist())
 
     def series(self, name: str, epoch: int | None = None) -> tuple[Integers, Vector, tuple[str, ...]]:
-        """Return one measurement by round and agent, for the given epoch (by default the last).
+        """Return the values of the measurement ``name`` by round and agent. If the agents restarted the
+        computation, ``epoch`` selects the attempt, by default the last.
 
         Returns:
             The R rounds in which any agent recorded it (ascending), the values with shape (R, N), and all N
@@ -158,7 +166,8 @@ class Record:
         return rounds, values, self.agents
 
     def goods(self, name: str) -> tuple[Integers, Vector, tuple[str, ...]]:
-        """Return a measurement with one entry per good, stored as ``name`` or ``name.0``, ``name.1``, ...
+        """Return the values of a measurement by round, agent and good. A single good is recorded as ``name``,
+        and several goods as ``name.0``, ``name.1`` and so on.
 
         Returns:
             Rounds (R,), values (R, N, K) and agents (N,). K is 1 for a scalar or missing measurement.
@@ -186,9 +195,12 @@ class Record:
         )
 
     def latest_vectors(self, name: str) -> dict[str, list[float]]:
-        """Return the last complete value of a measurement for each agent that recorded it."""
+        """Return each agent's value of a vector measurement, from the last round in which it recorded all
+        entries. Agents without such a round are omitted.
+        """
         _, values, agents = self.goods(name)
-        known = np.asarray(~np.isnan(values).any(axis=2))  # (R, N)
+        # This mask has one row per round and one column per agent.
+        known = np.asarray(~np.isnan(values).any(axis=2))
         return {
             i: values[own.nonzero()[0][-1], k].tolist()
             for k, i in enumerate(agents)
@@ -207,7 +219,8 @@ class Record:
 
 
 def read(run_dir: str | os.PathLike[str]) -> Record:
-    """Read the record of a finished or unfinished run, whether merged or in chunks.
+    """Read the measurements of a finished or unfinished run, from ``telemetry.parquet`` and any chunk files
+    that have not been merged into it.
 
     Returns an empty record if there is none. Files that are not Parquet are skipped and named in
     ``Record.unreadable``.
@@ -216,7 +229,8 @@ def read(run_dir: str | os.PathLike[str]) -> Record:
 
 
 def read_files(files: Sequence[Path]) -> Record:
-    """Read selected files of a record, such as the chunks written since the last poll.
+    """Read measurements from the given Parquet files only, such as those that a running recorder has written
+    since the last poll.
 
     Invalid files are skipped as in ``read``. Without files, the record is empty.
     """
@@ -276,11 +290,14 @@ def merge(run_dir: str | os.PathLike[str]) -> Path | None:
     return target
 
 
-Coded = tuple[Sequence[str], Integers]  # a dictionary and indices into it
+# A dictionary-encoded string column: the distinct strings, and each row's index into them.
+Coded = tuple[Sequence[str], Integers]
 
 
 def _files(directory: Path) -> list[Path]:
-    """List the record's files from oldest to newest: the merged file, then the chunks."""
+    """List a run's Parquet files of measurements from oldest to newest: the merged file, then the numbered
+    chunks.
+    """
     merged = directory / "telemetry.parquet"
     return [*([merged] if merged.exists() else []), *sorted((directory / "telemetry").glob("part-*.parquet"))]
 

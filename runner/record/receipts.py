@@ -14,15 +14,18 @@ if TYPE_CHECKING:
 
     from vicinal.runner.record.batch import Batch
 
-# An acknowledgement: (agent, epoch, origin, number of rows received in that stream).
+# The recorder's acknowledgement of telemetry: (agent, epoch, origin, number of rows received). Epoch and
+# origin together identify one of the agent's streams of numbered rows.
 Mark = tuple[str, int, int, int]
 
-# Streams tracked per agent; the oldest is dropped first. An agent starts a new stream after state loss.
+# The maximum number of telemetry streams tracked per agent; the oldest is dropped first. An agent starts a
+# new stream, with rows numbered from 0, after losing its state.
 STREAMS = 64
 
 
 class AcknowledgedRows:
-    """The number of rows accepted from each telemetry stream.
+    """A count of the telemetry rows that the recorder has accepted from each agent. Each sequence of
+    consecutively numbered rows (stream) is counted separately.
 
     Args:
         agents: the recorded agents.
@@ -44,11 +47,14 @@ class AcknowledgedRows:
             self._rows[agent][epoch, origin] = rows
 
     def next_row(self, batch: Batch) -> int:
-        """Return the number of the next row expected in this batch's stream."""
+        """Return the sequence number of the next telemetry row expected in the stream that ``batch`` belongs
+        to.
+        """
         return max(self._rows[batch.agent].get(batch.stream, 0), batch.floor)
 
     def accept(self, batch: Batch) -> Batch | None:
-        """Return the new rows of a batch, or None if it is a duplicate or follows a gap.
+        """Accept a telemetry batch and return the part that was not received before. Return None if nothing
+        in it is new, or if earlier rows are still missing.
 
         Raises:
             KeyError: if the batch comes from an unknown agent.
@@ -72,7 +78,9 @@ class AcknowledgedRows:
         return batch.since(row)
 
     def receipts(self) -> list[Mark]:
-        """Return acknowledgements for the streams that received a batch since the last call."""
+        """Return an acknowledgement, with the number of rows received, for each telemetry stream from which a
+        batch has arrived since the last call.
+        """
         touched, self._touched = self._touched, set()
         return [
             (agent, *stream, self._rows[agent][stream])

@@ -50,18 +50,20 @@ if TYPE_CHECKING:
     from vicinal.node.process.connection import MakeTransport
 
 REPORT_EVERY = 0.5  # seconds
-FLUSH_EVERY = 1.0  # seconds between writes, and so the most data that a killed recorder can lose
+# Seconds between two writes to disk. A killed recorder loses at most this many seconds of data.
+FLUSH_EVERY = 1.0
 # Maximum number of buffered rows (80 MB) when the disk is slower than the network. Further batches are
 # counted and dropped without acknowledgement, so agents retransmit them.
 HOLD_ROWS = 2_000_000
 # Seconds to wait, after the stop command, for messages that the broker still has queued.
 DRAIN_SECONDS = 2.0
-# Maximum number of agent ids in the "closed" event, to keep the line within the reader's limit.
+# The maximum number of agent ids listed in the recorder's final "closed" event. It keeps that JSON line
+# within the runner's limit on line length.
 MISSING_SHOWN = 100
 # Maximum number of acknowledgements per output line.
 RECEIPTS = 500
 STOP = {"event": "stop"}
-# Large enough for a configuration line with 100,000 agent ids.
+# The longest line accepted on stdin, in bytes. It fits a configuration with 100,000 agent ids.
 _LINE_LIMIT = 8 * 1024 * 1024
 
 Report = Callable[[Mapping[str, Any]], None]
@@ -96,7 +98,7 @@ class Config:
 
     @classmethod
     def from_json(cls, line: bytes | str) -> Config:
-        """Parse the configuration line.
+        """Parse the line of JSON with which the runner configures the recorder.
 
         Raises:
             ValueError: if keys are missing or unknown.
@@ -203,12 +205,14 @@ class _Session:
         self.end("stop")
 
     async def keep(self) -> None:
-        """Write chunks and report progress until the session ends.
+        """Periodically write buffered telemetry to Parquet files and report progress, until the recorder
+        shuts down.
 
         Raises:
             RecordError: if a chunk cannot be written.
         """
-        # Import in a thread: it takes 0.1 s, and nothing needs it before the first chunk.
+        # Import pyarrow in a thread. The import takes 0.1 s and is not needed until the first file is
+        # written.
         await asyncio.to_thread(importlib.import_module, "pyarrow.parquet")
         clock = asyncio.get_running_loop().time
         flushed = reported = clock()
@@ -238,7 +242,8 @@ class _Session:
 
 
 async def record(config: Config, stdin: asyncio.StreamReader, report: Report, make: MakeTransport) -> bool:
-    """Record a run, reporting the events listed in the module docstring.
+    """Subscribe to a run's telemetry and write it to the run directory. Call ``report`` with status events
+    such as "ready" and "closed", which the module docstring lists.
 
     Args:
         config: the recorder's configuration.
@@ -305,7 +310,8 @@ def _to_stdout(event: Mapping[str, Any]) -> None:
 
 async def _main() -> bool:
     kind = os.fstat(0).st_mode
-    if not (stat.S_ISFIFO(kind) or stat.S_ISSOCK(kind)):  # only these signal the runner's exit
+    # Stdin must be a pipe or a socket, because only these signal end of file when the runner exits.
+    if not (stat.S_ISFIFO(kind) or stat.S_ISSOCK(kind)):
         _to_stdout({"event": "failed", "error": "no pipe on stdin; expected one, with a configuration"})
         return False
     stdin = await _standard_input()

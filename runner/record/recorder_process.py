@@ -13,7 +13,8 @@ if TYPE_CHECKING:
 
     from vicinal.runner.record.receipts import Mark
 
-# Start-up normally takes 0.5 s, mostly for imports, and twenty times as long on an overloaded machine.
+# Seconds to wait for the recorder to subscribe. Its start-up normally takes 0.5 s, mostly for imports, and
+# twenty times as long on an overloaded machine.
 READY_TIMEOUT = 60.0
 STOP_TIMEOUT = 15.0
 # Give up on the recorder after this many restarts, since more are unlikely to help.
@@ -132,7 +133,7 @@ class RecorderProcess:
 
     def _end_at_once(self) -> None:
         assert self._process is not None
-        self._failed = True  # suppresses the exit warning and the restart
+        self._failed = True  # The kill is deliberate, so set the flag that prevents a warning and a restart.
         with contextlib.suppress(ProcessLookupError):
             self._process.kill()
 

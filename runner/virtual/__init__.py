@@ -1,1 +1,3 @@
-"""Single-process execution: in virtual time over a simulated network, or in lockstep."""
+"""Run all agents in one process, either over a simulated network with a simulated clock, or round by round
+without a network (lockstep).
+"""

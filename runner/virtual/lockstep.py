@@ -30,8 +30,8 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.block import BlockMessages
     from vicinal.runner.virtual.world import ProtocolOf
 
-# Progress is reported every REPORT_EVERY seconds, or after REPORT_SHARE times the duration of the last report
-# if that is longer.
+# Progress is reported every REPORT_EVERY seconds. If reporting is slow, the interval grows to REPORT_SHARE
+# times the time that the last update took.
 REPORT_EVERY, REPORT_SHARE = 0.5, 20.0
 # Rounds between two writes of telemetry to disk.
 FLUSH_EVERY = 256
@@ -99,9 +99,11 @@ def run_stepped(
     began = time.monotonic()
     scribe = _LockstepRecorder(parts, directory)
     report_at, first = began, next(iter(parts))
-    # the first agent's measurements, accumulated because constants are recorded only once
+    # The progress display gets all measurements of the first agent so far. They are accumulated here, because
+    # an agent records constant values only once.
     facts: dict[str, float] = {}
-    private: Counter[str] = Counter()  # agent -> number of rounds with direct messages
+    # For each agent, count the rounds in which it sent messages addressed to single neighbours.
+    private: Counter[str] = Counter()
 
     def observe(round_: int, spoken: BlockMessages) -> None:
         nonlocal report_at
@@ -128,7 +130,9 @@ def run_stepped(
 
 
 class _LockstepRecorder:
-    """A recorder for lockstep runs that selects rows as ``vicinal.node.driver.telemetry`` does."""
+    """A recorder that writes the agents' measurements in a lockstep run. It uses
+    ``vicinal.node.driver.telemetry``, so it records the same rounds as a networked run.
+    """
 
     def __init__(self, parts: Mapping[str, AgentConfig], directory: Path | None) -> None:
         self._telemetry: dict[str, Telemetry] = {}
@@ -149,7 +153,7 @@ class _LockstepRecorder:
             self._write(last=False)
 
     def close(self) -> None:
-        """Write the remaining rows, even if the run failed."""
+        """Write the telemetry that is still buffered. This is called even if the run failed."""
         if self._telemetry:
             self._write(last=True)
             self._writer.flush()

@@ -28,7 +28,9 @@ class Machine:
         self.mean = work + 0.5 * DISTURBED * stall
 
     def turn(self, now: float) -> float:
-        """Queue one turn on the CPU and return the seconds until it completes."""
+        """Queue one piece of an agent's work, of random duration, on the simulated CPU. Return the seconds
+        until it completes, including the wait for earlier work.
+        """
         rng = self._rng
         took = rng.expovariate(1.0 / self._work)
         if rng.random() < DISTURBED:

@@ -1,4 +1,4 @@
-"""A simulated agent process: its driver, its connection and its timers."""
+"""Simulate one agent's process on the virtual network, with its broker connection and its timers."""
 
 from __future__ import annotations
 
@@ -84,7 +84,9 @@ class Incarnation:
             self.client.subscribe(names)
 
     def connect(self, after: float) -> None:
-        """Connect and subscribe, then announce the agent ``after`` seconds later."""
+        """Connect to the simulated broker and subscribe. Announce the agent to its neighbours ``after``
+        seconds later.
+        """
         network = self._world.network
         self.client = network.connect(self.agent.id, self.deliver, self._will)
         self.client.subscribe(self._switchboard.topics())
@@ -105,7 +107,7 @@ class Incarnation:
             self.agent.hello()
 
     def deliver(self, topic: str, payload: bytes) -> None:
-        """Handle an incoming message once the agent gets the CPU."""
+        """Handle an incoming message. If a shared CPU is simulated, first wait for the agent's turn on it."""
         if self._world.machine is None:
             self._take(topic, payload)
         else:
@@ -117,7 +119,7 @@ class Incarnation:
         network.call_later(machine.turn(network.now), action)
 
     def _take(self, topic: str, payload: bytes) -> None:
-        """Pass a message to the driver, or queue it if the agent is paused."""
+        """Pass a received message to the agent, or queue it if the agent is paused."""
         if not self.alive:
             return  # the agent was killed while the message was queued
         if self.missed is not None:
@@ -136,7 +138,8 @@ class Incarnation:
         self.wake()
 
     def wake(self) -> None:
-        """Set a timer for the agent's exact deadline if the periodic timer is too coarse.
+        """Schedule a wake-up at the exact time of the agent's next timeout, if the agent cannot wait for the
+        simulation's next periodic check of all timers.
 
         Asynchronous ticks and retransmissions after message loss need this precision.
         """
@@ -157,11 +160,15 @@ class Incarnation:
         if self.alive and self.missed is None:
             self.tick(self._world.network.now)
             if self.agent.free:
-                self._exit_when_gone()  # asynchronous agents have no periodic timer to do this later
+                # Check now whether the process should exit, because asynchronous agents get no periodic
+                # check.
+                self._exit_when_gone()
             self.wake()
 
     def tick(self, now: float) -> None:
-        """Run the agent's expired timers once it gets the CPU."""
+        """Run the agent's expired timers. If a shared CPU is simulated, first wait for the agent's turn on
+        it.
+        """
         if self._world.machine is None:
             self._look(now)
         elif not self._waits and now >= self.agent.deadline:

@@ -33,11 +33,11 @@ if TYPE_CHECKING:
 
 # Virtual seconds between two collections of telemetry.
 TELEMETRY_EVERY = 1.0
-# The longest real time between two progress updates, in seconds, and the number of simulation events between
-# two reads of the real clock. One event takes about 50 microseconds.
+# WATCH_EVERY is the longest real time between two progress updates, in seconds. The real clock is read once
+# per EVENTS simulation events, each of which takes about 50 microseconds.
 WATCH_EVERY, EVENTS = 0.5, 256
-# Asynchronous agents tick forever while a neighbour is missing. The run fails after this many virtual
-# seconds, in addition to the duration of the scheduled faults.
+# Asynchronous agents would run forever while a neighbour is missing. The run therefore fails if neighbours
+# stay missing for this many virtual seconds plus the duration of the scheduled faults.
 STALL_TIMEOUT = 60.0
 
 
@@ -108,7 +108,8 @@ def run_virtual(
     network = world.network
     record = _Record(directory, run, parts, warn)
 
-    all_there = [0.0]  # the last time at which no agent suspected a neighbour
+    # This holds the last virtual time at which no agent suspected a neighbour of being down.
+    all_there = [0.0]
     patience = STALL_TIMEOUT + standstill(events)
 
     watched_at, asked = time.monotonic(), count(1)
@@ -195,7 +196,7 @@ class _Record:
             self._lost(error)
 
     def close(self) -> None:
-        """Write the remaining rows."""
+        """Write the telemetry that is still buffered to disk."""
         try:
             if self._writer is not None:
                 self._writer.flush()

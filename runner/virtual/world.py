@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 
 # Virtual seconds between two periodic checks of the agents' timers.
 BEAT = 0.05
-# The agents' first announcements are spread over this many virtual seconds.
+# Agents first announce themselves to their neighbours at times spread over this many virtual seconds.
 STAGGER = 0.05
 
 
@@ -135,18 +135,21 @@ class World:
 
     def all_gone(self) -> bool:
         """Return whether every agent has finished, except those that died or left permanently."""
-        # This runs after every event, so it avoids scanning all agents each time.
+        # This method is called after every simulation event, so it stops at the first unfinished agent
+        # instead of scanning all agents.
         while self._unfinished:
             name = next(iter(self._unfinished))
             if not self._has_left(name):
                 return False
             self._unfinished.discard(name)
-        # A new epoch may have restarted agents that had already finished.
+        # Check all agents again, because finished agents may have restarted the protocol in a new epoch.
         self._unfinished = {name for name in self._numbers if not self._has_left(name)}
         return not self._unfinished and self.contradiction() is None
 
     def contradiction(self) -> str | None:
-        """Describe two neighbours that disagree on membership or epoch, or return None if all agree."""
+        """Describe an agent whose neighbour does not list it as a peer, or is in a different epoch (restart
+        of the protocol). Return None if there is no such agent.
+        """
         agents = self.agents
         for name, agent in agents.items():
             for j in agent.peers:
@@ -160,7 +163,7 @@ class World:
         return name in self.lost if life is None else life.agent.state is GONE
 
     def waiting(self) -> str:
-        """Describe the first blocked agent and the neighbours that it waits for."""
+        """Describe the blocked agent with the lowest id and the neighbours that it waits for."""
         for name in self._numbers:
             life = self.lives.get(name)
             if life is None:
@@ -173,7 +176,7 @@ class World:
 
     @property
     def agents(self) -> dict[AgentId, Agent]:
-        """The drivers of the running agents, sorted by id."""
+        """The ``Agent`` object of each running agent, keyed and sorted by id."""
         return {name: self.lives[name].agent for name in self._numbers if name in self.lives}
 
     # Fault injection
@@ -250,7 +253,9 @@ class World:
         self.network.call_later(lasts, partial(self._go_on, life))
 
     def kill_broker(self, down: float, *, forget: bool = False) -> None:
-        """Close all connections without publishing last wills. Agents reconnect after ``down`` seconds."""
+        """Simulate a broker crash: close all connections without publishing their MQTT last-will messages.
+        The agents reconnect after ``down`` seconds.
+        """
         self._tell(f"broker-kill {down} {forget}")
         for name in self._numbers:
             if (life := self.lives.get(name)) is not None and life.client is not None:
@@ -282,7 +287,8 @@ class World:
             case BrokerKill():
                 self.kill_broker(event.down, forget=event.forget)
             case Cut() | Partition():
-                self._tell(f"{event.kind} {event.lasts}")  # the delivery model applies these faults
+                # Only notify the observer. The virtual network itself drops the messages on cut links.
+                self._tell(f"{event.kind} {event.lasts}")
 
     def _begin(self, name: AgentId, hello_after: float) -> None:
         if name in self.lost:

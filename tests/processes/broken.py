@@ -1,4 +1,6 @@
-"""Protocols that fail, for ``vicinal.runner.launch.launch.Settings.protocol``."""
+"""Agent protocols that fail on purpose. Tests select one through
+``vicinal.runner.launch.launch.Settings.protocol``.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +32,9 @@ def raises_at_once(part: AgentConfig, resume: Any = None) -> Generator[Say, Hear
 
 
 def little_room(part: AgentConfig, resume: Any = None) -> Generator[Say, Heard, Any]:
-    """Run the normal protocol, but limit the files of two agents to ``room`` bytes."""
+    """Run the normal protocol, but simulate a full disk for agents a01 and a04 by limiting their file size to
+    ``part.contract["room"]`` bytes.
+    """
     from vicinal.interface.registry import protocol_of
 
     if part.agent in ("a01", "a04"):

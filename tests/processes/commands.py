@@ -19,7 +19,8 @@ if TYPE_CHECKING:
 
 FEW_SECONDS = 6.0
 NO_PLOT = "--set=record.plot=false"  # plotting takes as long as a small run
-# Settings that make a run take hours: the proof's parameters for curvatures between 1/1000 and 1000.
+# These options make a run take hours. They select the conservative parameters of the convergence proof, for
+# utilities with curvatures between 1/1000 and 1000.
 ENDLESS = (
     "--set=mechanism.parameters=proof",
     "--set=environment.eta=1000.0",
@@ -62,7 +63,7 @@ class Command:
 
     @property
     def few_seconds(self) -> float:
-        """The time allowed for shutdown, which takes 0.5 s on an idle machine.
+        """The seconds that a test allows for the command to shut down, which takes 0.5 s on an idle machine.
 
         It grows with the command's elapsed time, to allow for a loaded machine.
         """
@@ -82,7 +83,9 @@ class Command:
         assert not self.ended, f"ended before: {what}\n{self._out.read_text()}\n{self.err}"
 
     def until_roles(self, **counts: int) -> dict[str, list[int]]:
-        """Wait until each role has exactly the given number of processes. Write ``_`` for ``-`` in roles."""
+        """Wait until exactly the given number of processes runs in each role, as in ``broker=1``, and return
+        the pids by role. Write ``fork_server`` for the role ``fork-server``.
+        """
         wanted = {role.replace("_", "-"): count for role, count in counts.items()}
         self.until(
             lambda: all(len(table.by_role().get(role, ())) == count for role, count in wanted.items()),

@@ -17,12 +17,15 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import Accepts, Heard, Say
     from vicinal.node.protocol.part import AgentConfig
 
-# Environment variable with the path of the file that contains the blocking round.
+# This environment variable holds the path of a file, into which the test writes the round at which the agent
+# must block.
 GATE = "VICINAL_TESTS_GATE"
 
 
 def held(part: AgentConfig, resume: Any = None) -> Generator[Say, Heard, Any]:
-    """Run the normal protocol, but reject all messages in the blocking round, so that the agent waits."""
+    """Run the normal protocol, but block the agent in the round that the test has written to the ``GATE``
+    file. The agent rejects all messages of that round and so keeps waiting.
+    """
     # The stall is deliberate, so the blocked agent's own process must not report it.
     _rejections.SECONDS = math.inf
     gate = Path(os.environ[GATE])

@@ -32,7 +32,7 @@ ENDLESS = ("mechanism.parameters=proof", "environment.eta=1000.0", "stopping.tol
 
 
 class Spy:
-    """Patches to the launcher that capture the objects it creates.
+    """A test helper that patches the launcher to capture the processes, brokers and credentials of a run.
 
     Attributes:
         hosts: the ``Hosts`` objects that manage the agents' processes.
@@ -97,7 +97,7 @@ class Spy:
 
     @property
     def voice(self) -> str:
-        """The launch id in the headers of the agents' messages."""
+        """The id that the agents put in their message headers to identify this launch of the run."""
         return AgentConfig.from_dict(self.starts[0]["agents"][0]["part"]).voice
 
     def hold(self, agent: str, round_: float, folder: Path) -> None:
@@ -126,7 +126,7 @@ class Spy:
         self.hold_in(math.inf)
 
     def start_of(self, agent: str) -> tuple[int, dict[str, Any]]:
-        """Return an agent's host and that host's start message."""
+        """Return the index of the process that runs an agent, and the start message sent to that process."""
         for host, message in self.starts.items():
             if any(entry["part"]["agent"] == agent for entry in message["agents"]):
                 return host, message

@@ -18,7 +18,8 @@ LOOK_EVERY = 0.01  # seconds
 
 
 def strike_in_rounds(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Make each fault's ``at`` a round that some agent must reach, in any epoch, instead of a time.
+    """Patch the fault injector to read each fault's ``at`` as a round number instead of a time. The fault
+    occurs once any agent has reached that round, in any epoch (restart of the protocol).
 
     Progress is reported five times per second, so with ``SLOWLY`` a fault may be up to twenty rounds late.
     The run must be long enough for that.

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 MARKER = "VICINAL_TESTS"
 _PR_SET_CHILD_SUBREAPER = 36
 _PF_KTHREAD = 0x200000
-# Timeout in seconds for test conditions: ten times the duration on a loaded machine.
+# Seconds that a test waits for a condition. This is ten times what a loaded machine needs.
 WAIT = 60.0
 
 
@@ -61,7 +61,9 @@ def _read(pid: int, name: str) -> bytes:
 
 
 def family() -> dict[int, Process]:
-    """Return all other live processes that descend from this one or have the tests' marker."""
+    """Return, by pid, the other live processes that descend from this one or have inherited the tests'
+    ``MARKER`` environment variable.
+    """
     table: dict[int, Process] = {}
     marked: set[int] = set()
     marker = f"{MARKER}={os.environ[MARKER]}".encode()
@@ -73,7 +75,7 @@ def family() -> dict[int, Process]:
                 continue
             words = _read(pid, "cmdline").decode(errors="replace").split("\0")[:-1]
             if any("multiprocessing.resource_tracker" in word for word in words):
-                continue  # started by an earlier test's process pool; it exits with pytest
+                continue  # Skip the resource tracker of an earlier test's process pool. It exits with pytest.
             table[pid] = Process(pid, int(parent), tuple(words))
             if marker in _read(pid, "environ").split(b"\0"):
                 marked.add(pid)
@@ -87,7 +89,9 @@ def family() -> dict[int, Process]:
 
 
 def by_role() -> dict[str, list[int]]:
-    """The pids of a run by role, ascending; ``node`` is split into ``fork-server`` and ``host``."""
+    """Return the pids of the tests' processes in ascending order, grouped by role, such as ``broker``.
+    ``vicinal.node`` processes are listed as ``fork-server`` or, if forked from it, as ``host``.
+    """
     every = family()
     roles: dict[str, list[int]] = {}
     for process in every.values():
@@ -110,7 +114,7 @@ def stopped(pids: Iterable[int]) -> list[int]:
 
 
 def until(condition: Callable[[], object], what: str, within: float = WAIT) -> None:
-    """Wait up to ``within`` seconds for the condition, then fail with the description ``what``."""
+    """Wait until the condition holds. If that takes over ``within`` seconds, fail with the text ``what``."""
     deadline = time.monotonic() + within
     while not condition():
         if time.monotonic() > deadline:

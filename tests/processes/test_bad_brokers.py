@@ -43,7 +43,9 @@ def refused(tmp_path, monkeypatch, capsys):
 
 @pytest.fixture
 def impatient(monkeypatch):
-    """Shorten the probe timeout. Use this only with brokers that never answer."""
+    """Shorten the time that the runner waits for an external broker to deliver its test message. Use this
+    only with brokers that never answer.
+    """
     monkeypatch.setattr(foreign_broker, "PROBE_TIMEOUT", 3.0)
 
 
@@ -194,7 +196,9 @@ def test_unknown_key(refused, tmp_path):
 
 @pytest.fixture
 def nothing_left():
-    """A check that no process or task remains right after an error, so that a caller can retry at once."""
+    """Return a function that asserts that no new process or asyncio task is running. This must hold right
+    after a run fails, so that a caller can retry at once.
+    """
     before = set(table.family())
 
     def check():

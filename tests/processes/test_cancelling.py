@@ -1,4 +1,4 @@
-"""``run_async`` may be cancelled at any moment, and leaves neither a process nor an open socket."""
+"""Test that ``run_async`` can be cancelled at any moment and leaves no process or open socket behind."""
 
 from __future__ import annotations
 
@@ -61,7 +61,8 @@ async def test_cancelling_while_it_starts_leaves_nothing(spy, moment, monkeypatc
         while not MOMENTS[moment](spy):  # noqa: ASYNC110  # the process table raises no events
             await asyncio.sleep(0)
     task.cancel()
-    # Allow for slow imports on a busy machine, but fail if the shutdown relies on the timeouts in LIMITS.
+    # Wait long enough for slow imports on a busy machine. The runner's own timeouts were set ten times as
+    # long, so a shutdown that relies on them fails this test.
     done, _ = await asyncio.wait({task}, timeout=table.WAIT)
     assert done, f"cancelled at {moment}, it did not return"
     with pytest.raises(asyncio.CancelledError):

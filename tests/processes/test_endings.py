@@ -1,4 +1,4 @@
-"""Tests that an aborted run stops all processes, leaves a readable record and reports the cause."""
+"""Test that an aborted run stops all processes, leaves readable telemetry and reports the cause."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from vicinal.topologies import load_scenario
 EVERYBODY = {"fork_server": 1, "host": 9, "guard": 1, "broker": 1, "recorder": 1}
 
 
-# Before aborting a run, wait until the record has this many rows and covers all agents.
+# Before aborting a run, tests wait until its saved telemetry has over ROWS rows and covers all AGENTS.
 ROWS, AGENTS = 100, load_scenario("star-9").agents
 
 
@@ -40,7 +40,9 @@ def recorded(out):
 
 @pytest.fixture
 def endless(vicinal, tmp_path):
-    """A long run with nine agent processes, all of which already appear in the record."""
+    """Start a long run with nine agent processes and wait until telemetry from each has been saved. Return
+    the command, its run directory and the pids by role.
+    """
     out = tmp_path / "run"
     command = vicinal.start("run", "star-9", "--quiet", "--json", "--out", out, *ENDLESS)
     command.until(lambda: recorded(out), "everybody is recorded")
@@ -74,7 +76,7 @@ def test_ctrl_c_ends_everything_in_order(endless):
     assert finished.code == 130
     assert finished.err.strip() == "vicinal: ended by SIGINT; every process has been stopped"
     assert finished.out == ""
-    # All processes must already be gone, as the message claims.
+    # The command has printed that every process has been stopped, so none may be left.
     assert not table.family()
     assert_readable(out)
     assert "interrupted by" in json.loads((out / "failed.json").read_text())["error"]
@@ -119,7 +121,8 @@ def test_ctrl_c_while_the_processes_start(vicinal, tmp_path, role):
     command.press_ctrl_c()
     finished = command.wait(command.few_seconds)
     assert finished.code == 130
-    # The fork server and its hosts start before the run does, and an interrupt then has a shorter message.
+    # The fork server and the agent processes are started before the run itself. Ctrl-C at that early stage
+    # prints only "interrupted".
     before = ["vicinal: interrupted"] if role in ("fork-server", "host") else []
     assert message(finished) in ["vicinal: ended by SIGINT; every process has been stopped", *before]
     assert not table.family()
@@ -164,7 +167,7 @@ def test_nohup_is_respected(vicinal, tmp_path):
 
 def test_killed_agent_is_named_with_the_signal(endless):
     command, out, roles = endless
-    # Hosts are forked in the order of their agents' ids.
+    # Agent processes are forked in the order of the agents' ids, so the fifth one runs a04.
     os.kill(roles["host"][4], signal.SIGKILL)
     finished = command.wait(command.few_seconds)
     assert finished.code == 1

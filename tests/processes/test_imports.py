@@ -1,4 +1,4 @@
-"""Tests that the help and the agents import no heavy modules, which keeps their start-up fast."""
+"""Test that ``vicinal --help`` and agent processes import no heavy modules, so that they start fast."""
 
 from __future__ import annotations
 

@@ -32,13 +32,14 @@ from vicinal.runner.virtual.virtual_time import run_virtual
 from vicinal.topologies import load_scenario
 
 HUB, LEAVES = "a00", tuple(f"a0{k}" for k in range(1, 9))
-# The rounds, out of 48, in which the hub is blocked. The leaves then wait for it in the following round.
+# The tests block the hub of the star graph in these two of the run's 48 rounds. The leaves then wait for it
+# in the following round.
 FIRST, SECOND = 20, 30
 
 
 @pytest.fixture(scope="module")
 def expected():
-    """The outcome of the undisturbed run."""
+    """Return the outcome of the ``star-9`` scenario without an intruder, for comparison."""
     loaded = load_scenario("star-9")
     reports, seconds = run_virtual(loaded.parts("undisturbed"), seed=1)
     return outcome(judge(loaded, RunReports("undisturbed", "virtual", reports, seconds)))
@@ -46,13 +47,17 @@ def expected():
 
 @pytest.fixture
 def held(spy, tmp_path):
-    """A ``Spy`` that blocks the hub, so that the run cannot finish before the intruder acts."""
+    """Block the hub agent of the star graph, so that the run cannot finish before the intruder acts. Return
+    the ``Spy`` with which the test releases it.
+    """
     spy.hold(HUB, FIRST, tmp_path)
     return spy
 
 
 async def until_all_wait(run, held_in=FIRST):
-    """Wait until every leaf is waiting for the hub, and return the leaves' round."""
+    """Wait until every leaf of the star graph waits for the blocked hub, and return the leaves'
+    round number.
+    """
 
     def all_wait():
         infos = [run.progress[leaf] for leaf in LEAVES if leaf in run.progress]
@@ -113,7 +118,8 @@ async def test_second_process_of_an_agent_leaves_naming_agent_and_run(held, expe
         async with Live("star-9") as run:
             await until_all_wait(run)
             _, start = held.start_of("a03")
-            # Reuse the configuration and credentials. Reusing the client id would take over the connection.
+            # Give the duplicate process a03's configuration and credentials, but a new MQTT client id. With
+            # the same id it would take over the original's connection.
             (entry,) = start["agents"]
             access = {**entry["access"], "client_id": "second"}
             await second.start()
@@ -129,7 +135,7 @@ async def test_second_process_of_an_agent_leaves_naming_agent_and_run(held, expe
     finally:
         await second.close()
     assert outcome(result) == expected
-    # The duplicate's final telemetry batch must not end the original agent's record.
+    # The duplicate process's final telemetry batch must not stop the recording of the original agent.
     assert run.warnings == []
     rounds, residuals, _ = record.read(result.run_dir).series("residual")
     assert rounds.size == result.play_rounds - 1
@@ -138,7 +144,9 @@ async def test_second_process_of_an_agent_leaves_naming_agent_and_run(held, expe
 
 @pytest.mark.parametrize("seed", range(12))
 def test_of_two_that_join_at_the_same_time_one_stays(seed):
-    """Under any message order, exactly one of two duplicate agents stays and the run finishes."""
+    """Test that if two agents start with the same id, exactly one stays and the run finishes, whatever the
+    order of messages.
+    """
     loaded = load_scenario("star-9")
     parts = loaded.parts("twins")
     reports, _ = run_virtual(loaded.parts("alone"), seed=1)
@@ -235,7 +243,7 @@ def unacceptable(run, src, round_, body):
 
 
 def rejected(run, kind):
-    """Return the number of messages of this kind that the leaves have rejected."""
+    """Return how many messages the star graph's leaf agents have rejected for the reason ``kind``."""
     return sum(run.progress[leaf]["rejected"].get(kind, 0) for leaf in LEAVES)
 
 
@@ -286,7 +294,8 @@ async def test_what_is_no_message_is_counted_and_changes_nothing(held, expected,
             )
         # An invalid message for the next round displaces the hub's real one, which must be retransmitted.
         speaker.publish(say, unacceptable(held.voice, HUB, round_ + 1, body)[0])
-        speaker.publish(say, b"")  # once this is counted, the previous message has arrived too
+        # The empty message is a marker. Once the leaves have rejected it, the previous one has arrived too.
+        speaker.publish(say, b"")
         sent["undecodable"] += len(LEAVES)
         await run.until(
             lambda: rejected(run, "undecodable") >= sent["undecodable"], "the last one is counted"
@@ -346,7 +355,7 @@ async def test_malformed_statuses_are_counted_and_change_nothing(held, expected)
         held.let_go()
         result = await run.result()
     assert outcome(result) == expected
-    # The hub reads its own status too.
+    # Nine agents reject each malformed status: the eight leaves, and the hub, which reads its own topic.
     assert {kind: result.dropped[kind] for kind in messages} == {k: 9 * len(v) for k, v in messages.items()}
 
 
@@ -366,7 +375,7 @@ async def test_a_storm_of_newer_epochs_is_survived_and_its_source_is_named(held,
     assert outcome(result) == expected
     assert result.dropped["far-epoch"] == 1
     assert result.dropped["epoch-storm"] > 100
-    # Agents that forwarded the restarts may be named as well.
+    # A warning must name a01. Other warnings may name agents that forwarded its restart requests.
     assert any("at the request of a01" in text for text in run.warnings)
 
 
@@ -394,8 +403,8 @@ async def test_agent_hears_its_neighbours_only(held):
             ):
                 with contextlib.suppress(NotPermitted):
                     await mine.subscribe(wanted)
-            # Subscribing to a neighbour is allowed. Once several of its rounds have arrived, any leaked
-            # message would have arrived too.
+            # The broker allows subscribing to a neighbour. Once that neighbour's messages of several rounds
+            # have arrived, any message leaked from a forbidden topic would have arrived too.
             await mine.subscribe(topics.say(held.run, HUB))
             held.hold_in(SECOND)
             await until_all_wait(run, SECOND)
@@ -427,7 +436,8 @@ async def test_agent_speaks_as_itself_only(held, expected):
         held.let_go()
         result = await run.result()
     assert outcome(result) == expected
-    assert result.dropped.get("undecodable", 0) == 1  # the garbage sent on the permitted topic
+    # Only the invalid message that was sent on the permitted topic reached an agent.
+    assert result.dropped.get("undecodable", 0) == 1
 
 
 async def test_recorder_cannot_speak(held, expected):
@@ -443,7 +453,8 @@ async def test_recorder_cannot_speak(held, expected):
         held.let_go()
         result = await run.result()
     assert outcome(result) == expected
-    assert result.dropped.keys() <= {"duplicate", "body"}  # caused by blocking the hub
+    # Blocking the hub causes these two kinds of dropped message, even without an intruder.
+    assert result.dropped.keys() <= {"duplicate", "body"}
 
 
 async def test_nobody_enters_without_credentials(held):

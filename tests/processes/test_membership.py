@@ -22,7 +22,8 @@ EVENTS = (
 
 def test_the_others_find_the_optimum_of_those_that_are_left(monkeypatch, tmp_path):
     strike_in_rounds(monkeypatch)
-    # When e leaves, agents d, e and f have started without c and a, and are far from converged.
+    # Agent c crashes at once and a joins late, so d, e and f start without them. They are still far from
+    # convergence when e leaves.
     result = run("ring-12", overrides=[*SIX, SLOWLY, EVENTS], out=tmp_path / "run", plot=False)
     # Without c and e the ring splits: d is isolated, and f, a and b continue.
     assert [(part.agents, part.stranded is None) for part in result.components] == [

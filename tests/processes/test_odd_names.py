@@ -1,4 +1,4 @@
-"""Tests that agent ids may equal the names of the recorder, the observer and the hosts."""
+"""Test that agents may be called "recorder", "observer" or "host-0", like the run's own broker users."""
 
 from __future__ import annotations
 

@@ -18,16 +18,21 @@ AGENTS = ("a", "b", "c", "d", "e")
 
 
 class Secret:
-    """One agent's sigma and theta, random in every bit so that a search cannot match them by chance."""
+    """One agent's private utility parameters, sigma and theta. All their bits are random, so that a search of
+    memory or files cannot match them by chance.
+    """
 
     def __init__(self, rng):
         self.theta = -rng.uniform(0.8, 1.2)
         self.sigma = rng.uniform(10.0, 20.0)
 
     def patterns(self):
-        """Yield the byte patterns to search for: binary and decimal forms, and values derived from theta."""
+        """Yield the byte patterns that would reveal this agent's parameters: theta and sigma in binary and
+        decimal form, and two values derived from theta in binary form.
+        """
         numbers = (self.theta, self.sigma, -2 * self.theta, 1 / (-2 * self.theta))
-        # Little-endian in memory and in arrays, big-endian in MessagePack.
+        # Search for both byte orders. Floats are little-endian in memory and arrays, and big-endian in
+        # MessagePack.
         yield from (struct.pack(order, number) for number in numbers for order in ("<d", ">d"))
         yield from (repr(abs(number)).encode() for number in (self.theta, self.sigma))
 
@@ -89,7 +94,7 @@ def memory(pid):
                     with contextlib.suppress(OSError):  # the pages were unmapped or belong to a device
                         mem.seek((start + int(pages[0])) * page)
                         pieces.append(mem.read(pages.size * page))
-        # Each piece is a whole contiguous range. The separator prevents false matches across two ranges.
+        # Each piece is a contiguous range of memory. The separator prevents false matches across two ranges.
         return b"\0".join(pieces)
 
 
@@ -156,7 +161,9 @@ async def test_no_two_agents_share_a_socket(spy, scenario):
 
 
 async def test_no_file_that_an_agent_can_name_holds_private_data(spy, scenario, secrets, monkeypatch):
-    """Search the folders that an agent can derive from its run id, cwd, environment and arguments."""
+    """Test that no private data lies in the folders that an agent can derive from its run id, working
+    directory, environment and arguments.
+    """
     monkeypatch.setenv("PWD", str(Path.cwd()))  # shells always set these
     monkeypatch.setenv("OLDPWD", str(Path.cwd()))
     async with Live(scenario) as run:

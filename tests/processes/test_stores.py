@@ -1,4 +1,6 @@
-"""Tests that unusable stores are reported and, where the run can continue, do not change its result."""
+"""Test runs in which agents, the broker or the runner cannot save their data to disk. The problem must be
+reported, and a run that can continue must give the same result.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Tests of the summary mechanism over a real broker, with shared hosts and with killed agents."""
+"""Test the ``summary`` mechanism over a real broker, with several agents per process and with agents that are
+killed.
+"""
 
 from __future__ import annotations
 

@@ -32,7 +32,8 @@ class Deadly:
     def state(self): return ()
     def restore(self, state): pass
 """
-# A Cournot dynamic with a gate: it blocks until the file "closed" is deleted or the sweep is stopped.
+# This is the source of a learning dynamic that behaves like ``cournot``, but blocks until the file "closed"
+# is deleted or the sweep is stopped.
 WAITING = """
 import os, pathlib, time
 from vicinal.runner.commands.sweep import pool
@@ -53,7 +54,9 @@ class Waiting:
 
 @pytest.fixture
 def ring(tmp_path):
-    """A scenario file with the custom dynamics next to it, and the file that makes ``Waiting`` block."""
+    """Write a ring scenario and return its path. Next to it, write two custom learning dynamics and the file
+    "closed", which makes the ``Waiting`` dynamic block.
+    """
     (tmp_path / "deadly.py").write_text(DEADLY)
     (tmp_path / "waiting_at_a_gate.py").write_text(WAITING)
     (tmp_path / "closed").touch()
@@ -64,7 +67,7 @@ def ring(tmp_path):
 
 @pytest.fixture
 def sweep(ring, tmp_path):
-    """Arguments for a sweep in which the first runs finish and the others block."""
+    """Return the command line of a sweep whose ``cournot`` runs finish and whose ``Waiting`` runs block."""
     grid = ("--grid", "learning.dynamics=cournot,waiting_at_a_gate:Waiting", "--seeds", f"0-{SEEDS[-1]}")
     return "sweep", ring, *grid, "--set", "record.plot=false", "--jobs", "2", "--out", tmp_path / "out"
 
@@ -108,7 +111,8 @@ def test_a_sweep_that_is_killed_goes_on_where_it_was_and_survives_the_death_of_a
     assert [(row["cell"], row["seed"], row["error"]) for row in rows] == [
         (cell, seed, None) for cell, seed in enumerate((*SEEDS, *SEEDS))
     ]
-    # Both dynamics are Cournot, so each row must equal that of a run outside the sweep.
+    # The Waiting dynamic behaves like cournot once released. Each result of the sweep must therefore equal
+    # that of a separate run with the same seed.
     for row in rows:
         alone = work(SweepPlan(str(ring), ("record.plot=false",), False), Cell((), row["seed"]))
         own = {name: row[name] for name in ("cpu_seconds", "hash")}

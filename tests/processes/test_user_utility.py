@@ -1,4 +1,4 @@
-"""Tests that agent processes import a custom utility class and check its declared bounds."""
+"""Test that agent processes import a custom utility class and check its declared bounds on curvature."""
 
 from __future__ import annotations
 

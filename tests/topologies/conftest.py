@@ -30,8 +30,8 @@ d = { theta = -1.5, sigma = 15.0 }
 
 @pytest.fixture
 def write(tmp_path: Path) -> Callable[..., Path]:
-    """Return a function that writes a scenario (by default ``SMALL``) with one replacement, and returns its
-    path.
+    """Return a function that writes a scenario file and returns its path. The file holds ``text`` (by default
+    ``SMALL``) with the string ``old`` replaced by ``new``.
     """
 
     def write(old: str = "", new: str = "", *, text: str = SMALL, name: str = "small.toml") -> Path:

@@ -77,7 +77,8 @@ def test_quadratic_forms_draw_curvatures_then_rotations_then_sigma() -> None:
     sigma = rng.uniform(10, 20, (3, 2))
     for i, own in enumerate(scenario.utilities.values()):
         hessian = np.array(own["hessian"])
-        basis, _ = np.linalg.qr(turns[i].T)  # QR is an independent Gram-Schmidt on the columns
+        # Compute the expected eigenvectors by QR, independently of the Gram-Schmidt code under test.
+        basis, _ = np.linalg.qr(turns[i].T)
         assert hessian == pytest.approx(-(basis * curvature[i]) @ basis.T, rel=1e-13, abs=1e-14)
         assert (hessian == hessian.T).all()
         assert own["sigma"] == sigma[i].tolist()
@@ -103,7 +104,7 @@ def test_a_drawn_hessian_is_the_same_on_every_machine() -> None:
 
 
 def one(family: str, table: str) -> str:
-    """Return an override that gives all three agents the same utility table."""
+    """Return a scenario override that gives all three agents the same utility family and parameters."""
     return f'utilities={{family="{family}", agents={{{", ".join(f"a{k}={table}" for k in range(3))}}}}}'
 
 
@@ -125,7 +126,8 @@ def test_utilities_given_agent_by_agent_are_taken_over(family: str) -> None:
     assert list(scenario.utilities.values()) == [{"family": family, **expected}] * 3
 
 
-# Override for three agents and two goods -> text expected in the first line of the error.
+# Each key is an invalid override for a scenario with three agents and two goods. Its value lists the texts
+# expected in the first line of the error.
 MISTAKES = {
     one("log-cosh", "{low=0.5, high=2.0}"): ("utilities.agents.a0.sigma: missing", "a finite number"),
     one("log-cosh", "{low=0.5, high=2.0, sigma=1, peak=1}"): (

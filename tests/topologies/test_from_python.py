@@ -20,7 +20,7 @@ WANTED = {str(k): {"family": "quadratic", "theta": [-0.5 - k / 10], "sigma": [10
 
 
 def frame(**changed):
-    """Return ``FRAME`` with the given cells of row 2 changed."""
+    """Return the sample data frame of agents, with the given columns changed in agent 2's row."""
     return pd.DataFrame([{**row, **changed} if row["agent"] == 2 else row for row in ROWS])
 
 

@@ -389,7 +389,9 @@ def test_a_scenario_in_a_code_page_is_refused_by_its_line(tmp_path):
 
 
 def network(folder, name, content, flows=(), more=""):
-    """Write a backbone file with this content, and load a network scenario with the given flows on it."""
+    """Write a graph file that describes a physical network. Load a scenario in which the given (source,
+    target) flows share that network.
+    """
     (folder / name).write_text(content, "utf-8")
     lines = [f'f{k} = {{ from = "{a}", to = "{b}" }}' for k, (a, b) in enumerate(flows)]
     text = '[topology]\nlinks = "hub"\n[environment]\nkind = "network"\n'

@@ -22,7 +22,8 @@ if TYPE_CHECKING:
 EDGES = '[["a", "b"], ["b", "c"], ["c", "d"]]'
 NODES = 'nodes = ["a", "b", "c", "d"]'
 
-# Case -> (text in the small scenario, its replacement, and the error's key, value and expectation).
+# Each case gives a piece of the SMALL scenario and an invalid replacement for it. The last three strings are
+# what the error must report: the key, the value found and the value expected.
 MISTAKES = {
     "not connected": (', ["c", "d"]]', "]", "topology.edges", "no path between a and {d}", "a connected graph"),
     "not strongly connected": (

@@ -1,4 +1,6 @@
-"""Values are matched by name, node attributes are read, and notices reach the user."""
+"""Test that agents' input values are matched by name, that they are read from a graph's node attributes, and
+that notices about the input reach the user.
+"""
 
 import json
 import random
@@ -78,7 +80,8 @@ def test_partners_are_named_by_their_nodes():
     loaded = load(
         nx.cycle_graph(rows), utilities=rows, mechanism="apex-matching", environment={"side": [2, 10]}
     )
-    assert loaded.own["Sao"]["scores"] == [9, 1]  # the id "10" sorts before "2"
+    # Scores are ordered by agent id as a string, so "10" comes before "2".
+    assert loaded.own["Sao"]["scores"] == [9, 1]
 
 
 @pytest.mark.parametrize(

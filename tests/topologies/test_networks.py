@@ -1,4 +1,6 @@
-"""Test the loading of network scenarios, and that errors name the agent and the link."""
+"""Test the loading of scenarios in which agents share network links. Errors must name the agent and
+the link.
+"""
 
 from __future__ import annotations
 
@@ -72,7 +74,7 @@ families = ["log", "quadratic"]
 name = "linear"
 """
 
-# Case -> (scenario, text to replace, its replacement, expected error message).
+# Each case gives a scenario, a piece of its text, a replacement for it, and the expected error message.
 MISTAKES = {
     "a link with one user": (
         SMALL,
@@ -487,15 +489,16 @@ def test_a_column_of_an_edge_list_that_is_no_capacity_is_named(tmp_path):
 
 
 def test_the_two_mistakes_that_are_none():
-    # Both cases are valid: ungrouped agents count as separate groups, and five agents per row suffice for
-    # balance off the equilibrium.
+    # Two entries of MISTAKES are valid scenarios. In the first, agents outside the multicast group count as
+    # separate groups. In the second, five agents per constraint suffice to balance the budget off the
+    # equilibrium.
     assert {name for name, (*_, said) in MISTAKES.items() if said is None} == {
         "one multicast group",
         "four agents a row off the equilibrium",
     }
 
 
-# These cases are errors only with defaults = 1.
+# These cases of MISTAKES are errors only with `defaults = 1`, which selects the defaults of version 0.1.
 CORNERS = {
     "a link with one user",
     "a link with one user whose other links let it bind",

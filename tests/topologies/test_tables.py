@@ -1,4 +1,6 @@
-"""Test tables as people save them, and that damaged files give only results or clear errors."""
+"""Test the reading of CSV files and workbooks in the forms in which people save them. A damaged file must
+either load or give a clear error.
+"""
 
 import random
 
@@ -24,7 +26,9 @@ def values(table, graph=TOWNS):
 
 
 def save(frame, folder, rng):
-    """Shuffle a frame, and return it together with a CSV file in a random dialect and a workbook."""
+    """Shuffle a data frame's rows and columns, and save it as a workbook and as a CSV file in a random
+    dialect. Return the frame and both files.
+    """
     frame = frame.sample(frac=1, random_state=rng.randrange(99))[rng.sample(list(frame), frame.shape[1])]
     separator, decimal = rng.choice([",.", ";,", ";.", "\t.", "\t,"])
     text = frame.to_csv(sep=separator, decimal=decimal, index=rng.random() < 0.5)

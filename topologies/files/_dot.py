@@ -22,7 +22,7 @@ _DEEPEST = 100
 
 
 class _Token(NamedTuple):
-    kind: str  # "name", "end", or the sign or keyword itself
+    kind: str  # The kind is "name", "end" (of file), or the text of a punctuation mark or keyword.
     text: str
     line: int
 
@@ -89,7 +89,8 @@ class _Parser:
         self.read_block({}, 0)
         self.accept(";")
         self.expect("end")
-        if strict:  # a repeated edge updates the first one
+        # In a DOT graph declared `strict`, a repeated edge updates the first one instead of adding another.
+        if strict:
             edges: dict[object, FileEdge] = {}
             for edge in self.graph.links:
                 key = edge[:2] if directed else frozenset(edge[:2])
@@ -136,7 +137,9 @@ class _Parser:
         return list(nodes)
 
     def read_nodes(self, defaults: dict[str, str], depth: int) -> list[str]:
-        """Read a subgraph or a list of nodes. A graph attribute, which begins like a node, gives none."""
+        """Read a subgraph or a comma-separated list of nodes, and return the node names. A graph attribute
+        (``name = value``) begins like a node, but is skipped.
+        """
         if self.accept("subgraph") or self.next.kind == "{":
             self.accept("name")
             return self.read_block(defaults, depth + 1)
@@ -146,7 +149,7 @@ class _Parser:
             if self.accept("="):
                 self.read_name()
                 break
-            while self.accept(":"):  # a port
+            while self.accept(":"):  # Skip the port in DOT's `node:port` syntax.
                 self.read_name()
             if name not in self.graph.nodes:
                 self.graph.add(name)

@@ -1,4 +1,6 @@
-"""Load text tables and workbooks and find their header. Agents, ballots, edges and capacities share this."""
+"""Load a table from a text file or an Excel workbook, and find its header row. The readers of agents' data,
+ballots, edge lists and capacities all use this module.
+"""
 
 from __future__ import annotations
 
@@ -24,14 +26,15 @@ if TYPE_CHECKING:
     from vicinal.topologies.files.cells import Rows
 
 MOST_BYTES = 32 * 1024 * 1024
-MOST_CELLS = 4_000_000  # in a worksheet
+MOST_CELLS = 4_000_000  # This is the maximum number of cells in a worksheet.
 REMARK = re.compile(r"timestamp|e-?mail( address)?|address|comments?|notes?|remarks?", re.I)
 SUMMARY = re.compile(r"((grand |sub)?totals?|sum|mean|average):?", re.I)
 IDENTIFIER = re.compile(
     r"(.+[ _-]|voter|user|student|response)?id|nr\.?|no\.|#|number|index|unnamed: 0", re.I
 )
 WITH_UNIT = re.compile(r"\W*\d[\d.,]*(\D*|/\d+)")
-# Invisible characters from fixed-width exports and web pages, which would make equal names differ.
+# These invisible characters are removed from input. They come from fixed-width exports and web pages, and
+# would make equal names differ.
 _INVISIBLE = dict.fromkeys((0x0000, 0x00AD, 0x200B, 0x200E, 0x200F, 0x2060, 0xFEFF))
 
 
@@ -42,12 +45,16 @@ def fold(name: str) -> str:
 
 
 def fold_header(name: str) -> str:
-    """Normalise a column name, also ignoring spaces, hyphens and a unit in brackets."""
+    """Normalise a column name for comparison, ignoring case, accents, spaces, hyphens and a trailing unit in
+    brackets.
+    """
     return re.sub(r"[(\[][^(\[]*[)\]]$|[ :*-]", "", fold(name))
 
 
 def index_folded(pairs: Iterable[tuple[str, str]]) -> dict[str, str]:
-    """Return folded name -> value for (name, value) pairs, omitting names that become ambiguous."""
+    """Build a dict from (name, value) pairs, with names normalised by ``fold`` to ignore case and accents.
+    Omit a normalised name that would have several different values.
+    """
     found: dict[str, set[str]] = {}
     for name, value in pairs:
         found.setdefault(fold(name), set()).add(value)
@@ -85,7 +92,8 @@ def _convert_workbook(data: bytes, sheet: str | None, notes: list[str]) -> str:
         if sum(part.file_size for part in zipfile.ZipFile(io.BytesIO(data)).infolist()) > 8 * MOST_BYTES:
             raise Unreadable(f"larger than {8 * MOST_BYTES // 2**20} MiB when unpacked")
         with warnings.catch_warnings():
-            warnings.simplefilter("ignore", UserWarning)  # about styles and other features that are not read
+            # openpyxl warns about styles and other features that vicinal does not read.
+            warnings.simplefilter("ignore", UserWarning)
             values, formulas = (
                 openpyxl.load_workbook(io.BytesIO(data), read_only=True, data_only=only)
                 for only in (True, False)
@@ -103,7 +111,8 @@ def _convert_workbook(data: bytes, sheet: str | None, notes: list[str]) -> str:
 
 
 def _convert_sheet(values: Any, formulas: Any) -> str:
-    values.reset_dimensions()  # some programs store a wrong size, which would cut off rows
+    # Ignore the worksheet's stored size. Some programs write a wrong one, which would cut off rows.
+    values.reset_dimensions()
     formulas.reset_dimensions()
     out, cells = io.StringIO(), 0
     writer = csv.writer(out, quoting=csv.QUOTE_ALL, lineterminator="\n")
@@ -129,18 +138,21 @@ def split_table(text: str, notes: list[str], anchor: str = "agent") -> tuple[lis
     Raises:
         Unreadable: naming a malformed line.
     """
-    text = re.sub(r"\A(#\w*)(?=[,;\t])", r'"\1"', text)  # a first header such as "#" is not a comment
+    # Quote a first column name that starts with "#", so that the header is not taken for a comment.
+    text = re.sub(r"\A(#\w*)(?=[,;\t])", r'"\1"', text)
     rows, separator = rows_of(text, blanks=False)
     wide = [k for k, (_, cells) in enumerate(rows[:30]) if sum(map(bool, cells)) > 1]
     if not wide:
         return [], [], separator
     data = next((k for k in wide if any(map(_marks, rows[k][1]))), 0)
     widest = max((k for k in wide if k < data), key=lambda k: sum(map(bool, rows[k][1])), default=wide[0])
-    if not rows[wide[0]][1][0]:  # an unnamed index makes a header narrower than its rows
+    # A first row that starts with an empty cell is the header of a table with an unnamed index column, even
+    # though it has fewer filled cells than later rows.
+    if not rows[wide[0]][1][0]:
         widest = wide[0]
     start = next((k for k in wide if fold(anchor) in map(fold, rows[k][1])), widest)
     if start and len(rows[start][1]) == 2 and not rows[start - 1][1][0] and _marks(rows[start][1][1]):
-        start -= 1  # a saved Series, whose index has no name
+        start -= 1  # This is a saved pandas Series with an unnamed index, so the header is the row above.
     notes += [f"line {line} is read as a title" for line, _ in rows[:start]]
     header = rows[start][1]
     body: Rows = []

@@ -11,7 +11,8 @@ from vicinal.topologies.files.sheet import Unreadable
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-# Decimal mark -> the syntax of a number. Digits are grouped in threes, or as in India (12,34,567).
+# This maps each decimal mark to the pattern of a number written with it. Digits may be grouped in threes, or
+# as in India (12,34,567).
 _SYNTAX = {
     point: re.compile(
         rf"[-+]?(([1-9]\d{{0,2}}([{group} ']\d{{3}})+|[1-9]\d?({group}\d\d)+{group}\d{{3}}|\d+)"
@@ -23,13 +24,16 @@ _TYPOGRAPHY = str.maketrans("\u2212\u2013\u2019\xa0\u202f\u2009\uff0e\uff0c\uff0
 
 
 def _marks(text: str) -> str:
-    """Return the decimal marks with which the text is a number: none, one or both."""
+    """Return the decimal marks under which the text is a valid number: ".", ",", both as ".,", or "" if it is
+    not a number.
+    """
     text = text.translate(_TYPOGRAPHY).strip()
     return "".join(point for point, syntax in _SYNTAX.items() if syntax.fullmatch(text))
 
 
 def _detect_mark(cells: Iterable[tuple[str, str]], separator: str = "") -> str:
-    """Return the decimal mark of (location, text) cells, ignoring those that are not numbers.
+    """Detect whether the numbers in a table use "." or "," as the decimal mark. ``cells`` holds (location,
+    text) pairs, and texts that are not numbers are ignored.
 
     Semicolons as the separator suggest a locale with decimal commas, so 1.250 is ambiguous there.
 

@@ -11,7 +11,8 @@ from vicinal.topologies.files.sheet import Unreadable
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-Rows = list[tuple[int, list[str]]]  # (line number, cells without surrounding spaces)
+# Each row is a pair of its line number and its cells, which are stripped of surrounding spaces.
+Rows = list[tuple[int, list[str]]]
 
 NAMES = {"\t": "tabs", ";": "semicolons", "|": "bars", ",": "commas", " ": "blanks"}
 _WORD = re.compile(r'"((?:[^"]|"")*)"|(\S+)')
@@ -19,7 +20,8 @@ _STATED = re.compile(r"sep=([^\"])\s*\Z")  # Excel's optional first line, which 
 
 
 def rows_of(text: str, *, blanks: bool) -> tuple[Rows, str]:
-    """Return the non-empty rows and their separator, which is a key of ``NAMES``.
+    """Split text into rows of cells. Return the non-empty rows and the detected cell separator, which is a
+    key of ``NAMES``.
 
     Args:
         text: the file's content.
@@ -52,7 +54,9 @@ def rows_of(text: str, *, blanks: bool) -> tuple[Rows, str]:
 
 
 def _separator(lines: Sequence[str], *, blanks: bool) -> str:
-    """Detect the separator: usually the candidate that occurs in most lines, or else a space."""
+    """Detect the character that separates cells. It is usually whichever of tab, semicolon, bar and comma
+    occurs in the most lines, or a space if none is frequent.
+    """
     # Ignore networkx edge attributes such as {'weight': 1, 'colour': 2}, whose commas are not separators.
     heads = [re.sub(r"\{[^{]*\}|\{.*", "", line) if "{" in line else line for line in lines]
     heads = [re.sub(r'"[^"]*"', '""', head) if '"' in head else head for head in heads]
@@ -66,7 +70,9 @@ def _separator(lines: Sequence[str], *, blanks: bool) -> str:
     found = {mark: sum(mark in head for head in heads) for mark in "\t;|,"}
     best = max(found, key=lambda mark: found[mark])
     if not blanks and found[best] > 1 and not any(best not in head for head in heads[-found[best] :]):
-        return best  # a short table below a long title
+        # The lines with this separator are all at the end, so they form a table even if the title above it is
+        # longer.
+        return best
     # In a space-separated list, treat tabs as spaces, so that two tabs do not create an empty cell.
     return best if 2 * found[best] > len(heads) and (best != "\t" or not blanks) else " "
 
@@ -79,7 +85,8 @@ def _words(line: str) -> list[str]:
 
 
 def _only_tabs(lines: Sequence[tuple[int, str]]) -> None:
-    """Refuse a file in which every line looks like ``a b<tab>10``.
+    """Reject a file in which every line looks like ``a b<tab>10``, because it is unclear whether the space
+    separates two nodes.
 
     Such a line could be two nodes and a weight, or the nodes "a b" and "10".
     """

@@ -14,7 +14,8 @@ if TYPE_CHECKING:
 
     from vicinal.topologies.files.cells import Rows
 
-# Folded headers of the two endpoint columns, as used by graph tools, grid programs and spreadsheets.
+# These words form the recognised headers of an edge's two endpoint columns, as used by graph tools, power
+# grid programs and spreadsheets. They are in lower case and without spaces.
 _NOUNS = ("bus", "node", "vertex", "agent", "station", "junction")
 _WAYS = (("source", "target"), ("src", "dst"), ("source", "destination"), ("from", "to"), ("start", "end"))
 _ENDS = (
@@ -30,7 +31,7 @@ _ENDS = (
 _CAPACITY = re.compile(r"""['"](?:capacity|bandwidth)['"]\s*:\s*(?:np\.\w+\()?['"]?([^,})'"]+)""")
 _FLOAT_ID = re.compile(r"(\d+)\.0")
 _NAME_THEM = 'set columns = ["FROM", "TO"] to name the columns that hold the ends of an edge'
-# Headers that are unlikely node names.
+# These words are unlikely to be node names, so a row that contains one is probably a header.
 _TELLING = {"source", "target", "src", "dst", "destination", "frombus", "tobus", "fromnode", "tonode"}
 _CARRIES = re.compile(r"(capacity|bandwidth)(in)?([kmgt]?(bps|bit/?s?|w|va))?")
 _HIGHEST = 10  # the number of rows searched for a header, since a title may precede it
@@ -48,7 +49,7 @@ class Columns(NamedTuple):
 
 
 def columns_of(rows: Rows) -> Columns:
-    """Find the header of a list of edges.
+    """Find the header row of an edge list, and return which columns hold the endpoints and the capacity.
 
     Raises:
         Unreadable: if it does not identify both ends of an edge.
@@ -59,7 +60,8 @@ def columns_of(rows: Rows) -> Columns:
             if one in heads and other in heads:
                 a, b = heads.index(one), heads.index(other)
                 below = {cell for _, others in rows[k + 1 :] if others != cells for cell in others}
-                if not below & {cells[a], cells[b]}:  # words that recur in later rows are node names
+                # If the two words recur in later rows, they are node names and this row is not a header.
+                if not below & {cells[a], cells[b]}:
                     return _named(k, heads, a, b)
     first = next((k for k, (_, cells) in enumerate(rows) if sum(map(bool, cells)) > 1), None)
     if first is None:
@@ -76,11 +78,14 @@ def columns_of(rows: Rows) -> Columns:
         return Columns()
     if numbered or (len(cells) > 3 and not {row[0] for row in others} & {row[1] for row in others}):
         raise Unreadable(f"line {line}: unknown header {listed(cells)}; {_NAME_THEM}")
-    return _named(first, heads, 0, 1)  # two columns of names, followed by numbers
+    # The header is unknown, but two columns of names precede numbers, so take those two as the endpoints.
+    return _named(first, heads, 0, 1)
 
 
 def _select_columns(rows: Rows, names: Sequence[str]) -> Columns:
-    """Find the header with the given names of both ends and, optionally, of the capacity."""
+    """Find the header row that contains the user's column names, and return their positions. ``names`` gives
+    the columns of an edge's two endpoints and, optionally, of its capacity.
+    """
     wanted = [fold(name) for name in names]
     if len(set(wanted)) < len(wanted):
         raise Unreadable(f"columns names a column twice: {listed(names)}")
@@ -103,7 +108,9 @@ def _named(row: int, heads: Sequence[str], a: int, b: int, capacity: int | None 
 
 
 def _is_header(cells: Sequence[str], below: Sequence[Sequence[str]]) -> bool:
-    """Return whether a row has text above a numeric third column, and node names that no other row has."""
+    """Return whether a row looks like the header of an edge list. Its third cell must be text above a numeric
+    column, and its first two cells must not occur as node names below.
+    """
     if len(cells) < 3 or not below or not cells[2] or NUMBER.match(cells[2]) or cells[2].startswith("{"):
         return False
     numbers = all(len(others) > 2 and NUMBER.match(others[2]) for others in below)
@@ -129,7 +136,7 @@ def read_edges(rows: Rows, columns: Columns) -> GraphData:
             continue
         capacity = _cell(cells, columns.capacity)
         if columns.row < 0 and capacity is not None:
-            if capacity.startswith("{"):  # attributes, as networkx writes them
+            if capacity.startswith("{"):  # networkx writes a dict of edge attributes after the two nodes.
                 stated = _CAPACITY.search(" ".join(cells[2:]))
                 capacity = stated[1].split(" ")[0] if stated else None
             elif not NUMBER.match(capacity):
@@ -154,7 +161,9 @@ def read_edges(rows: Rows, columns: Columns) -> GraphData:
 
 
 def _edge_rows(rows: Rows, columns: Columns, notes: list[str]) -> Rows:
-    """Return the rows that name nodes, adding notices about the other rows and the unused columns."""
+    """Return the data rows of an edge list, without titles, headers and totals. Add notices about skipped
+    rows and unused columns to ``notes``.
+    """
     header = rows[columns.row][1] if columns.row >= 0 else []
     if columns.row > 0:
         notes.append(f"{counted(columns.row, 'row')} above the header left out")
@@ -175,7 +184,9 @@ def _edge_rows(rows: Rows, columns: Columns, notes: list[str]) -> Rows:
 
 
 def _merge_float_ids(sheet: GraphData) -> None:
-    """Read 2.0 as 2 if the file has both forms, as when pandas has converted one column to floats."""
+    """Rename nodes such as "2.0" to "2" if the file's other node names are all integers. Such a mix arises
+    when pandas has converted one endpoint column to floats.
+    """
     names = {end for link in sheet.links for end in link[:2]}
     whole = {name: match[1] for name in names if (match := _FLOAT_ID.fullmatch(name))}
     if whole and (rest := names - whole.keys()) and all(map(str.isdecimal, rest)):

@@ -45,7 +45,9 @@ def read(text: str) -> GraphData:
 
 
 def _parse(text: str) -> Table:
-    """Parse GML into key -> list of values. A value is a string or, for brackets, a nested table."""
+    """Parse GML into a dict from each key to the list of its values. A value is a string, or a nested dict
+    for a block in brackets.
+    """
     top: Table = {}
     stack, key = [top], None
     for match in _TOKEN.finditer(text):
@@ -89,7 +91,9 @@ def _line(text: str, match: re.Match[str]) -> int:
 
 
 def _one(table: Any, key: str) -> str | None:
-    """Return the last scalar value of a key, or None."""
+    """Return the value of ``key`` in a parsed GML block, ignoring nested blocks. Return the last value if the
+    key is repeated, and None if it has none.
+    """
     values = table.get(key, []) if isinstance(table, dict) else []
     return next((value for value in reversed(values) if isinstance(value, str)), None)
 

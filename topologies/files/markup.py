@@ -124,7 +124,9 @@ def _data(element: Element, keys: dict[tuple[str, str], str], wanted: str) -> st
 
 
 def _label(node: Element, keys: dict[tuple[str, str], str]) -> str | None:
-    """Return a node's label in the convention of networkx and Gephi, igraph, or yEd."""
+    """Return a GraphML node's label, or None. Try its ``label`` attribute (networkx, Gephi), then ``name``
+    (igraph), then a ``NodeLabel`` element (yEd).
+    """
     drawn = (part.text for part in node.iter() if _name(part) == "NodeLabel" and part.text)
     return _data(node, keys, "label") or _data(node, keys, "name") or next(drawn, None)
 

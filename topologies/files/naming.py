@@ -29,7 +29,7 @@ _LETTERS = str.maketrans(
 
 
 def names_of(sheet: GraphData, names: Names | None) -> dict[str, str]:
-    """Return a distinct name for each node.
+    """Map each node id of a graph file to a unique name, which is based on either its label or its id.
 
     An unlabelled node uses its id, and a repeated label gets the id appended.
 
@@ -42,7 +42,8 @@ def names_of(sheet: GraphData, names: Names | None) -> dict[str, str]:
     called = {node: label or node for node, label in sheet.nodes.items()}
     times = Counter(called.values())
     called = {node: name if times[name] == 1 else f"{name} {node}" for node, name in called.items()}
-    if len(set(called.values())) < len(called):  # appending an id collided with another label
+    # Appending ids to repeated labels did not make the names unique, so name all nodes by their ids.
+    if len(set(called.values())) < len(called):
         return {node: node for node in sheet.nodes}
     return called
 

@@ -74,7 +74,7 @@ def _end(link: Any, key: str, position: int) -> str:
     if not isinstance(link, dict) or key not in link:
         raise Unreadable(f"the edge {json.dumps(link)[:60]} has no {key}")
     end = link[key]
-    # d3 replaces endpoint ids by node objects
+    # d3 may have replaced an endpoint's id with the whole node object.
     return _scalar(end["id"] if isinstance(end, dict) and "id" in end else end)
 
 
@@ -113,7 +113,9 @@ def _cytoscape(elements: Any, directed: bool | None) -> GraphData:
 
 
 def _tree(data: Mapping[str, Any]) -> GraphData:
-    """Read a hierarchy of ``children``. Nodes without ids, as in d3 hierarchies, are numbered."""
+    """Read a tree from nested JSON objects that list their ``children``. Nodes without ids, as in d3
+    hierarchies, are numbered.
+    """
     sheet = GraphData(directed=False)
     waiting: list[tuple[str | None, Mapping[str, Any]]] = [(None, data)]
     while waiting:

@@ -76,7 +76,9 @@ def _sections(text: str) -> Iterator[tuple[str, list[str], int, Lines]]:
 
 
 def _vertices(sheet: GraphData, head: list[str], line: int, rows: Lines) -> None:
-    """Add the declared vertices. Those without a line of their own are named by their numbers."""
+    """Add the nodes of a Pajek ``*Vertices N`` section to the graph. Any of the N vertices that the section
+    does not list are named by their numbers.
+    """
     try:
         count = int(head[0])
     except (IndexError, ValueError):

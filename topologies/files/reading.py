@@ -62,7 +62,7 @@ SUFFIXES: dict[str, Callable[[str], GraphData]] = {
     ".tsv": table.read,
     ".txt": table.read,
 }
-# Leading text that identifies a format regardless of the file's suffix.
+# A file that starts with one of these strings is read in that format, regardless of its suffix.
 _BEGINNINGS: tuple[tuple[str, Callable[[str], GraphData]], ...] = (
     *((mark, markup.read) for mark in ("<?xml", "<!", "<graphml", "<gexf", "<network")),
     ("{", objects.read),
@@ -137,7 +137,7 @@ def _declared(data: bytes) -> str | None:
         Unreadable: if Python does not know it.
     """
     match = _DECLARED.match(data)
-    # a declaration that is readable as ASCII cannot really be UTF-16
+    # Ignore a declared encoding of UTF-16. The declaration was just matched as ASCII, so it must be wrong.
     if match is None or match[1].lower().startswith(b"utf-16"):
         return None
     try:

@@ -105,7 +105,9 @@ class GraphData:
                 raise Unreadable(f"the edge {a} -- {b} ends at {stranger!r}, which is not a node")
 
     def without_groups(self, groups: set[str]) -> None:
-        """Remove group nodes that have no edges and serve only as containers."""
+        """Remove the nodes in ``groups`` that have no edges. Such nodes are only containers for other nodes
+        in the graph file.
+        """
         touched = {end for link in self.links for end in (link.a, link.b)}
         if idle := [node for node in self.nodes if node in groups and node not in touched]:
             for node in idle:
@@ -119,7 +121,7 @@ def counted(n: int, what: str) -> str:
 
 
 def not_too_many(nodes: int) -> None:
-    """Check the number of nodes.
+    """Check that a graph file has at most ``MOST_NODES`` nodes.
 
     Raises:
         Unreadable: if it exceeds ``MOST_NODES``.

@@ -55,7 +55,7 @@ def read(text: str) -> GraphData:
 
 
 def demand_of(source: str, target: str, value: str, unit: str) -> Demand:
-    """Parse a demand.
+    """Build the traffic demand between two nodes, parsing its amount and routing unit from text.
 
     Raises:
         Unreadable: if its value is negative, its unit is not positive, or either is not finite.
@@ -70,7 +70,8 @@ def demand_of(source: str, target: str, value: str, unit: str) -> Demand:
 
 
 class Capacities:
-    """A reader of link capacities: the installed capacity, or else the smallest purchasable module.
+    """A reader of SNDlib link capacities. It uses a link's installed capacity or, if there is none, the
+    smallest capacity that can be bought for the link (a module).
 
     Most SNDlib networks are design problems and have no installed capacity.
     """
@@ -79,7 +80,8 @@ class Capacities:
         self._bought = 0
 
     def of(self, installed: Iterable[str], modules: Iterable[str]) -> str | None:
-        """Return one link's capacity, or None if it has neither installed capacity nor modules.
+        """Return a link's installed capacity, or else the smallest of the purchasable capacities in
+        ``modules``. Return None if it has neither.
 
         Raises:
             Unreadable: if a capacity is not a number.
@@ -94,7 +96,9 @@ class Capacities:
         return next(iter([*there, *offered]), None)
 
     def tell(self, sheet: GraphData) -> None:
-        """Add a notice with the number of links that use a module's capacity."""
+        """Add a notice to the graph that says how many links have no installed capacity and were given their
+        smallest purchasable one.
+        """
         if self._bought:
             links = counted(self._bought, "link")
             sheet.capacity_notes.append(f"no capacity is installed on {links}; the smallest module is used")

@@ -14,7 +14,9 @@ if TYPE_CHECKING:
     from vicinal.topologies.files.cells import Rows
 
 Form = Literal["edges", "adjacency", "matrix"]
-_ARROWS = {"-": None, "--": None, "---": None, "<->": False, "->": True, "-->": True}  # sign -> one way
+# This maps each symbol between two node names to whether the edge is directed. None follows the graph's
+# default.
+_ARROWS = {"-": None, "--": None, "---": None, "<->": False, "->": True, "-->": True}
 
 
 def read(
@@ -62,7 +64,9 @@ def read(
 
 
 def _read_arrows(rows: Rows, separator: str) -> GraphData:
-    """Read lines such as ``a -- b`` or ``a -> b 10``."""
+    """Read an edge list with lines such as ``a -- b``, or ``a -> b 10`` for a directed edge of
+    capacity 10.
+    """
     sheet = GraphData(separator=separator)
     if any(_ARROWS[cells[1]] for _, cells in rows):
         sheet.directed = False  # lines without an arrow head go both ways
@@ -167,7 +171,8 @@ def _named(rows: Rows) -> int | None:
     if len(rows) > 2 * len(columns) + _MORE:  # too many rows for a matrix
         return None
     named = {cell for cell in columns if cell}
-    indexed = all(cells[0].isdecimal() for _, cells in rows[first + 1 :])  # a data frame's row numbers
+    # A first column of integers may just be the row numbers of a saved data frame.
+    indexed = all(cells[0].isdecimal() for _, cells in rows[first + 1 :])
     if not corner and not indexed and len(named) > 1 and not any(map(NUMBER.match, named)):
         return first
     below = [cells for _, cells in rows[first + 1 :]]
@@ -178,7 +183,8 @@ def _named(rows: Rows) -> int | None:
 
 
 def _is_square(rows: Rows) -> bool:
-    """Return whether the rows form a numeric square with a zero diagonal that is symmetric or binary.
+    """Return whether the rows look like an adjacency matrix without headers. They must form a square of
+    numbers with a zero diagonal, and be symmetric or contain only 0 and 1.
 
     An edge list does not have this shape.
     """
